@@ -8,7 +8,7 @@ import { type AgentState, initialState } from "../core/machine/state.ts";
 import { speaks } from "../core/model/formats.ts";
 import type { HostName, MemberName, RegionName } from "../core/model/id.ts";
 import { livingOf } from "../core/model/life.ts";
-import { lookEveryMs } from "../core/model/profile.ts";
+import { inspectEveryMs } from "../core/model/profile.ts";
 import type { Remark } from "../core/model/remark.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -295,13 +295,13 @@ export function startAgent(options: AgentOptions): Agent {
   });
   // Not by the renewals: those of a fitted lease are as frequent as its host needs.
   const paceMs = topology.profile.leaseMs / 5;
-  const calmEveryMs = Math.max(lookEveryMs, Math.min(500, paceMs / 2));
+  const calmEveryMs = Math.max(inspectEveryMs, Math.min(500, paceMs / 2));
   const addMember = (name: MemberName, unit: MemberParts) => {
     const loop = inspectRound(
       parts,
       name,
       unit,
-      { everyMs: lookEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : lookEveryMs },
+      { everyMs: inspectEveryMs, calmEveryMs: isSynchronous(topology, name) ? calmEveryMs : inspectEveryMs },
       (event) =>
         controller.tell(withRemarks(event, [...singletons.remarksOn(name), ...updateRemarksOn(name)])),
       runtime,

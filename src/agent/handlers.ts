@@ -1,7 +1,7 @@
 /** Answers the requests of the API from the state of the agent and the control store. */
 
 import type { AgentState } from "../core/machine/state.ts";
-import { nobody } from "../core/model/access/users.ts";
+import { noUsers } from "../core/model/access/users.ts";
 import type { ReadinessView } from "../core/model/review/readiness.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { degradationsOf } from "../core/model/traffic/degradation.ts";
@@ -79,7 +79,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     judged = readinessOf({
       ...{ ...records, topology, view, runs: runs(), now: clock.wall(), certificateLateMs: lateMs },
       planNames: planNames(topology),
-      people: parts.people?.() ?? nobody,
+      people: parts.people?.() ?? noUsers,
       computed: computedFor(topology),
       outlook: (lost) => outlookWithout(topology, view, lost),
     });

@@ -16,8 +16,8 @@ import type { SignedTrust } from "../core/model/secrets.ts";
 import type { MoveTerms } from "../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type {
+  PlaneInspection,
   PlaneKind,
-  PlaneSight,
   PlaneView,
   RoutersView,
   TableMark,
@@ -267,7 +267,7 @@ interface Watched extends Plane {
 
 interface Look {
   /** null: the plane did not report it. */
-  readonly sight: PlaneSight | null;
+  readonly sight: PlaneInspection | null;
   readonly because: string;
 }
 
@@ -280,7 +280,7 @@ async function look(router: Router, signal: AbortSignal): Promise<Look> {
 }
 
 /** The differences in one sentence; empty: none. */
-function whatIsWrong({ table, drift }: PlaneSight, wanted: SignedTable): string {
+function whatIsWrong({ table, drift }: PlaneInspection, wanted: SignedTable): string {
   if (table === null) return "it has no table";
   if (compare(table, wanted.table) < 0) return `it uses table ${table.generation}`;
   return drift.join("; ");

@@ -4,7 +4,7 @@
  */
 import { chmodSync, chownSync, lstatSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Edge, type Topology, tendsZone } from "../core/model/topology.ts";
+import { type Edge, managesZone, type Topology } from "../core/model/topology.ts";
 import { replaceFile } from "../host/files/atomic-file.ts";
 
 export const preparedConfigFile = (stateDir: string) => join(stateDir, "edge.d", "config.json");
@@ -56,7 +56,7 @@ export function whyNotShared(
 
 /** Certificates, keys and credentials that the topology tells the edge to read. */
 export function filesReadBy({ dnsZones = [] }: Topology, edge: Edge): readonly string[] {
-  const zones = dnsZones.filter((zone) => tendsZone(zone, edge.name));
+  const zones = dnsZones.filter((zone) => managesZone(zone, edge.name));
   return filesNamedIn([edge, zones]);
 }
 

@@ -13,11 +13,11 @@ import {
   type Edge,
   type Endpoint,
   type Member,
+  managesZone,
   type Topology,
   tcpRoutesAt,
-  tendsZone,
 } from "../core/model/topology.ts";
-import { edgesTendedIn, votersOf } from "../core/model/voters.ts";
+import { edgesManagedBy, votersOf } from "../core/model/voters.ts";
 import { digest } from "../host/digest.ts";
 import { readFileIfAny, replaceFile } from "../host/files/atomic-file.ts";
 import type { TrustTexts } from "../host/trust/credentials.ts";
@@ -166,7 +166,7 @@ export function writeEdgeConfig(
     processTls: {
       topology: topology.name,
       agents: votersOf(topology).filter((voter) =>
-        edgesTendedIn(topology, voter).some(({ name }) => name === edge.name),
+        edgesManagedBy(topology, voter).some(({ name }) => name === edge.name),
       ),
       ...(secrets.certificate && { first: secrets.certificate }),
       ...(secrets.certificateFiles && { files: secrets.certificateFiles }),
@@ -300,7 +300,7 @@ function readsOf({ dataStores }: Topology, edge: Edge): object {
 /** Zones that this edge answers for, with the settings of their services that a routing table lacks. */
 function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
   const { dnsZones = [], services, edges } = topology;
-  const zones = dnsZones.filter((zone) => tendsZone(zone, name));
+  const zones = dnsZones.filter((zone) => managesZone(zone, name));
   if (zones.length === 0) return {};
   const others = edges.flatMap((other) => {
     const listen = other.http ?? other.tls?.listen;

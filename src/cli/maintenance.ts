@@ -5,13 +5,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
 import type { Need } from "../core/model/needed.ts";
 import {
-  awaitedThere,
   isAlive,
-  ledIn,
   maintenanceOf,
   needsFor,
-  servedThere,
-  whyNotBack,
+  notReadyReason,
+  primariesIn,
+  quorumStandbysIn,
+  servicesIn,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -57,7 +57,8 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
   const view = await afterEarlierRun(asked);
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") fail(refusal, exit.refused);
-  for (const store of ledIn(view, region)) for (const text of lostByChange(store)) print(`note: ${text}`);
+  for (const store of primariesIn(view, region))
+    for (const text of lostByChange(store)) print(`note: ${text}`);
   const finish = await startPlan(asked, view, request);
   const servesNobody = movesNoRequests(view, region);
   let drainedAt = 0;
@@ -99,7 +100,7 @@ export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean)
   const request = { direction: "return", region, keepPrimaries } as const;
   const drain = maintenanceOf(await afterEarlierRun(asked), region);
   if (!drain) fail(`${region} is not in maintenance`, exit.refused);
-  const [missing] = await waitOut(asked, (now) => [whyNotBack(now, region)].filter(Boolean).map(passing));
+  const [missing] = await waitOut(asked, (now) => [notReadyReason(now, region)].filter(Boolean).map(passing));
   if (missing) fail(`${missing.because}; ${region} stays in maintenance`, exit.refused);
   print(`${region} is back`);
   const view = await connection.ask((client) => client.status());
@@ -214,8 +215,8 @@ export async function move(connection: Connection, wish: Move, why: string): Pro
 function remainingNeeds(view: StatusView, { region, alone }: Maintenance): readonly Need[] {
   const lacking = needsFor(view, region).filter(({ isCopy }) => !(alone && isCopy));
   return [
-    ...(lacking.length === 0 ? awaitedThere(view, region) : lacking),
-    ...servedThere(view, region).map((service) => passing(`no other region can serve ${service}`)),
+    ...(lacking.length === 0 ? quorumStandbysIn(view, region) : lacking),
+    ...servicesIn(view, region).map((service) => passing(`no other region can serve ${service}`)),
   ];
 }
 

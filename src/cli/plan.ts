@@ -11,7 +11,7 @@ import {
   whyNotApplicable,
 } from "../core/config/plan.ts";
 import { hostOf } from "../core/model/hosts.ts";
-import { ledIn } from "../core/model/needed.ts";
+import { primariesIn } from "../core/model/needed.ts";
 import type { HostLacks } from "../core/model/rollout.ts";
 import { hostScope } from "../core/model/scope.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -130,7 +130,7 @@ function processWork(before: Topology, after: Topology, status: StatusView): rea
 const verbs = { start: "enable --now", stop: "disable --now", restart: "restart" } as const;
 
 function handWork({ region, process, act, name }: ProcessChange, status: StatusView): HandWork {
-  const moves = ledIn(status, hostScope(status, region)).map(
+  const moves = primariesIn(status, hostScope(status, region)).map(
     (store) => `"holdfast switchover ${store.name}"`,
   );
   const first =

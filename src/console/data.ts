@@ -6,7 +6,7 @@ import { describeArchive } from "../core/model/archive-text.ts";
 import type { LossView } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
 import { hostOf } from "../core/model/hosts.ts";
-import { heardOf } from "../core/model/life.ts";
+import { reportingRegions } from "../core/model/life.ts";
 import { describeSize, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import { memberDiagnostics } from "../core/model/remark.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
@@ -41,7 +41,7 @@ function Store(props: {
   const { store, view, recent } = props;
   const { archives = [], isStoreLost = false } = view;
   // What another agent said of its member may be over.
-  const heard = heardOf(hostViews(view));
+  const heard = reportingRegions(hostViews(view));
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0

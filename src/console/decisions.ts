@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import type { AccountView } from "../core/model/account.ts";
 import { livingOf } from "../core/model/life.ts";
 import { describeNames, withoutCommand } from "../core/model/primitives/describe.ts";
-import { type DataStoreView, isUnled, type RegionView, type StatusView } from "../core/model/status.ts";
+import { type DataStoreView, lacksPrimary, type RegionView, type StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions/regions.ts";
 import { ActButton } from "./act.ts";
 import { approval, confirmation, dataLoss } from "./acts.ts";
@@ -12,7 +12,7 @@ import { Ago, agentNow, Card } from "./parts.ts";
 import { OpenRuns } from "./runs.ts";
 
 export function storesWithoutPrimary({ dataStores }: StatusView): readonly DataStoreView[] {
-  return dataStores.filter(isUnled);
+  return dataStores.filter(lacksPrimary);
 }
 
 export function Decisions(props: { readonly view: StatusView; readonly account: AccountView }): VNode | null {
@@ -20,7 +20,9 @@ export function Decisions(props: { readonly view: StatusView; readonly account: 
   const adviceOn = ({ name, asks }: DataStoreView) =>
     asks ? undefined : account.now.find(({ key }) => key === `writes-stopped/${name}`)?.advice;
   // Without the control store nobody can decide, and the banner leads to a region that has it.
-  const waiting = view.isStoreLost ? [] : view.dataStores.filter((store) => isUnled(store) || store.asks);
+  const waiting = view.isStoreLost
+    ? []
+    : view.dataStores.filter((store) => lacksPrimary(store) || store.asks);
   const { proposals = [], runs = [] } = view;
   if (waiting.length + proposals.length + runs.length + view.requests.length === 0) return null;
   return html`<${Card} title="Decisions">

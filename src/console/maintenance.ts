@@ -1,7 +1,7 @@
 /** Frees a region of requests and primaries, so that its hosts can be switched off, and brings it back: as `holdfast maintenance` does. */
 
 import type { VNode } from "preact";
-import { awaitedThere, ledIn, needsFor } from "../core/model/needed.ts";
+import { needsFor, primariesIn, quorumStandbysIn } from "../core/model/needed.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -26,7 +26,7 @@ export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefine
 }
 
 export function beginMaintenance(view: StatusView, region: string): Act {
-  const led = ledIn(view, region);
+  const led = primariesIn(view, region);
   return {
     title: `Free ${region} for maintenance`,
     effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence pages no operator.
@@ -57,7 +57,7 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
     run: async ({ by, why }) => {
       await runPlan({ direction: "leave", region, alone: true }, by, why);
       for (let tries = 1; tries <= triesMax; tries++) {
-        if (awaitedThere(await ask<StatusView>("/v1/status"), region).length === 0)
+        if (quorumStandbysIn(await ask<StatusView>("/v1/status"), region).length === 0)
           return `Writes wait for no copy in ${region}: its hosts may be switched off.`;
         await pause(1_000);
       }

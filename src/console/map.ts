@@ -1,7 +1,7 @@
 /** The regions as a drawing: who takes the writes, where copies flow, and which link is bad. */
 import type { VNode } from "preact";
 import type { RegionName } from "../core/model/id.ts";
-import { heardOf, type Life, lifeOf } from "../core/model/life.ts";
+import { type Liveness, livenessOf, reportingRegions } from "../core/model/life.ts";
 import type { RegionView, StatusView } from "../core/model/status.ts";
 import { html } from "./html.ts";
 
@@ -52,7 +52,7 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
     ${regions.map((region) => {
       const { x, y } = places.get(region.name) as Place;
       const leads = view.dataStores.some(({ primary }) => primary?.region === region.name);
-      return html`<g key=${region.name} class="region ${looks[lifeOf(region)]} ${leads ? "writer" : ""}">
+      return html`<g key=${region.name} class="region ${looks[livenessOf(region)]} ${leads ? "writer" : ""}">
         <rect x=${x - boxWidth / 2} y=${y - boxHeight / 2} width=${boxWidth} height=${boxHeight} rx="10" />
         <text class="name" x=${x} y=${y - 3} text-anchor="middle">${shortened(region.name)}</text>
         <text x=${x} y=${y + 17} text-anchor="middle">${roleOf(view, region)}</text>
@@ -102,7 +102,7 @@ interface Flow {
 
 /** Data stores between the same two regions share a line. */
 function flowsOf({ dataStores, regions }: StatusView): readonly Flow[] {
-  const heard = heardOf(regions);
+  const heard = reportingRegions(regions);
   const flows = new Map<string, Flow>();
   for (const { name, primary, members } of dataStores)
     for (const { region, role, streaming } of members) {
@@ -120,14 +120,14 @@ function labelOf(names: readonly string[]): string {
   return names.length > 2 ? `${names.length} data stores` : names.map((name) => shortened(name)).join(", ");
 }
 
-const looks: Readonly<Record<Life, string>> = {
+const looks: Readonly<Record<Liveness, string>> = {
   ...{ heard: "alive", late: "unknown", silent: "silent", hidden: "unknown", new: "silent", none: "unknown" },
 };
 
 function roleOf({ dataStores }: StatusView, region: RegionView): string {
-  if (looks[lifeOf(region)] === "silent") return "silent";
-  if (lifeOf(region) === "hidden") return "not known";
-  if (lifeOf(region) === "late") return "not heard now";
+  if (looks[livenessOf(region)] === "silent") return "silent";
+  if (livenessOf(region) === "hidden") return "not known";
+  if (livenessOf(region) === "late") return "not heard now";
   if (region.state === "draining" || region.state === "drained" || region.state === "fenced")
     return region.state;
   const leads = dataStores.filter(({ primary }) => primary?.region === region.name);

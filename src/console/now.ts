@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { AccountView, Todo } from "../core/model/account.ts";
 import { hostIn } from "../core/model/address.ts";
-import { enterRows, type LossView } from "../core/model/database/loss.ts";
+import { type LossView, reapplyCommand } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
@@ -137,7 +137,7 @@ function Rows({ view, loss }: { readonly view: StatusView; readonly loss: LossVi
     (
       file,
     ) => html`<p key=${file}>1. Save the rows, and read them:</p><${Command} line=${`ssh ${host || region} sudo cat ${file} > lost.sql`} />
-      <p>2. Enter them again. Nothing that is there by now changes, and rows whose key is taken are listed:</p><${Command} line=${enterRows("lost.sql")} />`,
+      <p>2. Enter them again. Nothing that is there by now changes, and rows whose key is taken are listed:</p><${Command} line=${reapplyCommand("lost.sql")} />`,
   )}<p>3. Settle it, and say what became of them.</p>`;
 }
 

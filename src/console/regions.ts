@@ -1,7 +1,7 @@
 /** The regions as a table: what each does, what its loss would do, and how to take it out. */
 
 import type { VNode } from "preact";
-import { lifeOf } from "../core/model/life.ts";
+import { livenessOf } from "../core/model/life.ts";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import { copiesOf, type MemberView, type RegionView, type StatusView } from "../core/model/status.ts";
 import { ActButton, begin } from "./act.ts";
@@ -81,7 +81,7 @@ const severities: Readonly<Record<string, string>> = {
 
 function partOf({ dataStores }: StatusView, region: RegionView): string {
   const { name, isWitness } = region;
-  const isHeard = lifeOf(region) === "heard";
+  const isHeard = livenessOf(region) === "heard";
   const led = dataStores.filter(({ primary }) => primary?.region === name);
   if (led.length > 0)
     return `${isHeard ? "" : "was "}primary of ${describeNames(led.map((store) => store.name))}`;
@@ -99,7 +99,7 @@ function isAiling({ dataStores }: StatusView, { name }: RegionView): boolean {
 
 function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; readonly text: string } {
   const { name, beatMsAgo, sees, isAgeUnknown } = region;
-  const life = lifeOf(region);
+  const life = livenessOf(region);
   const age = `${isAgeUnknown ? "at least " : ""}${ageOf((beatMsAgo ?? 0) + oldMs)}`;
   if (life === "none") return { tone: "quiet", text: "serves without an agent" };
   if (life === "hidden") return { tone: "quiet", text: "not known while the control store is silent" };

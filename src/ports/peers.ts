@@ -2,7 +2,7 @@
 
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../core/model/id.ts";
-import type { ToldReport } from "../core/model/record.ts";
+import type { DirectReport } from "../core/model/record.ts";
 import type { WalPiece } from "./wal-tail.ts";
 
 /** "I cannot reach the store. Do you see it? If not, promise not to let anyone claim `dataStore` for a lease from now." */
@@ -19,7 +19,7 @@ export type PeerAnswer =
   | { readonly kind: "refused"; readonly because: string };
 
 /** Tells that a member is sealed, or has stopped being primary. */
-export interface SealNotice extends ToldReport {
+export interface SealNotice extends DirectReport {
   readonly member: MemberName;
 }
 

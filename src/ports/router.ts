@@ -4,9 +4,9 @@ import type { Epoch, Generation, MemberName, RegionName, StoreName } from "../co
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
-import type { MoveTerms, NextPrimary, SessionSight } from "../core/model/session.ts";
+import type { MoveTerms, NextPrimary, SessionInfo } from "../core/model/session.ts";
 import type { InstantMs } from "../core/model/time.ts";
-import type { Abilities, GateMode, PlaneSight, TrafficCounts } from "../core/model/traffic/plane.ts";
+import type { Abilities, GateMode, PlaneInspection, TrafficCounts } from "../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 
 export type ApplyOutcome =
@@ -24,7 +24,7 @@ export interface Router {
   /** The table that the data plane uses; null: none yet. */
   current(signal: AbortSignal): Promise<SignedTable | null>;
   /** Asks the data plane which table it uses, and whether its state has drifted from it. Changes nothing. Rejects without an answer. */
-  look(signal: AbortSignal): Promise<PlaneSight>;
+  look(signal: AbortSignal): Promise<PlaneInspection>;
   /** Absent: it counts nothing that we know of. Rejects without an answer. */
   counts?(signal: AbortSignal): Promise<TrafficCounts>;
   /** What the services did in the last seconds; null, or absent: it does not measure that. Rejects without an answer. */
@@ -76,6 +76,6 @@ export interface Gate {
   /** Waits until no session has an open transaction or the signal aborts. Resolves with the number of open transactions. */
   drain(member: MemberName, signal: AbortSignal): Promise<number>;
   /** Lists the clients of the member. Rejects if the gate does not answer. */
-  sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionSight[]>;
+  sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionInfo[]>;
   close(): Promise<void>;
 }

@@ -1,11 +1,11 @@
 /** The secrets folder of an agent's host, as far as the agent has to do with it: what lies in it never comes through here. */
 import type {
   AppLogin,
-  Makers,
   RevokedCertificate,
   Rotated,
+  SecretGenerators,
+  SecretMetadata,
   SecretName,
-  SecretSight,
   SecretsContents,
   SecretsRecord,
   SignedTrust,
@@ -28,7 +28,7 @@ export interface Secrets {
   readonly revokedHere: readonly RevokedCertificate[];
   /** What edges are to accept. */
   trust(): SignedTrust;
-  sights(): readonly SecretSight[];
+  sights(): readonly SecretMetadata[];
   /** Reads again what people have changed by hand. Rejects while it cannot be used: then what was read last stays in use. */
   look(): Promise<void>;
   /** Puts a change into the folder, and into use. Rejects with HOLDFAST_SECRET_INVALID, HOLDFAST_FILE_UNWRITABLE. */
@@ -44,7 +44,7 @@ export interface Secrets {
   ): Promise<SecretsChange>;
 }
 
-export type NextSecrets = (contents: SecretsContents, make: Makers, at: WallMs) => Rotated;
+export type NextSecrets = (contents: SecretsContents, make: SecretGenerators, at: WallMs) => Rotated;
 
 export type SecretsChange =
   | { readonly kind: "changed"; readonly record: SecretsRecord }

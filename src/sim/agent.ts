@@ -21,7 +21,7 @@ import { type AgentState, initialState } from "../core/machine/state.ts";
 import type { Tools } from "../core/machine/turn.ts";
 import { speaks } from "../core/model/formats.ts";
 import type { Random } from "../core/model/primitives/random.ts";
-import { lookEveryMs } from "../core/model/profile.ts";
+import { inspectEveryMs } from "../core/model/profile.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -36,7 +36,7 @@ import type { SharedStore, Stored } from "./shared-store.ts";
 
 /** More wake-ups in a row without progress of the clock than any correct plan needs: a busy loop. */
 const spinsMax = 200;
-const inspectEvery = millis(lookEveryMs);
+const inspectEvery = millis(inspectEveryMs);
 /** `RestartSec` of its unit, and the start of a process. */
 export const restartAfter = millis(600);
 /** Of an agent that has run for long, on a quiet machine. */

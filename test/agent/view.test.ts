@@ -12,7 +12,7 @@ import {
   initialState,
   type SeenAgent,
 } from "../../src/core/machine/state.ts";
-import { lifeOf } from "../../src/core/model/life.ts";
+import { livenessOf } from "../../src/core/model/life.ts";
 import { type LeaseRecord, type MemberReport, recordKeys } from "../../src/core/model/record.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
@@ -155,7 +155,7 @@ test("what an agent said is told as past once its next word is overdue, long bef
     assert.deepEqual(since(1.5 * beatMs).remarks, [undefined, undefined, undefined]);
     const late = since(2.5 * beatMs);
     assert.deepEqual(
-      late.regions.map((region) => [region.agentAlive, lifeOf(region)]),
+      late.regions.map((region) => [region.agentAlive, livenessOf(region)]),
       [
         [true, "late"],
         [true, "late"],

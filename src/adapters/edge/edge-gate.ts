@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { urlOf } from "../../core/model/address.ts";
 import type { MemberName } from "../../core/model/id.ts";
-import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
+import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
@@ -80,14 +80,14 @@ export class EdgeGate implements Gate {
     return open;
   }
 
-  async sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionSight[]> {
+  async sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionInfo[]> {
     const edge = this.#edge;
     const listing =
       listings.get(edge) ??
       this.#client.call("GET", "/v1/sessions", undefined, signal).finally(() => listings.delete(edge));
     listings.set(edge, listing);
     const { status, body } = await listing;
-    const sessions = (body as Readonly<Record<MemberName, readonly SessionSight[]>>)[member];
+    const sessions = (body as Readonly<Record<MemberName, readonly SessionInfo[]>>)[member];
     if (status === 200 && sessions) return sessions;
     throw unexpected("question for its sessions", status, body);
   }

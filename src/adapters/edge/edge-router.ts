@@ -5,7 +5,7 @@ import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
-import type { Abilities, PlaneSight, TableMark, TrafficCounts } from "../../core/model/traffic/plane.ts";
+import type { Abilities, PlaneInspection, TableMark, TrafficCounts } from "../../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { firstVersion, type Speaks } from "../../core/model/version.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -55,7 +55,7 @@ export class EdgeRouter implements Router {
   }
 
   /** There is no drift: an edge always applies its table, and only a new table changes its routes. */
-  async look(signal: AbortSignal): Promise<PlaneSight> {
+  async look(signal: AbortSignal): Promise<PlaneInspection> {
     const { body } = await this.#client.call("GET", "/v1/state", undefined, signal);
     const {
       table,

@@ -16,7 +16,7 @@ import dns from "node:dns";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
-import type { Abilities, PlaneSight } from "../../core/model/traffic/plane.ts";
+import type { Abilities, PlaneInspection } from "../../core/model/traffic/plane.ts";
 import { loadFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -83,7 +83,7 @@ export class HaproxyRouter implements Router {
   }
 
   /** HAPROXY-2, without a correction. */
-  async look(signal: AbortSignal): Promise<PlaneSight> {
+  async look(signal: AbortSignal): Promise<PlaneInspection> {
     const kept = await this.#kept();
     // Without a table, this still checks that HAProxy answers.
     if (!kept) await this.#socket.ask("show info", signal);

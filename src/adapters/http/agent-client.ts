@@ -1,11 +1,11 @@
 /** The command line's client for an agent. It turns the agent's problems into errors that say what to do next. */
 
 import type {
-  LoginPlace,
   Me,
   OpenedSession,
   PeopleChange,
   PeopleView,
+  PublicProvider,
 } from "../../core/model/access/users.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
@@ -103,7 +103,7 @@ export class AgentClient {
     this.#call<{ readonly number: number; readonly token: string | null }>("POST", "/v1/people", change);
 
   /** Where people log in; null: there is no identity provider. Needs no token. */
-  readonly provider = () => this.#call<{ readonly provider: LoginPlace | null }>("GET", "/v1/login");
+  readonly provider = () => this.#call<{ readonly provider: PublicProvider | null }>("GET", "/v1/login");
 
   /** `body`: tokens of the provider, or its answer to the browser. */
   readonly login = (body: object) => this.#call<OpenedSession>("POST", "/v1/login", body, {}, outsideMs);

@@ -10,10 +10,10 @@ import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import {
   firstRotation,
-  type Makers,
   type Rotation,
+  type SecretGenerators,
+  type SecretMetadata,
   type SecretName,
-  type SecretSight,
   type SecretsContents,
   type SecretsRecord,
   type SignedTrust,
@@ -155,12 +155,12 @@ export class SecretsFolder implements Secrets {
     return revokedIn(revoked).filter(({ serial }) => !known.has(serial));
   }
 
-  sights(): readonly SecretSight[] {
+  sights(): readonly SecretMetadata[] {
     const { postgres, rotation, signingKey } = this.#read;
     const { app_b = "" } = postgres;
     const key = signingKey.derive("digests");
     const digestOf = (value: string) => createHmac("sha256", key).update(value).digest("hex");
-    const sightOf = (name: SecretName, file: string, digest: string): SecretSight => {
+    const sightOf = (name: SecretName, file: string, digest: string): SecretMetadata => {
       const madeAt = statSync(join(this.folder, file), { throwIfNoEntry: false })?.mtimeMs;
       const changedAt = rotation.changedAt[name] ?? (madeAt === undefined ? null : Math.round(madeAt));
       return { name, digest: digest.slice(0, 12), changedAt };
@@ -324,7 +324,7 @@ interface Read {
   };
 }
 
-const makers: Omit<Makers, "authority"> = {
+const makers: Omit<SecretGenerators, "authority"> = {
   password: makePassword,
   token: makeToken,
   signingKey: makeSigningKey,

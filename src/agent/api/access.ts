@@ -10,7 +10,7 @@
 import type { Context } from "hono";
 import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/auth/guardrails.ts";
 import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/auth/rules.ts";
-import { type Actor, nobody, type PeopleRecord, type Role } from "../../core/model/access/users.ts";
+import { type Actor, noUsers, type PeopleRecord, type Role } from "../../core/model/access/users.ts";
 import type { Access } from "../../features/auth/handlers.ts";
 import type { Identified } from "../../features/auth/people.ts";
 import type { AuditNote } from "../../ports/audit.ts";
@@ -25,7 +25,7 @@ import { sessionOf } from "./session-cookie.ts";
 /** Only the regions' shared token is valid, and allows everything. */
 export const openAccess: Access = {
   identify: () => ({ kind: "unknown", because: "the bearer token is not the agent's" }),
-  people: nobody,
+  people: noUsers,
   services: [],
   epochOf: () => 0,
   note: async () => undefined,

@@ -5,7 +5,7 @@
  */
 
 import type { RegionName } from "../../core/model/id.ts";
-import { entranceOf, isHarmless } from "../../core/model/journey.ts";
+import { httpEndpointOf, isReadOnlyCheck } from "../../core/model/journey.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Journey, Topology } from "../../core/model/topology.ts";
 import type { Prober } from "../../ports/prober.ts";
@@ -16,7 +16,7 @@ import { onSchedule } from "./schedule.ts";
 const everyDefaultMs: SpanMs = 5000;
 
 export function startJourneys(runtime: Runtime, topology: Topology, region: RegionName, prober: Prober) {
-  const entrance = entranceOf(topology, region);
+  const entrance = httpEndpointOf(topology, region);
   const planned = topology.services.flatMap((service) =>
     service.journeys.filter(isScheduled).map((journey) => ({ ...journey, service: service.name })),
   );
@@ -30,5 +30,5 @@ export function startJourneys(runtime: Runtime, topology: Topology, region: Regi
 
 /** JOURNEY-1. */
 function isScheduled(journey: Journey): boolean {
-  return journey.everyMs !== everyDefaultMs || isHarmless(journey);
+  return journey.everyMs !== everyDefaultMs || isReadOnlyCheck(journey);
 }

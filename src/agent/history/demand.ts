@@ -3,14 +3,14 @@
 import { z } from "zod";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
-import { lifeOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/life.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { DemandHour, DemandRecord } from "../../core/model/traffic/demand.ts";
 import { version } from "../../core/model/version.ts";
-import { edgesTendedIn } from "../../core/model/voters.ts";
+import { edgesManagedBy } from "../../core/model/voters.ts";
 import {
   type EdgeCounts,
   growthOf,
@@ -76,7 +76,7 @@ export function createDemand(
 ): Demand {
   const { store, clock, planes, members } = parts;
   // Every agent tends the edges of regions without one: the first region counts them.
-  const away = edgesTendedIn(topology, region).filter((edge) => hostOf(edge) !== region);
+  const away = edgesManagedBy(topology, region).filter((edge) => hostOf(edge) !== region);
   const others = new Set(hostsOf(topology)[0]?.name === region ? [] : away.map(({ name }) => name));
   // Not when it is first written, a minute later: what was proven meanwhile was proven with this.
   const runs = { version, topology: topology.digest, since: clock.wall() };
@@ -131,7 +131,7 @@ export function createDemand(
       const [before, now] = [last, await count()];
       last = now;
       if (before === null || now.at - before.at < countEveryMs / 2) return;
-      const gone = view().regions.filter((one) => lifeOf(one) === "silent" || one.drains?.length);
+      const gone = view().regions.filter((one) => livenessOf(one) === "silent" || one.drains?.length);
       const newest = {
         at: clock.wall(),
         ...(gone.length > 0 && { away: gone.map(({ name }) => name).join() }),

@@ -3,7 +3,7 @@
 import type { Command, MemberOp } from "../../core/machine/command.ts";
 import type { AgentEventBody, MemberOutcome } from "../../core/machine/event.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
-import { nearestEntrance } from "../../core/model/journey.ts";
+import { nearestHttpEndpoint } from "../../core/model/journey.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
@@ -180,7 +180,7 @@ export function createPerformer(options: PerformerOptions): Performer {
 
   const validate = async (id: number, dataStore: StoreName, timeoutMs: number) => {
     const problems: string[] = [];
-    const entrance = nearestEntrance(topology, self);
+    const entrance = nearestHttpEndpoint(topology, self);
     for (const service of topology.services) {
       if (!service.dataStores.includes(dataStore) || entrance === null) continue;
       for (const journey of service.journeys) {

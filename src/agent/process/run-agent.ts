@@ -22,7 +22,7 @@ import { timing } from "../../core/machine/timing.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
 import { version } from "../../core/model/version.ts";
-import { edgesTendedIn } from "../../core/model/voters.ts";
+import { edgesManagedBy } from "../../core/model/voters.ts";
 import { createAlarmLinks } from "../../features/alerts/links.ts";
 import { createAlarmPage } from "../../features/alerts/page.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
@@ -88,7 +88,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   let agent: Agent | null = null;
   const storeTimeoutMs = () =>
     agent?.state().timing.storeTimeoutMs ?? timing(topology.profile).storeTimeoutMs;
-  const edges = edgesTendedIn(topology, region);
+  const edges = edgesManagedBy(topology, region);
   const routers = (topology.routers ?? []).filter((router) => hostOf(router) === region);
   await prepareRouters(topology, routers, log);
   const gateEdge = edges.find((edge) => hostOf(edge) === region);

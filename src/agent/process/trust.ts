@@ -19,7 +19,7 @@ import { hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Edge, Member, Topology } from "../../core/model/topology.ts";
-import { edgesTendedIn } from "../../core/model/voters.ts";
+import { edgesManagedBy } from "../../core/model/voters.ts";
 import { type Connector, connectorTo } from "../../host/trust/connector.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import { agentOf } from "../../host/trust/identity.ts";
@@ -109,7 +109,7 @@ export class AgentTrust implements Certificates {
       if (!regions.has(name.replace(/^agent /, ""))) this.#others.delete(name);
     const secrets = this.#secrets;
     for (const { certifier } of this.#edges) void certifier.close();
-    this.#edges = edgesTendedIn(topology, this.#region).map((edge) => ({
+    this.#edges = edgesManagedBy(topology, this.#region).map((edge) => ({
       edge,
       certifier: new EdgeCertifier({
         admin: edge.admin,

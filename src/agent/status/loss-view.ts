@@ -1,7 +1,7 @@
 /** Writes that a failover has lost or could lose, as the status tells them. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import type { LossView, WritesAside } from "../../core/model/database/loss.ts";
+import type { DivergedWrites, LossView } from "../../core/model/database/loss.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
 import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
@@ -52,7 +52,7 @@ function lossesAway(
   });
 }
 
-function lossText(dataStore: StoreName, member: MemberName, aside: WritesAside): string {
+function lossText(dataStore: StoreName, member: MemberName, aside: DivergedWrites): string {
   const { transactions, from, to, tables, folder } = aside;
   const many = transactions === 1 ? "1 transaction" : `${transactions} transactions`;
   const where = tables.length === 0 ? "" : ` in ${describeNames(tables)}`;

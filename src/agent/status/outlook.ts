@@ -3,7 +3,7 @@
 import { assumptionsFor, type Fault, recoveryFrom } from "../../core/config/analysis/recovery.ts";
 import { hostIn } from "../../core/model/address.ts";
 import type { RegionName } from "../../core/model/id.ts";
-import { lifeOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/life.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import { fittedTo } from "../../core/model/profile.ts";
 import { copiesNeeded } from "../../core/model/promotion.ts";
@@ -89,7 +89,7 @@ export function outlookWithout(
 
 /** Its agent was heard once, and is silent. */
 function isLost({ regions }: StatusView, region: RegionName): boolean {
-  return regions.some((one) => one.name === region && lifeOf(one) === "silent");
+  return regions.some((one) => one.name === region && livenessOf(one) === "silent");
 }
 
 function ofStore(
@@ -249,7 +249,8 @@ function losesStore({ store }: Topology, view: StatusView, lost: readonly Region
   const isLeft = (url: string) => {
     const beside = hostViews(view).filter(({ agent }) => hostIn(agent) === hostIn(url));
     return (
-      beside.length === 0 || beside.some((host) => !lost.includes(host.region) && lifeOf(host) !== "silent")
+      beside.length === 0 ||
+      beside.some((host) => !lost.includes(host.region) && livenessOf(host) !== "silent")
     );
   };
   return store.endpoints.filter(isLeft).length < majorityOf(store.endpoints);

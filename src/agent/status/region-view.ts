@@ -5,7 +5,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
-import { lifeOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/life.ts";
 import { scopeOf } from "../../core/model/scope.ts";
 import type { HostView, RegionView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -45,7 +45,7 @@ export function viewRegion(
     zone: host.zone,
     ...viewDrains(state, region.name, scopeOf({ region: region.name, hostName: host.name })),
   }));
-  const rank = (host: HostView) => ["heard", "late", "hidden", "silent", "new"].indexOf(lifeOf(host));
+  const rank = (host: HostView) => ["heard", "late", "hidden", "silent", "new"].indexOf(livenessOf(host));
   const {
     region: _region,
     zone: _zone,

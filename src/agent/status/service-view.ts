@@ -3,7 +3,7 @@
 import type { AgentState } from "../../core/machine/state.ts";
 import {
   type DataStoreView,
-  isUnled,
+  lacksPrimary,
   type RegionView,
   type ServiceView,
   type StatusView,
@@ -19,7 +19,7 @@ export function viewServices(
 ): readonly ServiceView[] {
   const { topology, routing, levels } = state;
   const watchers = regions.filter(({ agentAlive }) => agentAlive);
-  const withoutPrimary = stores.filter(isUnled);
+  const withoutPrimary = stores.filter(lacksPrimary);
   const placementOf = placementViews(state);
   return topology.services.map((service) => {
     const placement = placementOf(service);

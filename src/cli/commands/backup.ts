@@ -17,7 +17,7 @@ import {
 import { backupTls } from "../../agent/process/backup-tls.ts";
 import type { Verdict } from "../../core/config/analysis/fit.ts";
 import { fitBackups } from "../../core/config/analysis/fit-backups.ts";
-import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
+import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";
 import { severityOf } from "../../core/model/diagnostic-json.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
@@ -301,7 +301,7 @@ async function note(folder: string, line: object): Promise<void> {
   if (journal.dropped > 0) say(`cannot write the journal ${folder}/journal.jsonl: ${journal.problem}`);
 }
 
-function describeTest(backup: KeptBackup, result: BackupTest, paint: Paint): string {
+function describeTest(backup: StoredBackup, result: BackupTest, paint: Paint): string {
   const took = describeSpan(result.tookMs);
   if (result.outcome === "failed")
     return [
@@ -330,7 +330,7 @@ function indented(rows: readonly (readonly string[])[]): string {
 
 function table(
   title: string,
-  backups: readonly KeptBackup[],
+  backups: readonly StoredBackup[],
   readiness: Verdict | null,
   now: number,
   paint: Paint,

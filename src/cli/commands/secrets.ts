@@ -5,7 +5,7 @@ import { Argument, type Command } from "commander";
 import { SecretsFolder } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import {
-  retiredByPeople,
+  manuallyRetired,
   roleOf,
   type SecretName,
   type SecretsBody,
@@ -58,7 +58,7 @@ export function register(program: Command): void {
     .action((name: string, options: ChangeOptions) => change("rotate", secretOf(name), options));
   agentCommand(secrets, "retire")
     .description("stop accepting the old secret after a rotation, once no client uses it")
-    .addArgument(new Argument("<secret>", `a role of the topology, or one of: ${retiredByPeople.join(", ")}`))
+    .addArgument(new Argument("<secret>", `a role of the topology, or one of: ${manuallyRetired.join(", ")}`))
     .option("--no-wait", "do not wait until all regions refuse the old secret")
     .option("--force", "retire it even if clients still use it. Open sessions stay; the next login fails")
     .action((name: string, options: ChangeOptions) => change("retire", secretOf(name), options));
@@ -149,13 +149,13 @@ export async function change(
 function requireChangeable(act: SecretsBody["act"], name: SecretName, survey: Survey): void {
   const role = roleOf(name);
   if (role === null) {
-    if (act === "rotate" || retiredByPeople.some((one) => one === name)) return;
+    if (act === "rotate" || manuallyRetired.some((one) => one === name)) return;
     fail(`${name} has no old password to retire: only agents use it`, exit.invalid);
   }
   const old = survey.find(({ view }) => view !== null && view.roles === undefined);
   if (old) fail(`the agent of ${old.region} cannot change ${role}: update it`, exit.refused);
   const roles = [...new Set(survey.flatMap(({ view }) => Object.keys(view?.roles ?? {})))];
-  const names = [...(act === "rotate" ? secretNames : retiredByPeople), ...roles].join(", ");
+  const names = [...(act === "rotate" ? secretNames : manuallyRetired), ...roles].join(", ");
   if (!roles.includes(role)) fail(`there is no secret ${role}; there is: ${names}`, exit.invalid);
 }
 

@@ -1,7 +1,7 @@
 /** `holdfast sessions`: list the clients behind PostgreSQL's sessions, which pg_stat_activity shows with the gate's address. */
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import type { MemberSessions, SessionSight } from "../../core/model/session.ts";
+import type { MemberSessions, SessionInfo } from "../../core/model/session.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { columns } from "../output/columns.ts";
@@ -55,7 +55,7 @@ function render(regions: readonly RegionSessions[]): string {
   return `${shown}${silent.join("")}`;
 }
 
-function rowOf(member: string, { backendPid, address, region, busy, forMs }: SessionSight): string[] {
+function rowOf(member: string, { backendPid, address, region, busy, forMs }: SessionInfo): string[] {
   const state = backendPid === null ? "waits" : busy ? "busy" : "idle";
   const pid = backendPid === null ? "-" : String(backendPid);
   return [pid, member, address, region ?? "-", state, `${Math.round(forMs / 1000)} s`];

@@ -1,9 +1,9 @@
 /** What a container that was told to stop does next. Maintenance is the turn that hosts of all clusters take, one at a time. */
 import {
-  awaitedThere,
-  ledIn,
   maintenanceOf,
   needsFor,
+  primariesIn,
+  quorumStandbysIn,
   scopesInMaintenance,
 } from "../../core/model/needed.ts";
 import type { Scope } from "../../core/model/scope.ts";
@@ -31,11 +31,11 @@ export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boole
     if (view.requests.some(({ why }) => why === restartMarker)) return wait("a primary is moving");
     if (!need && !isInMaintenance) return { kind: "begin" };
   }
-  const led = ledIn(view, scope).find(({ members }) => members.length > 1);
+  const led = primariesIn(view, scope).find(({ members }) => members.length > 1);
   if (led && (isUrgent || !need)) return { kind: "switchover", dataStore: led.name };
   if (need) return wait(`without this host, ${need.because}`);
   // Commits keep waiting for the only standby, also in maintenance.
-  const [awaited] = isInMaintenance && needs.length === 0 ? awaitedThere(view, scope) : [];
+  const [awaited] = isInMaintenance && needs.length === 0 ? quorumStandbysIn(view, scope) : [];
   return awaited ? wait(awaited.because) : { kind: "stop", because: "the handover is complete" };
 }
 

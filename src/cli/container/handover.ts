@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { maintenanceOf, whyNotBack } from "../../core/model/needed.ts";
+import { maintenanceOf, notReadyReason } from "../../core/model/needed.ts";
 import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -125,7 +125,7 @@ export async function resume({ connection, host, log }: Handover, signal: AbortS
     if (!view?.routing) continue;
     const scope = scopeFor(view, host);
     // A service may have no instance here, such as in a standby region.
-    if (whyNotBack({ ...view, services: [] }, scope) !== "") continue;
+    if (notReadyReason({ ...view, services: [] }, scope) !== "") continue;
     if (!isRestarting(view, scope) || signal.aborted) return;
     if ((await orNotYet(order(connection, scope, endMaintenance))) === null) continue;
     log(`the maintenance of ${scope} has ended`);

@@ -2,10 +2,10 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import * as oidc from "openid-client";
-import type { LoginPlace } from "../../core/model/access/users.ts";
+import type { PublicProvider } from "../../core/model/access/users.ts";
 import { findProvider, type LoginSecrets } from "../../features/auth/browser-login.ts";
 
-export interface ProviderLogin extends LoginPlace {
+export interface ProviderLogin extends PublicProvider {
   /** `code`: for terminals without a browser. `browser`: it has to run on this machine. null: what the provider offers, in this order. */
   readonly how: "code" | "browser" | null;
   readonly say: (text: string) => void;

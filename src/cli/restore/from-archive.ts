@@ -18,7 +18,7 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
+import { type ArchivePlace, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
 import { regionOf } from "../setup/host.ts";
 import { statusOf } from "../status-of.ts";
 import { fileFor } from "../topology/topology-file.ts";
@@ -51,7 +51,7 @@ export async function choose(job: RestoreJob) {
 /** A folder of another region may be mounted on this host too, or have been copied to it. */
 export const isMounted = (place: ArchivePlace, store: DataStore, here: RegionName) =>
   place.to.kind === "folder" &&
-  !hasNamesakeIn(here, place, store) &&
+  !hasSameLocalPath(here, place, store) &&
   existsSync(join(place.to.path, store.name));
 
 /** null: this host was set up for no region. */

@@ -2,8 +2,8 @@
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   roleOf,
+  type SecretMetadata,
   type SecretName,
-  type SecretSight,
   type SecretsView,
   secondOf,
   secretNames,
@@ -71,7 +71,7 @@ export function groupsOf(survey: Survey, name: SecretName): readonly (readonly s
   return [...groups.values()];
 }
 
-function sightOf(view: SecretsView | null, name: SecretName): SecretSight | undefined {
+function sightOf(view: SecretsView | null, name: SecretName): SecretMetadata | undefined {
   return view?.secrets.find((sight) => sight.name === name);
 }
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { knock } from "../../adapters/adapters.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
-import { lifeOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/life.ts";
 import { copiesOf, hostViews, type StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { complain, exit } from "../exit.ts";
@@ -98,7 +98,7 @@ function reportJoined(view: View, down: readonly string[]): void {
   for (const host of hostViews(view).filter(({ name }) => down.includes(name)))
     say(
       "next",
-      lifeOf(host) === "new"
+      livenessOf(host) === "new"
         ? `${host.name} must join too: run the command that was printed for it there`
         : `${host.name} has joined, but its agent is down: start it`,
     );

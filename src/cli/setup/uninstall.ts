@@ -4,7 +4,7 @@ import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endForGood } from "../../adapters/adapters.ts";
 import { hasOwnEtcd } from "../../agent/process/own-member.ts";
-import { isAlive, ledIn, needsFor } from "../../core/model/needed.ts";
+import { isAlive, needsFor, primariesIn } from "../../core/model/needed.ts";
 import { hostScope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -120,7 +120,7 @@ function firstSteps(view: StatusView, region: string, needs: readonly string[]):
   return [
     ...needs.map((because) => `without --force nothing would end, since this host is needed: ${because}`),
     ...(needs.length > 0 ? ["with --force:"] : []),
-    ...ledIn(view, hostScope(view, region)).map(
+    ...primariesIn(view, hostScope(view, region)).map(
       ({ name }) => `move    ${name}: to another host, if one can take over`,
     ),
   ];
@@ -169,7 +169,7 @@ async function handOver(
 ): Promise<readonly string[]> {
   const { token } = filesIn(configDir);
   const needs: string[] = [];
-  const led = ledIn(view, hostScope(view, region));
+  const led = primariesIn(view, hostScope(view, region));
   const connection =
     led.length === 0 ? null : await orComplain(() => connect({ topology: file, tokenFile: token }));
   if (connection === null) return needs;

@@ -3,7 +3,7 @@
 import { describeArchive } from "../../core/model/archive-text.ts";
 import { howToSettle } from "../../core/model/database/loss.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { heardOf } from "../../core/model/life.ts";
+import { reportingRegions } from "../../core/model/life.ts";
 import { describeSize, describeSpan, formatDuration } from "../../core/model/primitives/describe.ts";
 import { memberDiagnostics } from "../../core/model/remark.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../core/model/status.ts";
@@ -23,7 +23,7 @@ const header = ["MEMBER", "DATA STORE", "REGION", "STATE", "EPOCH", "REPLICATION
 
 export function memberTable(view: StatusView, paint: Paint): readonly string[] {
   // What a silent agent last reported of its member may be outdated.
-  const heard = heardOf(hostViews(view));
+  const heard = reportingRegions(hostViews(view));
   const rows = view.dataStores.flatMap(({ name, members, walCopy }) => [
     ...members.map((member) => memberRow(name, member, heard.includes(hostOf(member)), view, paint)),
     ...(walCopy ? [walCopyRow(name, walCopy, heard.includes(hostOf(walCopy)), paint)] : []),

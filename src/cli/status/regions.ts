@@ -1,6 +1,6 @@
 /** The regions in `holdfast status`: their agents, drains, links and certificates. */
 
-import { lifeOf, livingOf } from "../../core/model/life.ts";
+import { livenessOf, livingOf } from "../../core/model/life.ts";
 import { isInMaintenance } from "../../core/model/needed.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { scopeViews } from "../../core/model/scope.ts";
@@ -33,7 +33,7 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
       drains.map((drain) => `${name}: ${tellDrain(drain)}`),
     ),
     ...hostViews(view)
-      .filter((region) => lifeOf(region) === "silent" && !isInMaintenance(region))
+      .filter((region) => livenessOf(region) === "silent" && !isInMaintenance(region))
       .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) => tellAwaits(name, process, fields)),
@@ -71,7 +71,7 @@ function certificateLines({ certificates = [], revocationLists = [] }: StatusVie
 }
 
 function markOf(region: RegionView, paint: Paint): string {
-  const life = lifeOf(region);
+  const life = livenessOf(region);
   if (life === "none") return paint("dim", "-");
   if (life === "heard") return paint("green", "●");
   return life === "late" || life === "hidden" ? paint("dim", "?") : paint("red", "×");
@@ -79,7 +79,7 @@ function markOf(region: RegionView, paint: Paint): string {
 
 /** The agent of a region and what it observes. The last observations of a silent agent are outdated and not shown. */
 function tellAgent(region: RegionView): string {
-  const life = lifeOf(region);
+  const life = livenessOf(region);
   if (life === "none") return "no agent, no vote";
   if (life === "hidden") return "agent unknown, because the control store does not respond";
   if (life === "new") return "agent never started";

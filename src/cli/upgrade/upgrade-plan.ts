@@ -4,7 +4,7 @@
  * - UPGRADE-1. A host that is half upgraded comes first, then those that lead nothing, in the order of the topology, and the leading one last.
  * - UPGRADE-2. A host is restarted only while the others have every copy and every vote that they need.
  */
-import { isInMaintenance, ledIn, needsFor } from "../../core/model/needed.ts";
+import { isInMaintenance, needsFor, primariesIn } from "../../core/model/needed.ts";
 import { hostScope, type Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -46,7 +46,7 @@ export function planUpgrade(
     const state =
       versions.agent === null ? "unknown" : done === all.length ? "upgraded" : done > 0 ? "half" : "outdated";
     const scope = hostScope(view, name);
-    const leads = ledIn(view, scope).map((store) => store.name);
+    const leads = primariesIn(view, scope).map((store) => store.name);
     return { ...versions, ...(scope !== name && { scope }), state, leads, isSilent: !agentAlive };
   });
   // No other one can be spared while people work on it.

@@ -3,7 +3,7 @@
 import { hostNamed, hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import { type Edge, type Topology, tcpRoutesAt, tendsZone } from "../model/topology.ts";
+import { type Edge, managesZone, type Topology, tcpRoutesAt } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import { lint } from "./analysis/lint.ts";
 import { assumptionsFor, recoveryFrom } from "./analysis/recovery.ts";
@@ -185,7 +185,7 @@ function actOf(before: unknown, after: unknown): ProcessChange["act"] | null {
  */
 function edgePart(topology: Topology, { tcp, tcpReads = {}, ...edge }: Edge): unknown {
   const hasGates = gateEdgeOf(topology, hostOf(edge))?.name === edge.name;
-  const zones = (topology.dnsZones ?? []).filter((zone) => tendsZone(zone, edge.name));
+  const zones = (topology.dnsZones ?? []).filter((zone) => managesZone(zone, edge.name));
   const gates = hasGates
     ? membersOf(topology, hostOf(edge)).map(({ name, gate, address }) => ({ name, gate, address }))
     : [];

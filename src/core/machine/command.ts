@@ -5,7 +5,7 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../model/id.ts";
-import type { AgentRecord, LeaseRecord, RequestRecord, TimelineFork, ToldReport } from "../model/record.ts";
+import type { AgentRecord, DirectReport, LeaseRecord, RequestRecord, TimelineFork } from "../model/record.ts";
 import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import type { NextPrimary } from "../model/session.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -94,7 +94,7 @@ export type Command =
       readonly kind: "tell-seal";
       readonly regions: readonly RegionName[];
       readonly member: MemberName;
-      readonly told: ToldReport;
+      readonly told: DirectReport;
       readonly timeoutMs: SpanMs;
     }
   /** Run the synthetic checks of the services that write to `dataStore`. Yields `validated`. */

@@ -10,17 +10,17 @@ import type { RegionName } from "../model/id.ts";
 import type { Scope } from "../model/scope.ts";
 import type { Service } from "../model/topology.ts";
 import { shortage } from "../model/traffic/capacity.ts";
-import { type Drain, keptShare, standingDrain, standingTrial, type Trial } from "../model/traffic/drain.ts";
+import { activeDrain, activeTrial, type Drain, keptShare, type Trial } from "../model/traffic/drain.ts";
 import type { AgentState } from "./state.ts";
 
 type Known = Pick<AgentState, "topology" | "routing" | "drains">;
 
 export function drainsOf({ drains = {} }: Pick<AgentState, "drains">): readonly Drain[] {
-  return Object.values(drains).flatMap(({ record }) => standingDrain(record) ?? []);
+  return Object.values(drains).flatMap(({ record }) => activeDrain(record) ?? []);
 }
 
 export function trialsOf({ drains = {} }: Pick<AgentState, "drains">): readonly Trial[] {
-  return Object.values(drains).flatMap(({ record }) => standingTrial(record) ?? []);
+  return Object.values(drains).flatMap(({ record }) => activeTrial(record) ?? []);
 }
 
 /** Regions that are drained as a whole, and hosts in maintenance. */
@@ -35,7 +35,7 @@ export function drainedRegions(state: Pick<AgentState, "drains">): ReadonlySet<S
 export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
-      record.order.maintenance && standingDrain(record) ? [record.region] : [],
+      record.order.maintenance && activeDrain(record) ? [record.region] : [],
     ),
   );
 }
@@ -44,7 +44,7 @@ export function regionsInMaintenance({ drains = {} }: Pick<AgentState, "drains">
 export function regionsExcludedFromQuorum({ drains = {} }: Pick<AgentState, "drains">): ReadonlySet<Scope> {
   return new Set(
     Object.values(drains).flatMap(({ record }) =>
-      record.order.maintenance?.alone && standingDrain(record) ? [record.region] : [],
+      record.order.maintenance?.alone && activeDrain(record) ? [record.region] : [],
     ),
   );
 }

@@ -5,7 +5,7 @@ import type { Lsn } from "../model/database/lsn.ts";
 import type { FeatureLevel, Neighbours } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import type { AgentRecord, LeaseRecord, RequestRecord, TimelineFork, ToldReport } from "../model/record.ts";
+import type { AgentRecord, DirectReport, LeaseRecord, RequestRecord, TimelineFork } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
 import type { LossyLinks } from "../model/status.ts";
 import type { InstantMs, WallMs } from "../model/time.ts";
@@ -63,7 +63,7 @@ export type AgentEventBody =
       readonly because: string;
     }
   /** Another agent reports directly that its standby is sealed, or that its primary has stopped (FOLLOWER-6). */
-  | { readonly kind: "seal-told"; readonly member: MemberName; readonly told: ToldReport }
+  | { readonly kind: "seal-told"; readonly member: MemberName; readonly told: DirectReport }
   /**
    * Changed health observations, by target (`service/region`). `unlisted` is set once the agent has probed every target, and
    * means that targets it never reported are up.

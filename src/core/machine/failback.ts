@@ -15,7 +15,7 @@ import { hostOf } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { lacksGate, lacksGateText } from "../model/remark.ts";
 import { isInAnyScope } from "../model/scope.ts";
-import { returnsAlone } from "../model/status.ts";
+import { failbackWaitText } from "../model/status.ts";
 import { publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
@@ -45,7 +45,7 @@ export function dueFailback(
   if (home.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
   const trouble = whyDegraded(turn, draft, record, home);
   if (trouble !== "") {
-    draft.holding = `${home.name} ${returnsAlone} for ${failback.stableForMs / 1000} s: ${trouble}`;
+    draft.holding = `${home.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${trouble}`;
     if (tenure.calmSince !== null) patchTenure(draft, { calmSince: null });
     return null;
   }
@@ -53,7 +53,7 @@ export function dueFailback(
   if (tenure.calmSince === null) patchTenure(draft, { calmSince });
   const dueAt = calmSince + failback.stableForMs;
   if (turn.at < dueAt) {
-    draft.holding = `${home.name} ${returnsAlone} for ${failback.stableForMs / 1000} s`;
+    draft.holding = `${home.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
     wakeBy(draft, dueAt);
     return null;
   }

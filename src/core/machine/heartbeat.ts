@@ -8,11 +8,11 @@ import type { MemberInspection } from "../model/inspection.ts";
 import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
-import { edgesTendedIn } from "../model/voters.ts";
+import { edgesManagedBy } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
+import { reportedObservations } from "./observations.ts";
 import { ownReport } from "./reports.ts";
 import { touchDistances } from "./routing.ts";
-import { reportedObservations } from "./observations.ts";
 import { nextId, type Transition } from "./turn.ts";
 
 export function advanceOwnRecord(turn: Transition): void {
@@ -140,7 +140,7 @@ const storeStepMs = 40;
 
 function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
   const { speaks, neighbours = {}, silentPlanes, roundTripMs, self, topology } = turn.state;
-  const edges = edgesTendedIn(topology, self).map(({ name }) => name);
+  const edges = edgesManagedBy(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const unledMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};

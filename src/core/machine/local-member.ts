@@ -15,7 +15,7 @@ import { completeReseed } from "./reseed.ts";
 import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import type { Local } from "./state.ts";
-import { repeatPreparation, handlePrimaryRestart, handleStepOutcome } from "./switchover.ts";
+import { handlePrimaryRestart, handleStepOutcome, repeatPreparation } from "./switchover.ts";
 import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
 
 export function handleInspection(

@@ -38,8 +38,9 @@ import { initialQuorum } from "./initial-quorum.ts";
 import { handleExtensionRequest, handleExtensionResponse } from "./lease-extension.ts";
 import { confirmTimedOutWrite, handleLeaseOutcome } from "./lease-write.ts";
 import { handleInspection, handleMemberOutcome } from "./local-member.ts";
+import { observationsDiffer, recordObservations } from "./observations.ts";
 import { rememberPublication } from "./publication.ts";
-import { handleDirectReport, reportOf, handleStopReport } from "./reports.ts";
+import { handleDirectReport, handleStopReport, reportOf } from "./reports.ts";
 import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
   advanceRouting,
@@ -54,7 +55,6 @@ import {
   touchHealth,
   touchRouting,
 } from "./routing.ts";
-import { observationsDiffer, recordObservations } from "./observations.ts";
 import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
 import {

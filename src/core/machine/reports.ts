@@ -13,13 +13,13 @@
 import { hostOf } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
-import type { MemberReport, ToldReport } from "../model/record.ts";
+import type { DirectReport, MemberReport } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { copiesIn } from "../model/topology.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
-export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: ToldReport["ended"]): void {
+export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: DirectReport["ended"]): void {
   const report = ownReport(draft);
   if (!draft.member || !report) return;
   const others = copiesIn(draft.dataStore).filter(({ name }) => name !== draft.member);
@@ -33,11 +33,11 @@ export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: Tol
   });
 }
 
-export function handleDirectReport(turn: Transition, member: string, told: ToldReport): void {
+export function handleDirectReport(turn: Transition, member: string, told: DirectReport): void {
   if (told.report.seal !== null) turn.state.told = { ...turn.state.told, [member]: told };
 }
 
-export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: ToldReport): void {
+export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: DirectReport): void {
   if (ended && draft.dataStore.members.some(({ name }) => name === member))
     draft.toldEnd = { boot, ...ended };
 }

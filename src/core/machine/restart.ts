@@ -6,7 +6,7 @@
  * failover the next holder continues from the request. Restarting a member twice is harmless.
  */
 
-import { decideRestart, describeMember, membersToRestart, describeSkipped } from "../decide/restart.ts";
+import { decideRestart, describeMember, describeSkipped, membersToRestart } from "../decide/restart.ts";
 import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";

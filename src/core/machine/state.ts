@@ -29,10 +29,10 @@ import type { MemberInspection } from "../model/inspection.ts";
 import type {
   AgentRecord,
   CopyRef,
+  DirectReport,
   LeaseRecord,
   RequestRecord,
   TimelineFork,
-  ToldReport,
 } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
 import type { LossyLinks } from "../model/status.ts";
@@ -82,7 +82,7 @@ export interface AgentState {
   /** Absent until an agent has stored it. */
   readonly featureLevel?: Readers["featureLevel"];
   /** Direct reports of other agents about their sealed members (REPORT-1). */
-  readonly told: Readonly<Record<MemberName, ToldReport>>;
+  readonly told: Readonly<Record<MemberName, DirectReport>>;
   readonly requests: Readonly<Record<string, SeenRequest>>;
   /** Degradation levels that operators have set. Only the routing table uses them. */
   readonly levels: Readonly<Record<ServiceName, SeenLevel>>;

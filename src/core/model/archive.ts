@@ -46,13 +46,13 @@ export interface ArchiveRecord {
   /** Set if the destination causes `problem`, rather than a member or an unknown cause. */
   readonly isPlaceFault?: true | undefined;
   /** Why the last base backup or restore test could not run. */
-  readonly undone?: Undone | undefined;
+  readonly undone?: FailedArchiveTask | undefined;
   /** Set if the destination ignores conditional writes, and overwrites existing objects. */
   readonly replaces?: true | undefined;
   /** WAL that was removed before or after it was archived. Recovery from an earlier backup cannot pass this gap. */
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
   /** The oldest base backup and the newest. Absent: none is known. */
-  readonly backups?: { readonly first: BackupSight; readonly last: BackupSight } | undefined;
+  readonly backups?: { readonly first: BackupSummary; readonly last: BackupSummary } | undefined;
   /** What could be restored before each of the last changes of the major version, the oldest first. */
   readonly earlier?: readonly RestoreRange[] | undefined;
   /** Marker transactions, oldest first. */
@@ -90,7 +90,7 @@ export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
   readonly unopenedUntil?: WallMs | undefined;
 }
 
-export type BackupSight = Pick<ArchivedBackup, "name" | "takenAt" | "endedAt" | "bytes" | "end">;
+export type BackupSummary = Pick<ArchivedBackup, "name" | "takenAt" | "endedAt" | "bytes" | "end">;
 
 /** A marker transaction, by which a restore test verifies its recovery point. */
 export interface ArchiveMark {
@@ -114,7 +114,7 @@ export interface ArchiveProof {
   readonly rows: number;
 }
 
-export interface Undone {
+export interface FailedArchiveTask {
   readonly kind: "back-up" | "prove";
   readonly text: string;
 }
@@ -189,7 +189,7 @@ export interface ArchiveView {
   /** See `ArchiveRecord`. */
   readonly isPlaceFault?: true;
   /** Why the last base backup or restore test could not run. */
-  readonly undone?: Undone;
+  readonly undone?: FailedArchiveTask;
   /** Which part of the archive no listed key opens, and the fix. Absent: none. */
   readonly keyless?: string;
   /** A note for operators about the destination itself. */

@@ -5,10 +5,10 @@ import { hostOf, regionOfHost } from "./hosts.ts";
 import type { HostName } from "./id.ts";
 import type { Edge, Journey, Topology } from "./topology.ts";
 
-type Entrance = { readonly edge: Edge; readonly url: string } | null;
+type HttpEndpoint = { readonly edge: Edge; readonly url: string } | null;
 
 /** The HTTP endpoint of this host's edge, or null if it has none. */
-export function entranceOf({ edges }: Topology, host: HostName): Entrance {
+export function httpEndpointOf({ edges }: Topology, host: HostName): HttpEndpoint {
   const edge = edges.find((one) => one.http !== null && hostOf(one) === host);
   if (!edge?.http) return null;
   // If the edge listens on every address, use the host of its admin address.
@@ -17,15 +17,15 @@ export function entranceOf({ edges }: Topology, host: HostName): Entrance {
 }
 
 /** A host without an edge, such as a witness, uses one in its region, or else in the first region that has one. */
-export function nearestEntrance(topology: Topology, host: HostName): Entrance {
+export function nearestHttpEndpoint(topology: Topology, host: HostName): HttpEndpoint {
   const regions = [regionOfHost(topology, host), ...topology.regions.map(({ name }) => name)];
   const others = regions.flatMap((name) =>
     topology.edges.filter(({ region }) => region === name).map(hostOf),
   );
-  return [host, ...others].map((name) => entranceOf(topology, name)).find(Boolean) ?? null;
+  return [host, ...others].map((name) => httpEndpointOf(topology, name)).find(Boolean) ?? null;
 }
 
 /** Whether the check uses only safe HTTP methods. */
-export function isHarmless({ steps }: Journey): boolean {
+export function isReadOnlyCheck({ steps }: Journey): boolean {
   return steps.every(({ method }) => ["GET", "HEAD", "OPTIONS"].includes(method.toUpperCase()));
 }

@@ -10,28 +10,28 @@ import type { RegionView } from "./status.ts";
  * - `new`: it has never sent a heartbeat.
  * - `none`: the region serves without an agent.
  */
-export type Life = "heard" | "late" | "silent" | "hidden" | "new" | "none";
+export type Liveness = "heard" | "late" | "silent" | "hidden" | "new" | "none";
 
 /**
  * Regions whose agent counts as running. `agentAlive` alone stays true until the lease expires, long after the agent is
  * reported down.
  */
 export function livingOf(regions: readonly RegionView[]): readonly RegionName[] {
-  return regions.flatMap((one) => (one.agentAlive && lifeOf(one) !== "silent" ? [one.name] : []));
+  return regions.flatMap((one) => (one.agentAlive && livenessOf(one) !== "silent" ? [one.name] : []));
 }
 
-export function heardOf(regions: readonly RegionView[]): readonly RegionName[] {
-  return regions.flatMap((one) => (lifeOf(one) === "heard" ? [one.name] : []));
+export function reportingRegions(regions: readonly RegionView[]): readonly RegionName[] {
+  return regions.flatMap((one) => (livenessOf(one) === "heard" ? [one.name] : []));
 }
 
-export function lifeOf({
+export function livenessOf({
   agentAlive,
   hasAgent,
   isHidden,
   isGone,
   isLate,
   beatMsAgo,
-}: Pick<RegionView, "agentAlive" | "hasAgent" | "isHidden" | "isGone" | "isLate" | "beatMsAgo">): Life {
+}: Pick<RegionView, "agentAlive" | "hasAgent" | "isHidden" | "isGone" | "isLate" | "beatMsAgo">): Liveness {
   if (hasAgent === false) return "none";
   if (isHidden) return "hidden";
   if (beatMsAgo === null) return "new";

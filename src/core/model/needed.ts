@@ -25,7 +25,7 @@ export interface Need {
 
 type Known = Pick<StatusView, "dataStores" | "regions">;
 
-/** Lists what prevents a shutdown of the scope. Traffic is checked separately, by `servedThere`. */
+/** Lists what prevents a shutdown of the scope. Traffic is checked separately, by `servicesIn`. */
 export function needsFor(view: Known, scope: Scope): readonly Need[] {
   const worked = scopesInMaintenance(view).filter((other) => other !== scope);
   const away = new Set([scope, ...worked]);
@@ -81,14 +81,14 @@ export function isUnserved(store: DataStoreView, { dataStores }: Pick<StatusView
 }
 
 /** Data stores that are primary in the scope, and must be switched over before its hosts are switched off. */
-export function ledIn({ dataStores }: Pick<StatusView, "dataStores">, scope: Scope) {
+export function primariesIn({ dataStores }: Pick<StatusView, "dataStores">, scope: Scope) {
   return dataStores.filter(
     ({ primary, partOf }) => primary && isInScope(scope, primary) && partOf === undefined,
   );
 }
 
 /** Returns why maintenance elsewhere leaves a primary in the scope without a switchover target, or an empty string. */
-export function whyNowhere({ dataStores, regions }: Known, scope: Scope): string {
+export function whyNoSwitchoverTarget({ dataStores, regions }: Known, scope: Scope): string {
   const worked = scopesInMaintenance({ regions });
   for (const { name, primary, members } of dataStores) {
     const others = new Set(
@@ -104,7 +104,7 @@ export function whyNowhere({ dataStores, regions }: Known, scope: Scope): string
 }
 
 /** Services that get requests in the region. */
-export function servedThere({ services }: Pick<StatusView, "services">, scope: Scope): readonly string[] {
+export function servicesIn({ services }: Pick<StatusView, "services">, scope: Scope): readonly string[] {
   return services.filter(({ targets }) => targets.includes(scope)).map(({ name }) => name);
 }
 
@@ -161,7 +161,10 @@ function needOf(
 }
 
 /** Standbys in the scope that are still in the commit quorum. Shutting them down would briefly prevent a failover. */
-export function awaitedThere({ dataStores }: Pick<StatusView, "dataStores">, scope: Scope): readonly Need[] {
+export function quorumStandbysIn(
+  { dataStores }: Pick<StatusView, "dataStores">,
+  scope: Scope,
+): readonly Need[] {
   // Asynchronous standbys stay published while they are down.
   const waiting = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
   return waiting.flatMap((store) =>
@@ -172,7 +175,7 @@ export function awaitedThere({ dataStores }: Pick<StatusView, "dataStores">, sco
 }
 
 /** Returns why the scope is not ready to leave maintenance, or an empty string. */
-export function whyNotBack(view: StatusView, scope: Scope): string {
+export function notReadyReason(view: StatusView, scope: Scope): string {
   if (!isAlive(view, scope)) return `the agent of ${scope} is silent`;
   const still = new Set(scopesInMaintenance(view).filter((other) => other !== scope && isHostScope(other)));
   for (const copy of view.dataStores.flatMap(copiesOf))

@@ -49,7 +49,7 @@ export interface AlarmRecord {
   /** null: it is open. */
   readonly closedAt: WallMs | null;
   /** The last notification to each notifier. */
-  readonly told: Readonly<Record<NotifierName, ToldNotice>>;
+  readonly told: Readonly<Record<NotifierName, SentNotification>>;
 }
 
 export interface Acknowledgement {
@@ -72,7 +72,7 @@ export interface AlarmCondition {
     | undefined;
 }
 
-export interface ToldNotice {
+export interface SentNotification {
   /** Counts this alert's notifications to this notifier, from 1. It is part of the ID by which receivers deduplicate. */
   readonly number: number;
   readonly about: Notice["about"];

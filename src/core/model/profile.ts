@@ -72,4 +72,4 @@ export function etcdAttemptMs(tryMs: SpanMs): SpanMs {
 }
 
 /** The interval between an agent's inspections of PostgreSQL, which bounds the time to detect a crash. */
-export const lookEveryMs: SpanMs = 100;
+export const inspectEveryMs: SpanMs = 100;

@@ -5,7 +5,7 @@
 
 import type { Ask } from "./ask.ts";
 import type { SharedReport } from "./database/active-active.ts";
-import type { WritesAside } from "./database/loss.ts";
+import type { DivergedWrites } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { ConnectionCount, CoupledReport, EarlyCommits, PendingSetting } from "./database/postgres.ts";
 import type { StorageMove, StorageReport } from "./database/storage.ts";
@@ -148,7 +148,7 @@ export interface Handover {
 }
 
 /** A member's report that one agent sends directly to another, bypassing the control store. */
-export interface ToldReport {
+export interface DirectReport {
   /** The sender's process and last heartbeat. A stored record with another `boot` or a higher `beat` supersedes this report. */
   readonly boot: string;
   readonly beat: number;
@@ -236,7 +236,7 @@ export interface MemberFacts {
   /** On a primary: roles, databases and subscriptions whose commits bypass synchronous replication. */
   readonly early?: readonly EarlyCommits[] | undefined;
   /** The five newest sets of diverged writes that were saved when the member rejoined. */
-  readonly aside?: readonly WritesAside[] | undefined;
+  readonly aside?: readonly DivergedWrites[] | undefined;
   /** Further diagnostics for operators. */
   readonly remarks?: readonly Remark[] | undefined;
   /** The progress of active-active replication. */
@@ -253,7 +253,7 @@ export interface MemberFacts {
    */
   readonly adoptable?: true | undefined;
   /** The external primary that the member follows until an operator orders the handover (ADOPT-5). */
-  readonly follows?: OutsidePrimary | undefined;
+  readonly follows?: ExternalPrimary | undefined;
   /** The address of a former external primary that accepts writes again after the handover. */
   readonly oldPrimary?: string | undefined;
 }
@@ -277,7 +277,7 @@ export interface MemberReport extends MemberFacts {
 }
 
 /** A primary that Holdfast does not manage, and the local standby's lag behind it. Both lags are null while disconnected. */
-export interface OutsidePrimary {
+export interface ExternalPrimary {
   /** Host and port. */
   readonly address: string;
   readonly behindBytes: number | null;
@@ -362,11 +362,11 @@ export interface RequestRecord {
   /** The progress of a `restart`, once it has begun. */
   readonly restart?: RestartProgress | undefined;
   /** `restore` only. */
-  readonly restore?: RestoreWish | undefined;
+  readonly restore?: RestoreTarget | undefined;
 }
 
 /** The target of an in-place restore. */
-export interface RestoreWish {
+export interface RestoreTarget {
   /** The recovery target time. Null returns to the data that the last restore replaced. */
   readonly to: WallMs | null;
   /** The archive destination to read, or null for the first usable one. */

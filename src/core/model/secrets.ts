@@ -18,7 +18,7 @@ export const stagedNames = ["token", "signing-key", "authority"] as const;
 export type StagedName = (typeof stagedNames)[number];
 
 /** Secrets whose previous value stays valid until an operator retires it. */
-export const retiredByPeople = ["app", ...stagedNames] as const satisfies readonly SecretName[];
+export const manuallyRetired = ["app", ...stagedNames] as const satisfies readonly SecretName[];
 
 /**
  * The application has two login roles with equal privileges, so that one password stays valid while services switch to the
@@ -60,7 +60,7 @@ export interface SecretsBody {
 }
 
 /** The metadata of one secret on an agent's host. */
-export interface SecretSight {
+export interface SecretMetadata {
   readonly name: SecretName;
   /** Lets regions compare the secret without revealing it. */
   readonly digest: string;
@@ -92,7 +92,7 @@ export interface SecretsView {
   readonly problem: string;
   /** The path of the secrets directory. */
   readonly folder: string;
-  readonly secrets: readonly SecretSight[];
+  readonly secrets: readonly SecretMetadata[];
   /** The login role that services should use. */
   readonly login: AppLogin;
   /** Role of the topology -> the login that services should use. Absent: the agent has a version that does not rotate them. */
@@ -177,7 +177,7 @@ export const firstRotation: Rotation = {
   revoked: [],
 };
 
-export interface Makers {
+export interface SecretGenerators {
   /** Generates a random password. */
   readonly password: () => string;
   readonly token: () => string;

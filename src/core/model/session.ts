@@ -3,7 +3,7 @@ import type { MemberName, RegionName } from "./id.ts";
 import type { SpanMs } from "./time.ts";
 import type { Address } from "./topology.ts";
 
-export interface SessionSight {
+export interface SessionInfo {
   /** `host:port` of the client. */
   readonly address: string;
   /** The region of the edge that forwarded the session, or null if unknown. */
@@ -20,7 +20,7 @@ export interface SessionSight {
 export interface MemberSessions {
   readonly member: MemberName;
   /** Null if the gate did not report its sessions; `because` says why. */
-  readonly sessions: readonly SessionSight[] | null;
+  readonly sessions: readonly SessionInfo[] | null;
   readonly because: string;
 }
 

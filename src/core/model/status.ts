@@ -3,7 +3,7 @@
  * An optional field is absent if it does not apply, or if the reporting agent's version predates it.
  */
 
-import type { OpenGlass, ProposalView } from "./access/users.ts";
+import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
 import type { AccountView } from "./account.ts";
 import type { ArchiveView } from "./archive.ts";
 import type { Ask } from "./ask.ts";
@@ -15,7 +15,7 @@ import type { HostCheck, RequirementsByStore } from "./host-requirements.ts";
 import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { PlanTrouble } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
-import type { LeaseRecord, MemberState, RequestRecord, RestoreWish } from "./record.ts";
+import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget } from "./record.ts";
 import type { Remark, RemarkFields } from "./remark.ts";
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
@@ -81,7 +81,7 @@ export interface StatusView {
   /** Why this agent could not publish its newest routing table. Edges then use an older one, or none. */
   readonly unpublished?: string;
   /** Active break-glass access. */
-  readonly breakGlass?: readonly OpenGlass[];
+  readonly breakGlass?: readonly BreakGlassAccess[];
   /** Actions that await a second user's confirmation. */
   readonly proposals?: readonly ProposalView[];
   /** The open alert. */
@@ -231,7 +231,7 @@ export function copiesOf({ members, walCopy }: DataStoreView): readonly MemberVi
 }
 
 /** The text that follows the member's name in `holding` while an automatic failback is waiting. */
-export const returnsAlone = "gets its role back when nothing has been degraded";
+export const failbackWaitText = "gets its role back when nothing has been degraded";
 
 /** The text of `stalled` for a primary with a full disk. */
 export function isFullText(member: MemberName): string {
@@ -421,7 +421,7 @@ export interface RequestBody {
   readonly by: string;
   readonly why: string;
   /** `restore` only. */
-  readonly restore?: RestoreWish | undefined;
+  readonly restore?: RestoreTarget | undefined;
 }
 
 /** An operator's degradation order. The agent adds the number and time. */
@@ -462,7 +462,7 @@ export interface Problem {
 }
 
 /** Whether the data store should have a primary, but has none. */
-export function isUnled({ primary, phase }: Pick<DataStoreView, "primary" | "phase">): boolean {
+export function lacksPrimary({ primary, phase }: Pick<DataStoreView, "primary" | "phase">): boolean {
   return primary === null && phase !== "none" && phase !== "released";
 }
 

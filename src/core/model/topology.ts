@@ -2,7 +2,7 @@
 
 import type { Guardrail } from "./access/guardrail.ts";
 import type { TableRule } from "./database/active-active.ts";
-import type { PostgresWishes } from "./database/postgres.ts";
+import type { PostgresConfig } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { Notifier } from "./notice.ts";
@@ -119,7 +119,7 @@ export interface Placed {
   readonly hostName?: HostName;
 }
 
-export interface DataStore extends PostgresWishes {
+export interface DataStore extends PostgresConfig {
   readonly name: StoreName;
   readonly engine: "postgresql";
   /** `synchronous`: no acknowledged write may be lost. `asynchronous`: at most `rpoMs` of them. */
@@ -263,7 +263,7 @@ export interface ArchiveBucket {
 }
 
 /** Whether the destination is a directory on another host, while `host` has its own destination at the same path. */
-export function hasNamesakeIn(host: HostName, { to }: ArchivePlace, { archive }: DataStore): boolean {
+export function hasSameLocalPath(host: HostName, { to }: ArchivePlace, { archive }: DataStore): boolean {
   return (
     to.kind === "folder" &&
     (to.hostName ?? to.region) !== host &&
@@ -396,7 +396,7 @@ export interface Edge extends EdgeServing, Placed {
   /** Where its agent applies tables and reads state. */
   readonly admin: Address;
   /** A TCP listener for each data store: connects to the gate of the current writer. */
-  readonly tcp: Readonly<Record<StoreName, SqlEntrance>>;
+  readonly tcp: Readonly<Record<StoreName, SqlListenerAddress>>;
   /** The directory that stores the last routing tables. */
   readonly stateDir: string;
 }
@@ -420,7 +420,7 @@ export interface AcmeOrder {
   readonly authorityFile?: string | undefined;
 }
 
-export interface SqlEntrance extends Address {
+export interface SqlListenerAddress extends Address {
   /** The active-active parts of other regions, nearest first. Clients use them while the local part has no primary. */
   readonly or?: readonly StoreName[] | undefined;
 }
@@ -538,7 +538,7 @@ export interface NameProvider {
 }
 
 /** Whether the edge serves the zone, or updates it at a third party. */
-export function tendsZone({ servers, updates = [], providers = [] }: DnsZone, name: EdgeName): boolean {
+export function managesZone({ servers, updates = [], providers = [] }: DnsZone, name: EdgeName): boolean {
   return (
     servers.some(({ edge }) => edge === name) ||
     [...updates, ...providers].some(({ edges }) => edges.includes(name))

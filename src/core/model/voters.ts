@@ -116,7 +116,7 @@ export function votersNext(
 }
 
 /** The edges to which this host's agent sends tables: its own, and those of regions without an agent. */
-export function edgesTendedIn({ regions, edges }: Topology, host: HostName): readonly Edge[] {
+export function edgesManagedBy({ regions, edges }: Topology, host: HostName): readonly Edge[] {
   const alone = new Set(regions.filter((one) => !hasAgent(one)).map(({ name }) => name));
   return edges.filter((edge) => hostOf(edge) === host || alone.has(edge.region));
 }

@@ -11,18 +11,18 @@ import type { AccountView, Todo } from "../model/account.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
-import { heardOf, lifeOf, livingOf } from "../model/life.ts";
+import { livenessOf, livingOf, reportingRegions } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import { hasError, lacksGateText } from "../model/remark.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import {
   copiesOf,
   type DataStoreView,
+  failbackWaitText,
   hostViews,
   isFullText,
-  isUnled,
+  lacksPrimary,
   type MemberView,
-  returnsAlone,
   type StatusView,
 } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -145,7 +145,7 @@ function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): 
 
 /** Regions without which, if they are silent, a data store takes no writes, or only at the price of others. */
 function missedRegions(view: StatusView): readonly RegionName[] {
-  const unled = view.dataStores.filter(isUnled);
+  const unled = view.dataStores.filter(lacksPrimary);
   const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
   // When its lease has ended, nobody will be able to show that it has every write.
   const lone = ledInSilence(view).filter(
@@ -210,7 +210,9 @@ function byItself(view: StatusView): readonly string[] {
   return [
     ...dataStores.flatMap((store) => {
       const { name, primary, holding, asks, phase, survival } = store;
-      const isRegionLost = regions.some((one) => one.name === primary?.region && lifeOf(one) === "silent");
+      const isRegionLost = regions.some(
+        (one) => one.name === primary?.region && livenessOf(one) === "silent",
+      );
       const takeover = (!isRegionLost && survival?.[0]) || store.takeover;
       if (asks || phase === "none" || phase === "released") return [];
       if (silent.includes(store))
@@ -222,7 +224,7 @@ function byItself(view: StatusView): readonly string[] {
       if (leaving.includes(store))
         return [`${takeover?.member ?? takeover?.region} takes writes to ${name} over: ${store.stalled}`];
       // With a primary it is what a planned return waits for.
-      if (primary !== null) return holding.includes(returnsAlone) ? [holding] : [];
+      if (primary !== null) return holding.includes(failbackWaitText) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isOnItsWay(store, view)) return [];
       const asking = view.mode === "auto" ? "" : " and an operator approves";
@@ -231,7 +233,7 @@ function byItself(view: StatusView): readonly string[] {
       ];
     }),
     ...regions
-      .filter((region) => lifeOf(region) === "silent")
+      .filter((region) => livenessOf(region) === "silent")
       .map(({ name }) => `${name} takes part again once its agent runs and is reached`),
     ...dataStores.flatMap((store) => {
       const isOpen = store.takeover?.needs === "repair" && mendingKeys(store, view).length > 0;
@@ -249,7 +251,7 @@ function byItself(view: StatusView): readonly string[] {
 /** Members that are on their way back to the primary, and have met nothing that needs a person. */
 function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
   // An agent that is late may have been removed.
-  const heard = heardOf(hostViews(view));
+  const heard = reportingRegions(hostViews(view));
   return members.filter(
     (member) =>
       primary !== null &&
@@ -281,7 +283,7 @@ function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): s
   const left = outlooks.filter(({ region }) => living.includes(region));
   const worst =
     left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");
-  const too = regions.some((one) => lifeOf(one) === "silent") ? " too" : "";
+  const too = regions.some((one) => livenessOf(one) === "silent") ? " too" : "";
   const [effect = "something would be given up"] = worst?.effects ?? [];
   return worst === undefined ? "" : `if ${worst.region} failed${too}, ${effect}`;
 }

@@ -25,7 +25,7 @@ import type {
   AlarmRecord,
   Notice,
   Notifier,
-  ToldNotice,
+  SentNotification,
   Urgency,
 } from "../model/notice.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -88,7 +88,7 @@ export function nextAlarm(last: AlarmRecord | null, facts: AlarmFacts): AlarmSte
     return [{ notifier, ...due, alert: (last?.alert ?? 1) + (isAnother ? 1 : 0) }];
   });
   const told = Object.fromEntries(
-    due.map(({ notifier: { name }, about, number, alert }): [string, ToldNotice] => {
+    due.map(({ notifier: { name }, about, number, alert }): [string, SentNotification] => {
       const known = alarm.told[name];
       const failedBy = known?.number === number ? known.failedBy : undefined;
       const told = {
@@ -240,7 +240,7 @@ export function withAcknowledgement(alarm: AlarmRecord, by: string, now: WallMs)
 }
 
 /** When a notifier last heard what is wrong. */
-function newsAt(last: ToldNotice | undefined): WallMs {
+function newsAt(last: SentNotification | undefined): WallMs {
   return last?.newsAt ?? last?.at ?? 0;
 }
 

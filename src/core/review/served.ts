@@ -1,7 +1,7 @@
 /** Who takes the writes, and who would: a sentence for all data stores of which the same is true. */
 
 import { hostOf } from "../model/hosts.ts";
-import { lifeOf } from "../model/life.ts";
+import { livenessOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import { type DataStoreView, isBlocked, type StatusView } from "../model/status.ts";
@@ -47,7 +47,7 @@ function stillServed({ services, regions, dataStores }: StatusView, to: string):
     (region) =>
       answering.includes(region.name) &&
       !withoutCopy.includes(region.name) &&
-      ["heard", "none"].includes(lifeOf(region)),
+      ["heard", "none"].includes(livenessOf(region)),
   );
   return alive.length === 0
     ? `No member accepts writes${to}`

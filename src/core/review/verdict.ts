@@ -3,7 +3,7 @@
 import type { Verdict } from "../model/account.ts";
 import { type Diagnostic, worstOf } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
-import { lifeOf } from "../model/life.ts";
+import { livenessOf } from "../model/life.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import { hostViews } from "../model/status.ts";
@@ -74,7 +74,7 @@ function unsure(text: string): Verdict {
 
 /** Data stores whose primary is in a region that has fallen silent: whether it serves shows only when its lease has ended. */
 export function ledInSilence({ dataStores, regions }: StatusView): readonly DataStoreView[] {
-  const silent = hostViews({ regions }).filter((region) => ["silent", "new"].includes(lifeOf(region)));
+  const silent = hostViews({ regions }).filter((region) => ["silent", "new"].includes(livenessOf(region)));
   return dataStores.filter(({ primary }) => primary && silent.some(({ name }) => name === hostOf(primary)));
 }
 

@@ -9,7 +9,7 @@
  */
 import { createServer } from "node:net";
 import type { Epoch, RegionName } from "../../core/model/id.ts";
-import type { NextPrimary, SessionSight } from "../../core/model/session.ts";
+import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { type GateCommand, isRenewal } from "../../core/sql/gate.ts";
@@ -119,7 +119,7 @@ export class SharedGate implements GateControl {
     return { sessions: total("sessions"), busy: total("busy"), readers: total("readers") };
   }
 
-  async sessions(): Promise<readonly SessionSight[]> {
+  async sessions(): Promise<readonly SessionInfo[]> {
     return (await this.#ask("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
   }
 

@@ -1,6 +1,6 @@
 /** The work of the agent whose turn it is at an archive destination: WAL shipping, base backups and restore tests. */
 import type { AgentState } from "../../core/machine/state.ts";
-import type { ArchiveRecord, Undone } from "../../core/model/archive.ts";
+import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -151,7 +151,7 @@ export function createUpkeep(
     }
   };
 
-  const fail = async ({ kind }: Upkeep, because: string, before: Undone | undefined) => {
+  const fail = async ({ kind }: Upkeep, because: string, before: FailedArchiveTask | undefined) => {
     if (signal.aborted) return;
     const isFirst = !retryAt.has(kind);
     retryAt.set(kind, clock.now() + (isFirst ? taskSoonMs : taskAgainMs));

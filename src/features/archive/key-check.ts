@@ -1,6 +1,6 @@
 /** Tries the listed keys on base backups that are older than the key history, such as those that 0.3.0 has taken. */
 
-import type { ArchiveRecord, BackupSight } from "../../core/model/archive.ts";
+import type { ArchiveRecord, BackupSummary } from "../../core/model/archive.ts";
 import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -38,7 +38,7 @@ async function findUnopened(
   since: WallMs,
   signal: AbortSignal,
 ): Promise<WallMs | undefined> {
-  const isUnopened = async ({ name, takenAt }: BackupSight) => {
+  const isUnopened = async ({ name, takenAt }: BackupSummary) => {
     if (since <= takenAt) return false;
     const [manifest] = await place.list(`base/${name}/backup_manifest`, signal);
     try {

@@ -10,7 +10,7 @@
 import { randomBytes } from "node:crypto";
 import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/auth/chain.ts";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
-import type { OpenGlass } from "../../core/model/access/users.ts";
+import type { BreakGlassAccess } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
 import { digest } from "../../host/digest.ts";
 import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
@@ -63,7 +63,7 @@ export class Audit {
   #isLoaded = false;
   #missedFor = 0;
   #isDiffering = false;
-  readonly #glass = new Map<string, OpenGlass>();
+  readonly #glass = new Map<string, BreakGlassAccess>();
   readonly #endedGlass = new Set<string>();
 
   constructor(parts: AuditParts) {
@@ -149,7 +149,7 @@ export class Audit {
     return this.#parts.copy.read(after, max);
   }
 
-  get openGlass(): readonly OpenGlass[] {
+  get openGlass(): readonly BreakGlassAccess[] {
     const now = this.#parts.clock.wall();
     return [...this.#glass.values()].filter(({ id, until }) => now < until && !this.#endedGlass.has(id));
   }

@@ -1,6 +1,6 @@
 /** What the API asks about people: at its door, and behind it. */
 import type {
-  OpenGlass,
+  BreakGlassAccess,
   PeopleChange,
   PeopleRecord,
   PeopleView,
@@ -27,7 +27,7 @@ export interface Access {
 
 /** What everybody sees of it in the status. */
 export interface ToldOfAccess {
-  readonly breakGlass?: readonly OpenGlass[];
+  readonly breakGlass?: readonly BreakGlassAccess[];
   readonly proposals?: readonly ProposalView[];
 }
 

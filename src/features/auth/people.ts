@@ -13,7 +13,7 @@ import {
   type Actor,
   type Grant,
   type IdentityProvider,
-  nobody,
+  noUsers,
   type PeopleChange,
   type PeopleRecord,
   type Proposal,
@@ -91,7 +91,7 @@ export class People {
 
   constructor(parts: PeopleParts) {
     this.#parts = parts;
-    this.#record = this.#read(parts.disk.load() ?? "", "the copy on this host") ?? nobody;
+    this.#record = this.#read(parts.disk.load() ?? "", "the copy on this host") ?? noUsers;
   }
 
   get record(): PeopleRecord {

@@ -2,7 +2,7 @@
 
 import { withoutLogin } from "../../core/model/address.ts";
 import { hostOf, listsHosts, regionOfHost } from "../../core/model/hosts.ts";
-import { entranceOf, isHarmless, nearestEntrance } from "../../core/model/journey.ts";
+import { httpEndpointOf, isReadOnlyCheck, nearestHttpEndpoint } from "../../core/model/journey.ts";
 import type { Condition } from "../../core/model/plan.ts";
 import type { RequestCounts } from "../../core/model/review/review.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -79,7 +79,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
   let counting: { readonly counts: RequestCounts; readonly at: InstantMs; readonly before: string } | null =
     null;
 
-  const entrance = nearestEntrance(topology, region);
+  const entrance = nearestHttpEndpoint(topology, region);
 
   const passes = async (service: Service, sinceAt: InstantMs, name?: string): Promise<string> => {
     if (entrance === null) return "";
@@ -87,7 +87,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       if (name !== undefined && journey.name !== name) continue;
       const key = `${service.name}/${journey.name}`;
       // One order proves it: the other looks of this step must not fill the shop with more (JOURNEY-1).
-      if (!isHarmless(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
+      if (!isReadOnlyCheck(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
       const { ok, problem } = await prober.journey(entrance.url, journey.steps, journey.timeoutMs);
       if (!ok)
         return `the journey ${journey.name} of ${service.name} fails through ${entrance.edge.name}: ${problem}`;
@@ -248,7 +248,7 @@ export function isMeasuredIn(
       // Where no customer enters, no request fails.
       const entered = votersOf(topology).filter(
         (name) =>
-          entranceOf(topology, name) !== null &&
+          httpEndpointOf(topology, name) !== null &&
           hostViews(view).some((host) => host.name === name && host.agentAlive) &&
           !isDrained({ region: regionOfHost(topology, name) }, view),
       );

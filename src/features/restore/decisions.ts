@@ -10,7 +10,7 @@ import type { Decision, Task } from "../../core/model/decision.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
 import type { StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
-import { type ArchivePlace, type DataStore, hasNamesakeIn } from "../../core/model/topology.ts";
+import { type ArchivePlace, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
 
 export interface RestoreEffect {
   readonly dataStore: DataStore;
@@ -90,7 +90,9 @@ function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: Re
   return (dataStore.archive?.places ?? []).filter((place) => {
     const view = archives.find((one) => one.dataStore === dataStore.name && one.place === place.name);
     const isComplete = to === null || (view?.completeAt != null && to <= view.completeAt);
-    return isComplete && (from === null ? !hasNamesakeIn(state.self, place, dataStore) : from === place.name);
+    return (
+      isComplete && (from === null ? !hasSameLocalPath(state.self, place, dataStore) : from === place.name)
+    );
   });
 }
 

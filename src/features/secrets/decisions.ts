@@ -10,13 +10,13 @@
 import { defaultRole } from "../../core/model/database/postgres.ts";
 import {
   type AppLogin,
-  type Makers,
   type MemberLogins,
   type RevokedCertificate,
   type RoleSecret,
   type Rotated,
   type Rotation,
   roleOf,
+  type SecretGenerators,
   type SecretName,
   type SecretsBody,
   type SecretsContents,
@@ -36,7 +36,7 @@ type Change = Pick<SecretsBody, "act" | "name" | "certificates"> & {
 export function changeSecrets(
   contents: SecretsContents,
   { act, name, certificates = [], isFirst = false }: Change,
-  make: Makers,
+  make: SecretGenerators,
   number: number,
   at: WallMs,
 ): Rotated {
@@ -91,7 +91,7 @@ export const otherLogin = (login: AppLogin): AppLogin => (login === "app" ? "app
 function rotate(
   contents: SecretsContents,
   name: SecretName,
-  make: Makers,
+  make: SecretGenerators,
   isFirst: boolean,
 ): SecretsContents {
   const { postgres, rotation } = contents;
@@ -125,7 +125,7 @@ function isRoleSecret(name: SecretName): name is RoleSecret {
 function rotateRole(
   contents: SecretsContents,
   name: RoleSecret,
-  make: Makers,
+  make: SecretGenerators,
   isFirst: boolean,
 ): SecretsContents {
   const { roles, rotation } = contents;
@@ -147,7 +147,7 @@ function rotateRole(
 const otherRoleLogin = (role: string, login: string): string => (login === role ? secondOf(role) : role);
 
 /** ROTATE-3 */
-function rotateStaged(contents: SecretsContents, name: StagedName, make: Makers): SecretsContents {
+function rotateStaged(contents: SecretsContents, name: StagedName, make: SecretGenerators): SecretsContents {
   const { rotation } = contents;
   const next = rotation.next[name];
   // The first authority: until every process has a certificate of it, nobody is asked for one.
@@ -182,7 +182,7 @@ function without(some: Rotation["next"], name: StagedName): Rotation["next"] {
 }
 
 /** The old login keeps its rights and tables, and gets a new random password, which no service has. */
-function retire(contents: SecretsContents, name: SecretName, make: Makers): SecretsContents {
+function retire(contents: SecretsContents, name: SecretName, make: SecretGenerators): SecretsContents {
   const { postgres, rotation } = contents;
   const alsoBefore = rotation.alsoBefore.filter((other) => other !== name);
   if (isStagedName(name)) {

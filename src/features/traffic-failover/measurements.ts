@@ -12,7 +12,7 @@ import {
   type ServiceTraffic,
   totalsOverMs,
 } from "../../core/model/traffic/traffic-failover.ts";
-import { edgesTendedIn } from "../../core/model/voters.ts";
+import { edgesManagedBy } from "../../core/model/voters.ts";
 import { ledInSilence } from "../../core/review/verdict.ts";
 import { settleMs } from "../../core/traffic/failover/evacuation.ts";
 import { afterRate, isSurge, type UsualRate, unknownRate } from "../../core/traffic/failover/surge.ts";
@@ -41,7 +41,7 @@ export class Measurements {
     this.#services = new Map(topology.services.map((service) => [service.name, service]));
     // Every agent tends the edges of regions without one; the first region judges them.
     const isFirst = hostsOf(topology)[0]?.name === host;
-    this.#edges = edgesTendedIn(topology, host).filter((edge) => isFirst || hostOf(edge) === host);
+    this.#edges = edgesManagedBy(topology, host).filter((edge) => isFirst || hostOf(edge) === host);
     this.#readAt = parts.clock.now();
   }
 

@@ -6,7 +6,7 @@
  */
 
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
-import { isHarmless } from "../../core/model/journey.ts";
+import { isReadOnlyCheck } from "../../core/model/journey.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Journey, Service } from "../../core/model/topology.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../core/model/traffic/traffic-failover.ts";
@@ -85,7 +85,7 @@ export function createSyntheticChecks(
   };
 
   return (service, { rules, other, hasFailed, isEvacuated, withinMs }) => {
-    const journeys = service.journeys.filter(isHarmless);
+    const journeys = service.journeys.filter(isReadOnlyCheck);
     const own = service.endpoints.find((endpoint) => endpoint.region === region);
     // Journeys speak HTTP/1.1, so they reach an HTTP/2 service only through an edge.
     if (!own || own.protocol || !other || journeys.length === 0) return passing;

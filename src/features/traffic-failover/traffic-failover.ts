@@ -2,7 +2,7 @@
 
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
-import { entranceOf } from "../../core/model/journey.ts";
+import { httpEndpointOf } from "../../core/model/journey.ts";
 import { livingOf } from "../../core/model/life.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
@@ -53,7 +53,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   const measurements = new Measurements(topology, host, parts);
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
-  const hasEntrance = entranceOf(topology, host) !== null;
+  const hasEntrance = httpEndpointOf(topology, host) !== null;
   /** Drain -> its order, and when this process first saw it (ORDER-2). */
   const seen = new Map<string, { readonly revision: number; readonly at: InstantMs }>();
   const regionsUsing = regionsUsingStores(topology);

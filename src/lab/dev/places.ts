@@ -1,7 +1,7 @@
 /** Where everything of `holdfast dev` is: its regions, the edge in front of them, and the topology that describes both. */
 import { basename, join } from "node:path";
 import { findFreePorts } from "../../adapters/adapters.ts";
-import { type DatabaseWish, defaultRole } from "../../core/model/database/postgres.ts";
+import { type DatabaseSpec, defaultRole } from "../../core/model/database/postgres.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { DataStore, Service, Topology } from "../../core/model/topology.ts";
 import { composeTopology } from "../compose.ts";
@@ -135,7 +135,7 @@ function storesIn(own: Topology | null): readonly DataStore[] {
  * The databases of the service in a `holdfast.yaml`. The first is that of DATABASE_URL; null: the file does not name it. A further data
  * store without `databases` gets one with its own name.
  */
-export function databasesIn(own: Topology | null): readonly [DatabaseWish | null, ...DatabaseWish[]] {
+export function databasesIn(own: Topology | null): readonly [DatabaseSpec | null, ...DatabaseSpec[]] {
   const [main, ...stores] = storesIn(own);
   const [first = null, ...beside] = main?.databases ?? [];
   const others = stores.flatMap(

@@ -13,7 +13,7 @@ import {
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Verdict } from "../../core/config/analysis/fit.ts";
-import type { BackupTest, KeptBackup } from "../../core/model/database/backup.ts";
+import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { LabLayout } from "../layout.ts";
 import { type Answer, cli } from "./ask.ts";
@@ -39,7 +39,7 @@ export async function tryBackup(layout: LabLayout, damage: Damage, withinMs: Spa
       throw new Error(`backup ${words[0]} could not be run: ${told.stderr.trim() || told.message}`);
     return JSON.parse(told.stdout) as T;
   };
-  const taken = await run<KeptBackup>("take", "--secrets-dir", layout.secretsDir);
+  const taken = await run<StoredBackup>("take", "--secrets-dir", layout.secretsDir);
   const damaged = breakBackup(join(taken.folder, "data"), damage);
   const { outcome, damages } = await run<BackupTest>("test", taken.folder);
   const { dataStores } = await run<{ dataStores: readonly { readiness: Verdict }[] }>("list");

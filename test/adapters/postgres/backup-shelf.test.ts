@@ -8,12 +8,12 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { FileSum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
 import { backupName, removeBackup, whatGoes } from "../../../src/adapters/postgres/backup/shelf.ts";
-import type { KeptBackup } from "../../../src/core/model/database/backup.ts";
+import type { StoredBackup } from "../../../src/core/model/database/backup.ts";
 
 /** `passed`, `failed`, `untested`, or `unreadable`; all that is looked at. */
 type State = "passed" | "failed" | "untested" | "unreadable";
 
-function shelf(states: readonly (readonly [State, testedAt: number])[]): readonly KeptBackup[] {
+function shelf(states: readonly (readonly [State, testedAt: number])[]): readonly StoredBackup[] {
   return states.map(
     ([state, testedAt], index) =>
       ({
@@ -21,7 +21,7 @@ function shelf(states: readonly (readonly [State, testedAt: number])[]): readonl
         folder: "",
         record: state === "unreadable" ? null : { schema: 1 },
         test: state === "passed" || state === "failed" ? { schema: 1, outcome: state, testedAt } : null,
-      }) as KeptBackup,
+      }) as StoredBackup,
   );
 }
 
@@ -48,7 +48,7 @@ test("the newest stay, the last that passed and the last that was tested too, an
       assert.ok(kept.every((one) => one.record !== null || !going.has(one)));
       const proven = whole.findLast((one) => one.test?.outcome === "passed");
       assert.ok(!proven || !going.has(proven));
-      const testedAt = (one: KeptBackup) => one.test?.testedAt ?? 0;
+      const testedAt = (one: StoredBackup) => one.test?.testedAt ?? 0;
       const lastTest = Math.max(0, ...whole.map(testedAt));
       assert.ok(lastTest === 0 || whole.some((one) => testedAt(one) === lastTest && !going.has(one)));
       const stays = whole.length - going.size;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changePeople } from "../../../src/core/auth/directory.ts";
 import {
-  nobody,
+  noUsers,
   type PeopleChange,
   type PeopleRecord,
   type Role,
@@ -15,7 +15,7 @@ const change = (record: PeopleRecord, what: PeopleChange, by: string) =>
   changePeople(record, what, { id: "1", hash: "h" }, by, 1);
 
 function withAdmins(...names: readonly string[]): PeopleRecord {
-  let record: PeopleRecord = { ...nobody, sharedToken: "processes" };
+  let record: PeopleRecord = { ...noUsers, sharedToken: "processes" };
   for (const name of names) {
     const changed = change(record, add(name, "admin"), "root");
     assert.ok(changed.kind === "changed");

@@ -1,6 +1,6 @@
 /** Arbitrary topologies that are valid: small numbers of everything, names and ports that never meet. */
 import fc from "fast-check";
-import type { PostgresWishes } from "../../../src/core/model/database/postgres.ts";
+import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
 import type { Notifier } from "../../../src/core/model/notice.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import type { DnsZone, EdgeServing, Region, Topology } from "../../../src/core/model/topology.ts";
@@ -131,7 +131,7 @@ function servingArb(port: number): fc.Arbitrary<EdgeServing> {
 }
 
 /** Any part of it. */
-const postgresArb: fc.Arbitrary<PostgresWishes> = fc.record(
+const postgresArb: fc.Arbitrary<PostgresConfig> = fc.record(
   {
     settings: fc.dictionary(
       fc.constantFrom("shared_buffers", "max_connections", "jit", "auto_explain.log_format", "constructor"),

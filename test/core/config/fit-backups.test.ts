@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fitBackups } from "../../../src/core/config/analysis/fit-backups.ts";
-import type { BackupTest, KeptBackup } from "../../../src/core/model/database/backup.ts";
+import type { BackupTest, StoredBackup } from "../../../src/core/model/database/backup.ts";
 
 const policy = { region: "west", folder: "/backups", maxAgeMs: 26 * 3_600_000, testMaxAgeMs: 8 * 86_400_000 };
 const now = 1_795_348_800_000;
@@ -11,7 +11,7 @@ const ago = (hours: number) => now - hours * 3_600_000;
 function backup(
   hours: number,
   tested?: readonly [hours: number, outcome: BackupTest["outcome"]],
-): KeptBackup {
+): StoredBackup {
   const name = `${hours} h`;
   return {
     name,
@@ -54,7 +54,7 @@ function backup(
   };
 }
 
-function check(what: string, kept: readonly KeptBackup[], fit: string, advice: RegExp): void {
+function check(what: string, kept: readonly StoredBackup[], fit: string, advice: RegExp): void {
   test(what, () => {
     const verdict = fitBackups(policy, kept, now);
     assert.equal(verdict.fit, fit, verdict.advice);

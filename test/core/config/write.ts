@@ -4,7 +4,7 @@ import { Scalar, stringify } from "yaml";
 import { formatAddress } from "../../../src/core/config/decoding/units.ts";
 import { postgresFields } from "../../../src/core/config/fields/postgres.ts";
 import { apiVersion, type KindName } from "../../../src/core/config/language.ts";
-import type { PostgresWishes } from "../../../src/core/model/database/postgres.ts";
+import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
 import type { Notifier } from "../../../src/core/model/notice.ts";
 import { formatDuration } from "../../../src/core/model/primitives/describe.ts";
 import type {
@@ -271,8 +271,8 @@ function writtenLevels({ automatic, flags, page, steps }: Levels): object {
 }
 
 /** The fields as a file would have them; other fields of a data store are left out. */
-function writePostgres(wishes: PostgresWishes): object {
-  const words = Object.keys(postgresFields) as (keyof PostgresWishes)[];
+function writePostgres(wishes: PostgresConfig): object {
+  const words = Object.keys(postgresFields) as (keyof PostgresConfig)[];
   return Object.fromEntries(words.flatMap((word) => (wishes[word] ? [[word, wishes[word]]] : [])));
 }
 

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
 import {
   decideRestart,
-  type RestartFacts,
   describeSkipped,
+  type RestartFacts,
   withTurn,
 } from "../../../src/core/decide/restart.ts";
 import type { PendingSetting } from "../../../src/core/model/database/postgres.ts";

@@ -4,9 +4,9 @@ import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
 import {
   type AgentRecord,
+  type DirectReport,
   type LeaseRecord,
   recordKeys,
-  type ToldReport,
 } from "../../../src/core/model/record.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
@@ -24,7 +24,7 @@ const vacant: LeaseRecord = {
 
 const east = reportOn("e#1", { position: 105 });
 
-const sealed: ToldReport = {
+const sealed: DirectReport = {
   boot: "east-1",
   beat: 40,
   report: { ...east, seal: { basis: vacantAt, position: 105 }, streaming: false },

@@ -1,7 +1,12 @@
 /** Whether a region's hosts can be shut down while others are in maintenance. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { awaitedThere, needsFor, whyNotBack, whyNowhere } from "../../../src/core/model/needed.ts";
+import {
+  needsFor,
+  notReadyReason,
+  quorumStandbysIn,
+  whyNoSwitchoverTarget,
+} from "../../../src/core/model/needed.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 
 /** A primary and its standbys, one a region, and a witness. */
@@ -43,10 +48,13 @@ test("hosts of another region in maintenance count as switched off", () => {
 });
 
 test("a primary is not handed to a region whose hosts may be switched off", () => {
-  assert.equal(whyNowhere(viewOf(["a", "b"], []), "a"), "");
-  assert.equal(whyNowhere(viewOf(["a", "b", "c"], ["b"]), "a"), "");
-  assert.equal(whyNowhere(viewOf(["a", "b"], ["b"]), "b"), "");
-  assert.match(whyNowhere(viewOf(["a", "b"], ["b"]), "a"), /only go to b, .*"holdfast maintenance b --end"$/);
+  assert.equal(whyNoSwitchoverTarget(viewOf(["a", "b"], []), "a"), "");
+  assert.equal(whyNoSwitchoverTarget(viewOf(["a", "b", "c"], ["b"]), "a"), "");
+  assert.equal(whyNoSwitchoverTarget(viewOf(["a", "b"], ["b"]), "b"), "");
+  assert.match(
+    whyNoSwitchoverTarget(viewOf(["a", "b"], ["b"]), "a"),
+    /only go to b, .*"holdfast maintenance b --end"$/,
+  );
 });
 
 test("with a WAL copy, the only standby may be shut down", () => {
@@ -80,9 +88,9 @@ test("a witness is needed while commits wait for its WAL alone, and is back when
   };
   assert.deepEqual(because(withCopies(false), "witness"), ["shop-db would have no standby"]);
   assert.deepEqual(because(withCopies(true), "witness"), []);
-  assert.equal(awaitedThere(withCopies(true), "witness").length, 1);
-  assert.equal(whyNotBack(withCopies(true, false), "witness"), "shop-db-wal does not stream yet");
-  assert.equal(whyNotBack(withCopies(true), "witness"), "");
+  assert.equal(quorumStandbysIn(withCopies(true), "witness").length, 1);
+  assert.equal(notReadyReason(withCopies(true, false), "witness"), "shop-db-wal does not stream yet");
+  assert.equal(notReadyReason(withCopies(true), "witness"), "");
 });
 
 test("commits do not wait for an asynchronous standby, although it stays published", () => {
@@ -91,5 +99,8 @@ test("commits do not wait for an asynchronous standby, although it stays publish
     ...one,
     durable: { ...one.durable, acknowledgements: 0 },
   }));
-  assert.deepEqual([awaitedThere(view, "b").length, awaitedThere({ dataStores }, "b").length], [1, 0]);
+  assert.deepEqual(
+    [quorumStandbysIn(view, "b").length, quorumStandbysIn({ dataStores }, "b").length],
+    [1, 0],
+  );
 });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
-  edgesTendedIn,
+  edgesManagedBy,
   isPromiseQuorum,
   isVoteQuorum,
   majorityOf,
@@ -66,7 +66,7 @@ test("every agent manages the edges of a region without an agent, and otherwise 
   assert.ok(edge);
   const away = { ...edge, name: "edge-away", region: "bystander-1" };
   const tended = (region: string) =>
-    edgesTendedIn({ ...topology, edges: [...topology.edges, away] }, region).map(({ name }) => name);
+    edgesManagedBy({ ...topology, edges: [...topology.edges, away] }, region).map(({ name }) => name);
   assert.deepEqual(tended("west"), ["edge-west", "edge-away"]);
   assert.deepEqual(tended("central"), ["edge-central", "edge-away"]);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { describeArchive } from "../../../src/core/model/archive-text.ts";
-import { returnsAlone, type ServiceView, type StatusView } from "../../../src/core/model/status.ts";
+import { failbackWaitText, type ServiceView, type StatusView } from "../../../src/core/model/status.ts";
 import { restTexts } from "../../../src/core/review/account.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { about, led, lost, member, regions, unprotected, whole } from "./worlds.ts";
@@ -112,8 +112,8 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     handedOver({ epoch: 3 }),
     { ...handedOver(), mode: "observe" },
   ],
-  [returnsAlone]: [
-    { ...whole, dataStores: [{ ...led, holding: `pg-west ${returnsAlone} for 600 s` }] },
+  [failbackWaitText]: [
+    { ...whole, dataStores: [{ ...led, holding: `pg-west ${failbackWaitText} for 600 s` }] },
     {
       ...whole,
       dataStores: [{ ...led, holding: "pg-west gets its role back when an operator requests it" }],

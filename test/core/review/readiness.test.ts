@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { readinessAnswer } from "../../../src/agent/api/review-routes.ts";
 import { computedFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
-import { nobody, type PeopleRecord } from "../../../src/core/model/access/users.ts";
+import { noUsers, type PeopleRecord } from "../../../src/core/model/access/users.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
@@ -85,7 +85,7 @@ const archive = {
 /** A chronicle begins half a renewal, 500 ms, before the average fault. */
 const proven: ReadinessFacts = {
   ...{ topology, view, now, certificateLateMs: 8 * dayMs },
-  people: nobody,
+  people: noUsers,
   runs: [],
   planNames: ["scale west", "rebuild"],
   computed: computedFor(topology),
@@ -339,7 +339,7 @@ test("regions that share a failure domain are lost together, and with them the v
 
 test("an identity provider may fail while somebody has a token of their own", () => {
   const provider = { issuer: "https://login.example", clientId: "h", claim: "email", groups: {} };
-  const without: PeopleRecord = { ...nobody, provider };
+  const without: PeopleRecord = { ...noUsers, provider };
   const found = readiness({ people: without });
   assert.deepEqual([found.grade, found.keys], ["weak", ["identity-provider"]]);
   const tokens = [{ id: "1", hash: "", until: now + dayMs, by: "ada", at: 0 }];

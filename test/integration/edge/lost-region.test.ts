@@ -1,7 +1,7 @@
 /** A region is lost while its clients hold row locks: the gate ends their sessions, and nobody else's. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { SessionSight } from "../../../src/core/model/session.ts";
+import type { SessionInfo } from "../../../src/core/model/session.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { edgeConfig, folder, startHere, startProcess, type TestEdge, until } from "../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../edge/parts/postgres.ts";
@@ -123,7 +123,7 @@ test("a client behind edge and gate is found in pg_stat_activity, and keeps the 
       object[]
     >;
     const places = (told["pg-west"] ?? []).map((one) => {
-      const { backendPid, address, region } = one as SessionSight;
+      const { backendPid, address, region } = one as SessionInfo;
       return { backendPid, address, region };
     });
     const expected = [own, theirs, batch].map(({ pid, address }) => ({

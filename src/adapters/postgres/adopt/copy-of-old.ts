@@ -10,7 +10,7 @@ import { join } from "node:path";
 import type { Client } from "pg";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
-import type { OutsidePrimary } from "../../../core/model/record.ts";
+import type { ExternalPrimary } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { Beside } from "../beside.ts";
@@ -73,7 +73,7 @@ export class CopyOfOld {
   readonly #file: MemberFile;
   /** When the old primary's WAL ended where, oldest first. */
   #samples: readonly { readonly at: InstantMs; readonly end: Lsn }[] = [];
-  #lag: Pick<OutsidePrimary, "behindBytes" | "behindMs"> = { behindBytes: null, behindMs: null };
+  #lag: Pick<ExternalPrimary, "behindBytes" | "behindMs"> = { behindBytes: null, behindMs: null };
   readonly #beside = new Beside();
   #tendAt: InstantMs = 0;
   #streamedAt: InstantMs = performance.now();

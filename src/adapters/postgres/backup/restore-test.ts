@@ -8,7 +8,7 @@
  */
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { BackupRecord, BackupTest, Damage, KeptBackup } from "../../../core/model/database/backup.ts";
+import type { BackupRecord, BackupTest, Damage, StoredBackup } from "../../../core/model/database/backup.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import { listCommits } from "../changes/divergence.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -26,7 +26,7 @@ import { ScratchServer } from "./scratch-server.ts";
 import { clearUnfinished, dataFolder, recordFile, shelfOwner, testFile, unfinishedName } from "./shelf.ts";
 
 export interface TestRequest {
-  readonly backup: KeptBackup;
+  readonly backup: StoredBackup;
   /** The folder in which the test makes a temporary folder for the restored data. Its disk needs room for all of it. */
   readonly scratch: string;
   readonly binDir: string | undefined;

@@ -10,7 +10,7 @@
  */
 import { mkdir, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { BackupRecord, BackupTest, KeptBackup } from "../../../core/model/database/backup.ts";
+import type { BackupRecord, BackupTest, StoredBackup } from "../../../core/model/database/backup.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { treePlace } from "../server/process/postmaster.ts";
@@ -38,7 +38,7 @@ export function unfinishedName(what: "taking" | "testing" | "removing", name = "
 }
 
 /** From oldest to newest; empty if the folder does not exist yet. */
-export async function listBackups(folder: string): Promise<readonly KeptBackup[]> {
+export async function listBackups(folder: string): Promise<readonly StoredBackup[]> {
   const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return [];
     throw error;
@@ -51,7 +51,7 @@ export async function listBackups(folder: string): Promise<readonly KeptBackup[]
   );
 }
 
-async function readBackup(folder: string, name: string): Promise<KeptBackup> {
+async function readBackup(folder: string, name: string): Promise<StoredBackup> {
   const own = join(folder, name);
   const record = await readWritten<BackupRecord>(join(own, recordFile));
   const test = await readWritten<BackupTest>(join(own, testFile));
@@ -59,7 +59,7 @@ async function readBackup(folder: string, name: string): Promise<KeptBackup> {
 }
 
 /** `wanted`: `latest` or a name. Rejects with HOLDFAST_BACKUP_NOT_FOUND. */
-export async function findBackup(folder: string, wanted: string): Promise<KeptBackup> {
+export async function findBackup(folder: string, wanted: string): Promise<StoredBackup> {
   const kept = await listBackups(folder);
   const found = wanted === "latest" ? kept.at(-1) : kept.find(({ name }) => name === wanted);
   if (found) return found;
@@ -71,7 +71,7 @@ export async function findBackup(folder: string, wanted: string): Promise<KeptBa
 }
 
 /** SHELF-3: the backups to remove when the newest `keep` complete ones stay. Unreadable ones are left to people. */
-export function whatGoes(kept: readonly KeptBackup[], keep: number): readonly KeptBackup[] {
+export function whatGoes(kept: readonly StoredBackup[], keep: number): readonly StoredBackup[] {
   const whole = kept.filter(({ record }) => record !== null);
   const proven = whole.findLast(({ test }) => test?.outcome === "passed");
   const last = whole.toSorted((a, b) => (a.test?.testedAt ?? 0) - (b.test?.testedAt ?? 0)).at(-1);

@@ -1,7 +1,7 @@
 /** Takes a base backup of a data store into its own folder: complete, synced and described, or not at all. */
 import { mkdir, readFile, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { BackupRecord, KeptBackup, ListedFile } from "../../../core/model/database/backup.ts";
+import type { BackupRecord, ListedFile, StoredBackup } from "../../../core/model/database/backup.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
@@ -44,7 +44,7 @@ export interface TakeRequest {
 }
 
 /** Resolves when the backup is synced to disk. */
-export async function takeBackup(request: TakeRequest, signal: AbortSignal): Promise<KeptBackup> {
+export async function takeBackup(request: TakeRequest, signal: AbortSignal): Promise<StoredBackup> {
   const { folder, store, clock } = request;
   const source = await findSource(
     {

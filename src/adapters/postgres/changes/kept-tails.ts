@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { WritesAside } from "../../../core/model/database/loss.ts";
+import type { DivergedWrites } from "../../../core/model/database/loss.ts";
 import type { Remark } from "../../../core/model/remark.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { Beside } from "../beside.ts";
@@ -18,8 +18,8 @@ export class KeptTails {
   readonly #near: string;
   readonly #beside = new Beside();
   /** What each list says; null: nothing to show. */
-  readonly #known = new Map<string, WritesAside | null>();
-  found: readonly WritesAside[] = [];
+  readonly #known = new Map<string, DivergedWrites | null>();
+  found: readonly DivergedWrites[] = [];
   /** Former data as a whole, which PostgreSQL could not start with: a sentence; empty: none is left. */
   former = "";
   /** The same of data that a restore has set aside; null: there is none. */
@@ -96,7 +96,7 @@ async function keptRemark(folders: readonly string[]): Promise<Remark> {
  * null: no transaction of users is in it, or an older version wrote it, whose lists say too little. undefined: it has no list, which is
  * written last.
  */
-async function readTail(folder: string, id: string): Promise<WritesAside | null | undefined> {
+async function readTail(folder: string, id: string): Promise<DivergedWrites | null | undefined> {
   const text = await readFile(join(folder, "transactions.json"), "utf8").catch(() => undefined);
   if (text === undefined) return undefined;
   const { transactions = [], tables, rows = [], epoch, early } = JSON.parse(text);

@@ -5,7 +5,7 @@
  * because the last changes of a lost primary may not have reached it.
  */
 
-import { defaultDatabase, defaultRole, type PostgresWishes } from "../../../core/model/database/postgres.ts";
+import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core/model/database/postgres.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
 import { secondOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -124,7 +124,7 @@ async function makeDeclared(
 
 async function makeRoles(
   session: Session,
-  { roles = [] }: PostgresWishes,
+  { roles = [] }: PostgresConfig,
   passwords: Readonly<Record<string, string>>,
   problems: string[],
 ): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { defaultsOf, type LocaleWish } from "../../../core/model/database/postgres.ts";
+import { defaultsOf, type LocaleSpec } from "../../../core/model/database/postgres.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
 import { canarySchema, writeCanary } from "./canary.ts";
@@ -182,7 +182,7 @@ const unicodeCtype = "--lc-ctype=C.UTF-8";
  * differ between their versions. PostgreSQL 17 and later have both built in. In older versions, the system's C.UTF-8 knows
  * upper and lower case, but does not affect the order.
  */
-export function localeArguments(wish: LocaleWish | undefined, major: number): readonly string[] {
+export function localeArguments(wish: LocaleSpec | undefined, major: number): readonly string[] {
   const { provider, name } = wish ?? { provider: "builtin", name: "C.UTF-8" };
   if (provider === "libc") return [`--locale=${name}`];
   if (provider === "icu")

@@ -1,6 +1,6 @@
 /** Compares the existing backups with the required ones, which is a part of readiness. */
 
-import type { KeptBackup } from "../../model/database/backup.ts";
+import type { StoredBackup } from "../../model/database/backup.ts";
 import { describeSpan, formatDuration } from "../../model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../model/time.ts";
 import type { BackupPolicy } from "../../model/topology.ts";
@@ -9,7 +9,7 @@ import type { Verdict } from "./fit.ts";
 /**
  * `kept`: in the order of time. Without a recent successful restore test, or after a failed last one, backups are a problem.
  */
-export function fitBackups(policy: BackupPolicy, kept: readonly KeptBackup[], now: WallMs): Verdict {
+export function fitBackups(policy: BackupPolicy, kept: readonly StoredBackup[], now: WallMs): Verdict {
   const fits = `a backup from the last ${formatDuration(policy.maxAgeMs)}, and a passed restore test from the last ${formatDuration(policy.testMaxAgeMs)} with no failed one after it`;
   const problem = (advice: string): Verdict => ({ fit: "problem", fits, advice });
   const newest = kept.findLast(({ record }) => record !== null);

@@ -4,7 +4,7 @@ import { writersOf } from "../../model/database/active-active.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
 import { hostOf, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
-import { leaseProfiles, lookEveryMs, type ProfileName } from "../../model/profile.ts";
+import { inspectEveryMs, leaseProfiles, type ProfileName } from "../../model/profile.ts";
 import { hasNeighbours, standbyRole } from "../../model/survival.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
@@ -146,7 +146,7 @@ function dataObjectives(topology: Topology, service: Service): readonly Diagnost
  * Writes wait if that takes longer than half of the RPO (P3).
  */
 function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Diagnostic[] {
-  const publishedMs = 2 * lookEveryMs + roundTripMs;
+  const publishedMs = 2 * inspectEveryMs + roundTripMs;
   const { name, rpoMs } = store;
   if (rpoMs === 0 || rpoMs >= 2 * publishedMs) return [];
   return [

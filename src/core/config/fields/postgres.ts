@@ -1,5 +1,5 @@
 /** How a data store sets up its PostgreSQL: the fields, and what they compile to. */
-import { defaultRole, type PostgresWishes } from "../../model/database/postgres.ts";
+import { defaultRole, type PostgresConfig } from "../../model/database/postgres.ts";
 import {
   byDefault,
   choice,
@@ -111,7 +111,7 @@ const wishes = object(postgresFields);
 type Spec = ValueOf<typeof wishes>;
 
 /** Leaves out each field that the file does not set. */
-export function assemblePostgres({ settings, ...spec }: Spec): PostgresWishes {
+export function assemblePostgres({ settings, ...spec }: Spec): PostgresConfig {
   return {
     ...(settings && {
       settings: Object.fromEntries(

@@ -44,7 +44,7 @@ export interface IdentityProvider {
 }
 
 /** The provider's public settings. */
-export interface LoginPlace extends Pick<IdentityProvider, "issuer" | "clientId"> {
+export interface PublicProvider extends Pick<IdentityProvider, "issuer" | "clientId"> {
   /** Whether the client has a secret, so that only agents can exchange the authorization code. Absent from older agents. */
   readonly hasSecret?: boolean;
 }
@@ -83,7 +83,7 @@ export interface PeopleRecord {
   readonly proposals: readonly Proposal[];
 }
 
-export const nobody: PeopleRecord = {
+export const noUsers: PeopleRecord = {
   schema: 1,
   number: 0,
   accounts: [],
@@ -144,7 +144,7 @@ export interface PeopleView extends Omit<PeopleRecord, "accounts" | "proposals" 
 export type ProposalView = Omit<Proposal, "request" | "grant" | "how">;
 
 /** An active break-glass access. */
-export interface OpenGlass {
+export interface BreakGlassAccess {
   readonly id: string;
   readonly by: string;
   readonly why: string;

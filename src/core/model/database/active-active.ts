@@ -1,7 +1,7 @@
 /** Types of active-active replication, mainly the rules that resolve concurrent writes to one row. */
 import type { MemberName, RegionName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
-import { defaultDatabase, type PostgresWishes } from "./postgres.ts";
+import { defaultDatabase, type PostgresConfig } from "./postgres.ts";
 
 /**
  * `last-writer`: the latest write wins, per row or per column. `home-region`: only the region named in a column writes the
@@ -53,7 +53,7 @@ export interface LostVersion {
 }
 
 /** The database whose tables are replicated. */
-export const databaseOf = ({ databases }: Pick<PostgresWishes, "databases">): string =>
+export const databaseOf = ({ databases }: Pick<PostgresConfig, "databases">): string =>
   databases?.[0]?.name ?? defaultDatabase;
 
 interface Paired {

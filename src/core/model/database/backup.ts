@@ -70,7 +70,7 @@ export interface Damage {
 }
 
 /** A backup directory, with the metadata that could be read. */
-export interface KeptBackup {
+export interface StoredBackup {
   /** UTC, such as `20261122T023000Z`: names are in the order of time. */
   readonly name: string;
   readonly folder: string;

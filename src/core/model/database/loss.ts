@@ -2,7 +2,7 @@
 import type { Epoch, MemberName, RegionName } from "../id.ts";
 import type { WallMs } from "../time.ts";
 
-export interface WritesAside {
+export interface DivergedWrites {
   /** The directory's name. */
   readonly id: string;
   /** The epoch in which the member was primary, or else its highest epoch. */
@@ -25,7 +25,7 @@ export interface WritesAside {
  * A loss that may include acknowledged writes, and that no operator has settled. `transactions` and the related fields are
  * absent until the member rejoins.
  */
-export interface LossView extends Partial<WritesAside> {
+export interface LossView extends Partial<DivergedWrites> {
   readonly id: string;
   readonly epoch: Epoch;
   readonly member: MemberName;
@@ -39,11 +39,11 @@ export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "r
   const order = `holdfast settle ${id} --reason ...`;
   if (folder === undefined) return `bring back ${member}; if it is lost for good: ${order}`;
   const [first] = rows;
-  return `${first === undefined ? "" : `${enterRows(first)} enters their rows again; `}when you have dealt with them: ${order}`;
+  return `${first === undefined ? "" : `${reapplyCommand(first)} enters their rows again; `}when you have dealt with them: ${order}`;
 }
 
 /** The command that reapplies saved rows. It needs a role that may write their tables. */
-export function enterRows(file: string): string {
+export function reapplyCommand(file: string): string {
   return `psql "$DATABASE_URL" -f ${file}`;
 }
 

@@ -1,7 +1,7 @@
 /** The PostgreSQL configuration of a data store, and the settings that Holdfast reserves for itself. */
 
 /** The desired configuration. A field is absent if the topology omits it. */
-export interface PostgresWishes {
+export interface PostgresConfig {
   /** Settings for every member, by lower-case name. */
   readonly settings?: Readonly<Record<string, string>>;
   /** Libraries that PostgreSQL loads at its start, besides those of Holdfast. */
@@ -9,21 +9,21 @@ export interface PostgresWishes {
   /** Lines of `pg_hba.conf`, placed after Holdfast's own. */
   readonly hba?: readonly string[];
   /** Missing databases, roles and extensions are created; existing ones are not changed. Default: `orders`. */
-  readonly databases?: readonly DatabaseWish[];
+  readonly databases?: readonly DatabaseSpec[];
   /** Absent: `app`. */
-  readonly roles?: readonly RoleWish[];
+  readonly roles?: readonly RoleSpec[];
   /** Applies only to new clusters. `initialize.ts` chooses the default. */
-  readonly locale?: LocaleWish;
+  readonly locale?: LocaleSpec;
 }
 
-export interface DatabaseWish {
+export interface DatabaseSpec {
   readonly name: string;
   readonly owner: string;
   readonly extensions: readonly string[];
 }
 
 /** A role to create. Its password is in the secrets directory. */
-export interface RoleWish {
+export interface RoleSpec {
   readonly name: string;
   readonly login: boolean;
   /** Roles whose privileges it inherits. */
@@ -32,7 +32,7 @@ export interface RoleWish {
   readonly connectionsMax?: number;
 }
 
-export interface LocaleWish {
+export interface LocaleSpec {
   readonly provider: "builtin" | "icu" | "libc";
   readonly name: string;
 }
@@ -43,7 +43,7 @@ export const defaultDatabase = "orders";
 export const defaultRole = "app";
 
 /** Whether a new cluster gets the default database and the default role. */
-export function defaultsOf({ databases, roles }: PostgresWishes): {
+export function defaultsOf({ databases, roles }: PostgresConfig): {
   readonly hasDatabase: boolean;
   readonly hasRole: boolean;
 } {

@@ -47,7 +47,7 @@ export interface Drain {
 }
 
 /** The record's active drain, or null. */
-export function standingDrain({ region, service, order }: DrainRecord): Drain | null {
+export function activeDrain({ region, service, order }: DrainRecord): Drain | null {
   const { number, percent, version } = order;
   return isStanding(order) && version === undefined ? { region, service, percent, number } : null;
 }
@@ -63,7 +63,7 @@ export interface Trial extends Drain {
 }
 
 /** The record's active canary trial, or null. */
-export function standingTrial({ region, service, order }: DrainRecord): Trial | null {
+export function activeTrial({ region, service, order }: DrainRecord): Trial | null {
   const { number, percent, version } = order;
   if (!isStanding(order) || version === undefined || service === null) return null;
   return { region, service, percent, number, version };

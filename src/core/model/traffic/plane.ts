@@ -39,7 +39,7 @@ export interface TableMark {
   readonly digest: string;
 }
 
-export interface PlaneSight {
+export interface PlaneInspection {
   /** For a Holdfast edge: its version and supported table formats (`formats.ts`). */
   readonly speaks?: Speaks;
   /** The stored table, or null. */

@@ -2,7 +2,7 @@
 
 import type { Severity } from "../../model/diagnostic.ts";
 import type { HostName, RegionName } from "../../model/id.ts";
-import { lifeOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/life.ts";
 import type { StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
 import { majorityOf } from "../../model/voters.ts";
@@ -20,5 +20,5 @@ export function hearsMajority({ regions }: StatusView): boolean {
 }
 
 export function isSilent({ regions }: StatusView, host: HostName): boolean {
-  return hostViews({ regions }).some((one) => one.name === host && lifeOf(one) === "silent");
+  return hostViews({ regions }).some((one) => one.name === host && livenessOf(one) === "silent");
 }

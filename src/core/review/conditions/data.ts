@@ -5,7 +5,7 @@ import { howToSettle } from "../../model/database/loss.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
-import { lifeOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/life.ts";
 import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
@@ -15,7 +15,7 @@ import {
   type DataStoreView,
   hostViews,
   isBlocked,
-  isUnled,
+  lacksPrimary,
   type MemberView,
   type StatusView,
 } from "../../model/status.ts";
@@ -58,7 +58,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
       ),
     );
   // Before the first lease there was never a primary to lose, and after "holdfast release" others run it.
-  else if (isUnled({ primary, phase }) && !isUnserved(store, view))
+  else if (lacksPrimary({ primary, phase }) && !isUnserved(store, view))
     found.push(
       diagnostic(
         "writes-elsewhere",
@@ -67,7 +67,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         `${store.members[0]?.region} takes no writes to ${store.partOf}: its clients write in another region`,
       ),
     );
-  else if (isUnled({ primary, phase }))
+  else if (lacksPrimary({ primary, phase }))
     found.push(
       diagnostic(
         "writes-stopped",
@@ -123,7 +123,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         name,
         isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
         `${name} is not protected: ${worst.text}`,
-        view.regions.some((one) => !["heard", "none"].includes(lifeOf(one)))
+        view.regions.some((one) => !["heard", "none"].includes(livenessOf(one)))
           ? "bring back the agents and standbys that are missing, unless they are on their way"
           : "after a start or a change of primary, wait until the copies stream again; else bring them back",
         region === undefined ? {} : { region },
@@ -141,7 +141,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
 function missingWith(store: DataStoreView, view: StatusView): RegionName | undefined {
   if (!copiesOf(store).every((copy) => isSilent(view, hostOf(copy)) || isWhole(copy, store)))
     return undefined;
-  return view.regions.find((one) => lifeOf(one) === "silent")?.name;
+  return view.regions.find((one) => livenessOf(one) === "silent")?.name;
 }
 
 export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {

@@ -4,7 +4,7 @@ import { hostIn } from "../../model/address.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
-import { lifeOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/life.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import { lacksGate } from "../../model/remark.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
@@ -13,7 +13,7 @@ import { unlessPlanned } from "./condition.ts";
 
 export function ofRegions(view: StatusView): readonly Diagnostic[] {
   const { regions, links = [], region: self } = view;
-  const silent = regions.filter((one) => one.name !== self && lifeOf(one) === "silent");
+  const silent = regions.filter((one) => one.name !== self && livenessOf(one) === "silent");
   return [
     ...silent.map(({ name, agent }) =>
       diagnostic(
@@ -26,7 +26,7 @@ export function ofRegions(view: StatusView): readonly Diagnostic[] {
     ),
     ...regions
       .filter((one) => !silent.includes(one))
-      .flatMap(({ hosts = [] }) => hosts.filter((host) => lifeOf(host) === "silent"))
+      .flatMap(({ hosts = [] }) => hosts.filter((host) => livenessOf(host) === "silent"))
       .map(({ name, region, agent }) =>
         diagnostic(
           "host-silent",
@@ -90,7 +90,7 @@ const adviceOnLink = "look at the network between their hosts";
 /** Pairs of regions of which one finds services of the other down that answer there. */
 function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionName])[] {
   // Without the control store nobody knows who lives.
-  const alive = view.isStoreLost ? [] : view.regions.filter((region) => lifeOf(region) === "heard");
+  const alive = view.isStoreLost ? [] : view.regions.filter((region) => livenessOf(region) === "heard");
   const pairs = alive.flatMap(({ name: from, sees }) =>
     view.services.flatMap(({ name }) =>
       alive
@@ -151,7 +151,7 @@ export function ofControl(view: StatusView): readonly Diagnostic[] {
     );
   // A member that is silent with its region, or whose host has not joined yet, is no trouble of its own.
   const lostHosts = hostViews(view)
-    .filter((one) => ["silent", "new"].includes(lifeOf(one)))
+    .filter((one) => ["silent", "new"].includes(livenessOf(one)))
     .map(({ agent }) => hostIn(agent));
   for (const url of isStoreLost ? [] : (view.silentStoreMembers ?? []))
     if (!lostHosts.includes(hostIn(url)))

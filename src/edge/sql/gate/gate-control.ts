@@ -1,6 +1,6 @@
 /** What the main process of an edge does with a gate, whether that runs in this process or in all workers. */
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
-import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
+import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { GateCommand, GateState, GateVerdict } from "../../../core/sql/gate.ts";
@@ -47,7 +47,7 @@ export interface GateControl {
   /** EARLY-1. Resolves with the number of sessions whose edges were notified. */
   prepareMoves(next: NextPrimary): Promise<number>;
   counts(): Promise<GateCounts> | GateCounts;
-  sessions(): Promise<readonly SessionSight[]> | readonly SessionSight[];
+  sessions(): Promise<readonly SessionInfo[]> | readonly SessionInfo[];
   close(): Promise<void>;
 }
 

@@ -23,7 +23,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { SessionSight } from "../../../core/model/session.ts";
+import type { SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
@@ -174,7 +174,7 @@ export class GateSession implements Interviewed {
     return this.#place.hostName ?? this.#place.region;
   }
 
-  get sight(): SessionSight {
+  get sight(): SessionInfo {
     const forMs = Math.round(monotonicNow() - this.#since);
     const backendPid = this.#backendKey?.readUInt32BE(0) ?? null;
     const early = this.#interview?.isEarly === true && { isEarly: true as const };

@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
+import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import {
@@ -92,7 +92,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return this.#sessions;
   }
 
-  get sights(): readonly SessionSight[] {
+  get sights(): readonly SessionInfo[] {
     return [...this.#sessions].map((session) => session.sight);
   }
 

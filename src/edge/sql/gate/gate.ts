@@ -9,7 +9,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
-import type { NextPrimary, SessionSight } from "../../../core/model/session.ts";
+import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { GateCommand, GateState } from "../../../core/sql/gate.ts";
@@ -139,7 +139,7 @@ export class MemberGate implements GateControl {
     return this.#listensAt;
   }
 
-  sessions(): readonly SessionSight[] {
+  sessions(): readonly SessionInfo[] {
     return [...this.writers.sights, ...this.#readers.sights];
   }
 

@@ -6,7 +6,7 @@
 import type { StoreName } from "../../../core/model/id.ts";
 import type { RoutingTable } from "../../../core/model/routing.ts";
 import type { MoveTerms } from "../../../core/model/session.ts";
-import type { Address, SqlEntrance } from "../../../core/model/topology.ts";
+import type { Address, SqlListenerAddress } from "../../../core/model/topology.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import type { Copy } from "./read-routing.ts";
 import type { CancelTarget, ExpectedWriter } from "./session-host.ts";
@@ -14,7 +14,7 @@ import { TcpProxy, type TcpProxyConfig } from "./tcp-proxy.ts";
 
 export interface SqlAddresses {
   /** For clients that write. */
-  readonly tcp: Readonly<Record<StoreName, SqlEntrance>>;
+  readonly tcp: Readonly<Record<StoreName, SqlListenerAddress>>;
   /** For clients that only read. */
   readonly tcpReads: Readonly<
     Record<StoreName, { readonly listen: Address; readonly copies: readonly Copy[] }>

@@ -3,7 +3,12 @@
  * Beside agents of earlier releases, or if a guardrail or a limit of the user forbids a step, the CLI and the console send the
  * orders of the same steps themselves.
  */
-import { ledIn, maintenanceOf, whyNotBack, whyNowhere } from "../../../core/model/needed.ts";
+import {
+  maintenanceOf,
+  notReadyReason,
+  primariesIn,
+  whyNoSwitchoverTarget,
+} from "../../../core/model/needed.ts";
 import type { DrainAct, MaintenanceOptions, PlanStep, StepAct } from "../../../core/model/plan.ts";
 import { regionOfScope, type Scope, scopeOf } from "../../../core/model/scope.ts";
 import { type DrainBody, type StatusView, wholeDrain } from "../../../core/model/status.ts";
@@ -31,7 +36,7 @@ export function maintenanceNames(region: string) {
 /** The drain comes first in both: commits wait for no standby in a region in maintenance, so it can be primary only afterwards. */
 export function maintenanceSteps(view: StatusView, request: MaintenanceRequest): readonly MaintenanceStep[] {
   const { direction, region, alone = false, keepPrimaries } = request;
-  const here = ledIn(view, region).map(({ name }) => name);
+  const here = primariesIn(view, region).map(({ name }) => name);
   const before = keepPrimaries ? [] : (maintenanceOf(view, region)?.maintenance?.led ?? []);
   const away = before.filter(
     (name) => !here.includes(name) && view.dataStores.some((one) => one.name === name && !one.partOf),
@@ -66,11 +71,11 @@ function failbackTo({ dataStores }: StatusView, scope: Scope, dataStore: string)
 /** Why the plan must not start; empty: it may. */
 export function whyNoMaintenance(view: StatusView, { direction, region }: MaintenanceRequest): string {
   if (direction === "leave") {
-    const nowhere = whyNowhere(view, region);
+    const nowhere = whyNoSwitchoverTarget(view, region);
     return nowhere && `${nowhere}. Nothing was changed`;
   }
   if (!maintenanceOf(view, region)) return `${region} is not in maintenance`;
-  const missing = whyNotBack(view, region);
+  const missing = notReadyReason(view, region);
   return missing && `${missing}; ${region} stays in maintenance`;
 }
 

@@ -1,7 +1,7 @@
 /** Whether a step is done, from what an agent sees: before it begins, after it, and when nobody knows what came of it. */
 
 import { hostOf } from "../../../core/model/hosts.ts";
-import { isUnserved, whyNotBack } from "../../../core/model/needed.ts";
+import { isUnserved, notReadyReason } from "../../../core/model/needed.ts";
 import type { Condition, DrainAct, StepAct } from "../../../core/model/plan.ts";
 import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
@@ -49,7 +49,7 @@ export function whyNot(condition: Condition, view: StatusView): string | null {
     case "led-elsewhere":
       return whyNotLed(view, condition.dataStore, null, condition.from);
     case "back":
-      return whyNotBack(view, condition.region);
+      return notReadyReason(view, condition.region);
     case "served":
       return whyNotServed(view);
     case "whole":

@@ -29,7 +29,7 @@ import { testBackup } from "../../../../src/adapters/postgres/backup/restore-tes
 import { clearUnfinished, findBackup, listBackups } from "../../../../src/adapters/postgres/backup/shelf.ts";
 import { takeBackup } from "../../../../src/adapters/postgres/backup/take.ts";
 import { endTree, findTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
-import type { BackupTest, KeptBackup } from "../../../../src/core/model/database/backup.ts";
+import type { BackupTest, StoredBackup } from "../../../../src/core/model/database/backup.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { within } from "../../../contract/database.ts";
 
@@ -43,7 +43,7 @@ assert.ok(newest);
 /** One backup, of which each damage gets a copy of its own. */
 let lab: Lab;
 let root: string;
-let whole: KeptBackup;
+let whole: StoredBackup;
 before(async () => {
   root = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-backup-")));
   chmodSync(root, 0o755);
@@ -65,12 +65,12 @@ async function fill(of: Lab): Promise<void> {
   await client.end();
 }
 
-function take(of: Lab, folder: string, change: object = {}): Promise<KeptBackup> {
+function take(of: Lab, folder: string, change: object = {}): Promise<StoredBackup> {
   const request = { folder, topology: "lab", store: of.store, region: "region-0", ...quiet };
   return takeBackup({ ...request, password: secrets.replicator, ...change }, within(60_000));
 }
 
-function restoreTest(backup: KeptBackup, binDir = newest?.binDir): Promise<BackupTest> {
+function restoreTest(backup: StoredBackup, binDir = newest?.binDir): Promise<BackupTest> {
   const scratch = join(backup.folder, "..");
   return testBackup({ backup, scratch, binDir, runAs: undefined, ...quiet }, within(120_000));
 }
@@ -219,7 +219,7 @@ const damages: Readonly<Record<string, (data: string) => string>> = {
   },
 };
 
-async function damagedCopy(name: string): Promise<KeptBackup> {
+async function damagedCopy(name: string): Promise<StoredBackup> {
   const folder = mkdtempSync(join(root, "damaged-"));
   chmodSync(folder, 0o711);
   cpSync(whole.folder, join(folder, whole.name), { recursive: true, verbatimSymlinks: true });

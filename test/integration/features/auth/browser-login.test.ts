@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../../../src/adapters/system/clock.ts";
 import { logInAtProvider } from "../../../../src/cli/login/provider-login.ts";
-import type { LoginPlace } from "../../../../src/core/model/access/users.ts";
+import type { PublicProvider } from "../../../../src/core/model/access/users.ts";
 import { beginLogin, findProvider, whyLoginFailed } from "../../../../src/features/auth/browser-login.ts";
 import { claimsOf } from "../../../../src/features/auth/identity-provider.ts";
 import { browse, startProvider } from "../../../cli/identity-provider.ts";
@@ -114,7 +114,7 @@ test("a provider that wants a secret of every client gets it from the agent, and
     const told = await west.send("GET", "/v1/login", {}, null);
     const text = await told.text();
     assert.ok(!text.includes(secret));
-    const { provider: place } = JSON.parse(text) as { readonly provider: LoginPlace };
+    const { provider: place } = JSON.parse(text) as { readonly provider: PublicProvider };
     let browsing: Promise<string> | undefined;
     const say = (line: string) => {
       browsing = browse(line.replace(/^Open /, ""), "sre@example.com");

@@ -1,5 +1,5 @@
 /** Finds the topology's extensions that a standby's host lacks. It streams without them, but its queries would fail after a failover. */
-import type { PostgresWishes } from "../../../../core/model/database/postgres.ts";
+import type { PostgresConfig } from "../../../../core/model/database/postgres.ts";
 import type { Member } from "../../../../core/model/topology.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
@@ -21,7 +21,7 @@ export async function missingExtensions(server: Server, timeoutMs: number): Prom
   );
 }
 
-function extensionsOf({ databases = [] }: PostgresWishes): readonly string[] {
+function extensionsOf({ databases = [] }: PostgresConfig): readonly string[] {
   return [...new Set(databases.flatMap(({ extensions }) => extensions))];
 }
 

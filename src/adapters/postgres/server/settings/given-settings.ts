@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { nearest } from "../../../../core/config/decoding/similar-word.ts";
-import { type PostgresWishes, whyOwned, whyUnwritable } from "../../../../core/model/database/postgres.ts";
+import { type PostgresConfig, whyOwned, whyUnwritable } from "../../../../core/model/database/postgres.ts";
 import type { DataStore, Member } from "../../../../core/model/topology.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
@@ -14,7 +14,7 @@ import { runTool } from "../process/postmaster.ts";
 import type { Settings } from "./settings.ts";
 
 /** The agent's own options override the topology. PostgreSQL ignores case in names. */
-export function givenSettings(store: PostgresWishes, own: Settings): Settings {
+export function givenSettings(store: PostgresConfig, own: Settings): Settings {
   const plain = Object.entries(own).map(([name, value]) => [name.toLowerCase(), value] as const);
   return {
     ...(store.preload?.length && { shared_preload_libraries: store.preload.join(", ") }),

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import {
   defaultRole,
   ownRoles,
-  type PostgresWishes,
+  type PostgresConfig,
   readerRole,
   sharingRole,
 } from "../../../../core/model/database/postgres.ts";
@@ -259,7 +259,7 @@ export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: rea
 }
 
 /** These clients connect through the gate too. The database itself decides what a role may do in it. */
-function rulesForDeclared({ databases, roles }: PostgresWishes): readonly string[] {
+function rulesForDeclared({ databases, roles }: PostgresConfig): readonly string[] {
   const named = (databases ?? []).map(({ name }) => quoteName(name)).join(",");
   return [
     ...(named === "" ? [] : [`host ${named} +${defaultRole} samehost scram-sha-256`]),
