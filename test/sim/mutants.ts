@@ -771,7 +771,7 @@ export const mutants: readonly Mutant[] = [
     file: "decide/storage.ts",
     find: "return slowAboveMs <= slowMs && fastMs * slowFactor <= slowMs;",
     replace: "return true;",
-    also: [{ file: "decide/storage.ts", find: 'report.storage?.condition === "ok" &&', replace: "" }],
+    also: [{ file: "decide/storage.ts", find: 'report.storage?.condition === "ok" &&\n', replace: "" }],
   },
   {
     name: "storage moves a primary in every mode",
