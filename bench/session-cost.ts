@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import type { Client } from "pg";
 import { isReady } from "../src/edge/sql/protocol/postgres-wire.ts";
-import { questionAbout } from "../src/edge/sql/session-question.ts";
+import { sessionStateQuery } from "../src/edge/sql/state-query.ts";
 import { clientOf, startPostgres } from "../test/edge/parts/postgres.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { median } from "./parts/median.ts";
@@ -43,7 +43,7 @@ function ask(client: Client): Promise<void> {
       resolve();
     };
     stream.on("data", hear);
-    stream.write(questionAbout({ names: [], defaults: [] }));
+    stream.write(sessionStateQuery({ names: [], defaults: [] }));
   });
 }
 

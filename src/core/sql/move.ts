@@ -8,7 +8,7 @@
  */
 
 /** One part of the state, as reported by the session. Texts are bytes in the session's encoding, one per character. */
-export interface Holding {
+export interface StateItem {
   readonly what: string;
   readonly name: string;
   /** null: none. */
@@ -17,17 +17,17 @@ export interface Holding {
   readonly types: readonly number[];
 }
 
-export interface Remake {
+export interface RestorableState {
   /** In this order. */
   readonly settings: readonly (readonly [name: string, value: string])[];
   /** Defaults that the session began with: set again only if they have changed. Absent: an older gate does not know them. */
   readonly defaults?: readonly (readonly [name: string, value: string])[];
-  readonly statements: readonly PreparedAgain[];
+  readonly statements: readonly PreparedStatement[];
   /** The statement without a name, which a client may use again; null: there is none. */
-  readonly unnamed: PreparedAgain | null;
+  readonly unnamed: PreparedStatement | null;
 }
 
-export interface PreparedAgain {
+export interface PreparedStatement {
   /** Empty: `text` is a PREPARE or a LISTEN, to be executed. */
   readonly name: string;
   readonly text: string;
@@ -37,7 +37,7 @@ export interface PreparedAgain {
 }
 
 export type MoveDecision =
-  | { readonly kind: "moves"; readonly remake: Remake }
+  | { readonly kind: "moves"; readonly remake: RestorableState }
   | { readonly kind: "stays"; readonly because: string };
 
 /** A session with more state than this would take too long to restore. Drivers keep up to 1000 prepared statements, at 0.2 ms each. */
@@ -50,7 +50,7 @@ const lastSettings = ["role"];
 /** Names as PostgreSQL takes them without quotes. */
 const plainName = /^[A-Za-z_][\w$]*(\.[A-Za-z_][\w$]*)*$/;
 
-/** State that only the old session can have, in words for people. */
+/** State that only the old session can have, as the log describes it. */
 const pins: Readonly<Record<string, string>> = {
   temporary: "it has temporary objects",
   cursor: "it has an open cursor",
@@ -61,14 +61,14 @@ const pins: Readonly<Record<string, string>> = {
 };
 
 /** `user`: the role that logged in. */
-export function decideMove(holdings: readonly Holding[], user: string): MoveDecision {
+export function decideMove(items: readonly StateItem[], user: string): MoveDecision {
   const settings: [string, string][] = [];
   const defaults: [string, string][] = [];
-  const statements: PreparedAgain[] = [];
-  let unnamed: PreparedAgain | null = null;
+  const statements: PreparedStatement[] = [];
+  let unnamed: PreparedStatement | null = null;
   let bytes = 0;
-  let asked = false;
-  for (const { what, name, value, types } of holdings) {
+  let isComplete = false;
+  for (const { what, name, value, types } of items) {
     bytes += name.length + (value?.length ?? 0);
     if (what === "setting") {
       if (value === null) continue;
@@ -85,12 +85,12 @@ export function decideMove(holdings: readonly Holding[], user: string): MoveDeci
       // Notifications that are sent before the new session listens do not reach it. Its client has accepted that.
       statements.push({ name: "", text: `listen "${name.replaceAll('"', '""')}"`, types: [] });
     } else if (what === "user") {
-      asked = true;
+      isComplete = true;
       if (name !== user) return stays("it acts for another session user");
     } else return stays(Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`);
   }
-  if (!asked) return stays("it did not say all");
-  if (statementsMax < statements.length || bytesMax < bytes) return stays("it has too much to be made again");
+  if (!isComplete) return stays("its state report is incomplete");
+  if (statementsMax < statements.length || bytesMax < bytes) return stays("it has too much state to restore");
   return { kind: "moves", remake: { settings: settings.sort(inOrder), defaults, statements, unnamed } };
 }
 

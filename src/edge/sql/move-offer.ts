@@ -7,7 +7,7 @@
  *   executed, and go to the next session.
  */
 import type { NextPrimary } from "../../core/model/session.ts";
-import type { Remake } from "../../core/sql/move.ts";
+import type { RestorableState } from "../../core/sql/move.ts";
 import { message } from "../../host/postgres-messages.ts";
 
 export const offerType = "~";
@@ -16,7 +16,7 @@ export interface MoveOffer {
   /** True: the edge is to move the session now. False: the state is valid until the client's next message. */
   readonly isPlanned: boolean;
   readonly passedBytes: number;
-  readonly remake: Remake;
+  readonly remake: RestorableState;
   /** The target of a coming switchover, for an early login (EARLY-1). Absent: there is none. */
   readonly next?: NextPrimary;
 }

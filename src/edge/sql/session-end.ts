@@ -62,7 +62,7 @@ export const tooMany = fatal(
   "Close some, or connect through another edge.",
   "53300",
 );
-/** INTERVIEW-2. */
+/** STATEQUERY-2. */
 export const noPosition = fatal(
   "holdfast.after is not a position in the WAL: what this session may read is not known",
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",

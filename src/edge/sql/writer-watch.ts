@@ -13,7 +13,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 
 /** Probes run only during a failure. Held requests wait half of this longer on average. */
-const lookEveryMs = 20;
+const probeEveryMs = 20;
 /**
  * A gate that has just responded is not probed again for so long: its primary is slow, not down. Each probe costs PostgreSQL a process,
  * and an overloaded service reports a hundred failures a second.
@@ -23,8 +23,8 @@ const trustedForMs = 500;
  * The timeout of a probe. It doubles after each timeout, because a PostgreSQL that is short of CPU would otherwise count as down for as
  * long as its clients keep reconnecting.
  */
-const patienceMs: SpanMs = 500;
-const patienceMaxMs: SpanMs = 2000;
+const timeoutMs: SpanMs = 500;
+const timeoutMaxMs: SpanMs = 2000;
 /** PostgreSQL protocol, SSLRequest: length 8, code 80877103. */
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
@@ -46,7 +46,7 @@ const nothingToStop = (): void => undefined;
 export class WriterWatch {
   readonly #watched = new Map<string, Watched>();
   /** When the gate of each data store's primary last responded. */
-  readonly #answeredAt = new Map<string, InstantMs>();
+  readonly #respondedAt = new Map<string, InstantMs>();
   readonly #tableOf: () => RoutingTable | null;
   readonly #onRecovered: (store: string, wasShut: boolean) => void;
   readonly #withinMs: SpanMs;
@@ -58,7 +58,7 @@ export class WriterWatch {
   constructor(
     tableOf: () => RoutingTable | null,
     onRecovered: (store: string, wasShut: boolean) => void,
-    withinMs: SpanMs = patienceMs,
+    withinMs: SpanMs = timeoutMs,
   ) {
     this.#tableOf = tableOf;
     this.#onRecovered = onRecovered;
@@ -95,7 +95,7 @@ export class WriterWatch {
 
   /** Forgets the observations of primaries that the table has replaced. */
   tableChanged(): void {
-    this.#answeredAt.clear();
+    this.#respondedAt.clear();
     for (const [name, watched] of this.#watched) {
       const store = this.#tableOf()?.stores[name];
       if (store && isSame(store.writer?.gate ?? null, watched.gate)) continue;
@@ -118,38 +118,38 @@ export class WriterWatch {
     const withinMs = this.#withinMs;
     const watched: Watched = { gate, wasShut: false, isFailing, withinMs, stop: nothingToStop };
     this.#watched.set(name, watched);
-    if (gate !== null) this.#ask(name, watched, gate);
+    if (gate !== null) this.#probe(name, watched, gate);
   }
 
   #isTrusted(name: string): boolean {
-    return monotonicNow() < (this.#answeredAt.get(name) ?? Number.NEGATIVE_INFINITY) + trustedForMs;
+    return monotonicNow() < (this.#respondedAt.get(name) ?? Number.NEGATIVE_INFINITY) + trustedForMs;
   }
 
-  #askLater(name: string, watched: Watched, gate: Address): void {
-    const timer = setTimeout(() => this.#ask(name, watched, gate), lookEveryMs);
+  #probeLater(name: string, watched: Watched, gate: Address): void {
+    const timer = setTimeout(() => this.#probe(name, watched, gate), probeEveryMs);
     watched.stop = () => clearTimeout(timer);
   }
 
-  #ask(name: string, watched: Watched, gate: Address): void {
+  #probe(name: string, watched: Watched, gate: Address): void {
     const socket = this.dialer?.connectPlain(gate) ?? connect(gate);
-    const answered = (isOpen: boolean): void => {
+    const settle = (isOpen: boolean): void => {
       // The close event also follows a response or a cancellation.
       if (watched.stop !== end) return;
       stop(watched);
       if (!isOpen) {
         watched.isFailing = true;
         watched.wasShut = true;
-        this.#askLater(name, watched, gate);
+        this.#probeLater(name, watched, gate);
         return;
       }
       this.#watched.delete(name);
-      this.#answeredAt.set(name, monotonicNow());
+      this.#respondedAt.set(name, monotonicNow());
       if (watched.isFailing) this.#onRecovered(name, watched.wasShut);
     };
     const timer = setTimeout(
       () => {
-        if (watched.withinMs < patienceMaxMs) watched.withinMs *= 2;
-        answered(false);
+        if (watched.withinMs < timeoutMaxMs) watched.withinMs *= 2;
+        settle(false);
       },
       watched.withinMs + (this.dialer?.extraConnectMs(gate) ?? 0),
     );
@@ -160,9 +160,9 @@ export class WriterWatch {
     watched.stop = end;
     socket
       .on("connect", () => socket.write(sslRequest))
-      .on("data", () => answered(true))
-      .on("error", () => answered(false))
-      .on("close", () => answered(false));
+      .on("data", () => settle(true))
+      .on("error", () => settle(false))
+      .on("close", () => settle(false));
   }
 }
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { decideMove, type Holding } from "../../../src/core/sql/move.ts";
+import { decideMove, type StateItem } from "../../../src/core/sql/move.ts";
 
-const holding = (what: string, name: string, value: string | null = null): Holding => ({
+const holding = (what: string, name: string, value: string | null = null): StateItem => ({
   what,
   name,
   value,
@@ -12,13 +12,13 @@ const holding = (what: string, name: string, value: string | null = null): Holdi
 });
 const who = holding("user", "app");
 
-const setting: fc.Arbitrary<Holding> = fc.record({
+const setting: fc.Arbitrary<StateItem> = fc.record({
   what: fc.constant("setting"),
   name: fc.constantFrom("role", "search_path", "client_encoding", "timezone", "app.tenant", "app.Mandant"),
   value: fc.option(fc.string()),
   types: fc.constant([]),
 });
-const statement: fc.Arbitrary<Holding> = fc.record({
+const statement: fc.Arbitrary<StateItem> = fc.record({
   what: fc.constantFrom("prepared", "unnamed"),
   name: fc.string(),
   value: fc.string(),
@@ -30,8 +30,8 @@ test("a session of which something is not known never moves (MOVE-SQL-1)", () =>
   const words = ["setting", "prepared", "unnamed", "sql-prepared", "user"];
   const unknown = fc.string().filter((word) => !words.includes(word));
   fc.assert(
-    fc.property(known, unknown, fc.nat(), (holdings, what, at) => {
-      const all = holdings.toSpliced(at % (holdings.length + 1), 0, holding(what, "it"), who);
+    fc.property(known, unknown, fc.nat(), (items, what, at) => {
+      const all = items.toSpliced(at % (items.length + 1), 0, holding(what, "it"), who);
       assert.equal(decideMove(all, "app").kind, "stays");
     }),
   );
@@ -39,15 +39,15 @@ test("a session of which something is not known never moves (MOVE-SQL-1)", () =>
 
 test("what moves is made again whole: each setting, each statement, role last and encoding first (MOVE-SQL-2)", () => {
   fc.assert(
-    fc.property(known, (holdings) => {
-      const decision = decideMove([who, ...holdings], "app");
-      const hides = holdings.some(
+    fc.property(known, (items) => {
+      const decision = decideMove([who, ...items], "app");
+      const hides = items.some(
         ({ name, value }) => name === "search_path" && /,.*pg_catalog/s.test(value ?? ""),
       );
       if (hides) return;
       assert.ok(decision.kind === "moves");
       const { settings, statements, unnamed } = decision.remake;
-      const given = holdings.flatMap(({ what, name, value }) =>
+      const given = items.flatMap(({ what, name, value }) =>
         what === "setting" && value !== null ? [`${name}=${value}`] : [],
       );
       assert.deepEqual(settings.map((pair) => pair.join("=")).sort(), given.sort());
@@ -57,16 +57,16 @@ test("what moves is made again whole: each setting, each statement, role last an
       );
       const others = names.findIndex((name) => name !== "client_encoding");
       assert.ok(others < 0 || !names.slice(others).includes("client_encoding"));
-      assert.equal(statements.length, holdings.filter(({ what }) => what === "prepared").length);
+      assert.equal(statements.length, items.filter(({ what }) => what === "prepared").length);
       assert.equal(
         unnamed !== null,
-        holdings.some(({ what }) => what === "unnamed"),
+        items.some(({ what }) => what === "unnamed"),
       );
     }),
   );
 });
 
-const stays: Readonly<Record<string, readonly Holding[]>> = {
+const stays: Readonly<Record<string, readonly StateItem[]>> = {
   "that did not say as whom it acts": [],
   "that acts for another": [holding("user", "other")],
   "with a temporary table": [who, holding("temporary", "t")],
@@ -84,9 +84,9 @@ const stays: Readonly<Record<string, readonly Holding[]>> = {
   ],
   "with too much of them": [who, holding("prepared", "s", "x".repeat(1_100_000))],
 };
-for (const [what, holdings] of Object.entries(stays))
+for (const [what, items] of Object.entries(stays))
   test(`a session ${what} stays`, () => {
-    assert.equal(decideMove(holdings, "app").kind, "stays");
+    assert.equal(decideMove(items, "app").kind, "stays");
   });
 
 test("a PREPARE of its own is executed again", () => {

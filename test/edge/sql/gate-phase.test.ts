@@ -1,7 +1,7 @@
 /** The phases of a session at a gate, and the final error of each. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { afterWords, type GatePhase, lastWordIn } from "../../../src/edge/sql/gate/gate-phase.ts";
+import { finalErrorIn, type GatePhase, phaseAfterResponse } from "../../../src/edge/sql/gate/gate-phase.ts";
 import { noSession, notExecuted, rolledBack } from "../../../src/edge/sql/session-end.ts";
 
 const [asked, ready, busy] = [
@@ -14,26 +14,31 @@ test("a login ends with ReadyForQuery, and an early login first takes its turn",
   const walk = (from: GatePhase, ...words: readonly (typeof ready)[]): readonly GatePhase[] => {
     let phase = from;
     return words.map((word) => {
-      phase = afterWords(phase, word);
+      phase = phaseAfterResponse(phase, word);
       return phase;
     });
   };
-  assert.deepEqual(walk("introduced", asked, asked, ready, busy), ["logging-in", "logging-in", "in", "in"]);
-  assert.deepEqual(walk("introduced", ready), ["in"]);
-  assert.deepEqual(walk("called", asked, ready, busy, ready, busy), [
-    "called",
-    "entering",
-    "entering",
-    "in",
-    "in",
+  assert.deepEqual(walk("startup-sent", asked, asked, ready, busy), [
+    "logging-in",
+    "logging-in",
+    "active",
+    "active",
+  ]);
+  assert.deepEqual(walk("startup-sent", ready), ["active"]);
+  assert.deepEqual(walk("awaiting-turn", asked, ready, busy, ready, busy), [
+    "awaiting-turn",
+    "restoring",
+    "restoring",
+    "active",
+    "active",
   ]);
 });
 
 test("a session gets a final error only if its outcome is known and its edge will not retry the login", () => {
-  const rests = { isAnswered: true, isInTransaction: false, isBetweenAnswers: true, isAtEnd: false };
+  const rests = { isAnswered: true, isInTransaction: false, isBetweenResponses: true, isAtEnd: false };
   const words = (more: Partial<typeof rests>) =>
-    (["opening", "introduced", "logging-in", "called", "entering", "in"] as const).map((phase) =>
-      lastWordIn(phase, { ...rests, ...more }),
+    (["opening", "startup-sent", "logging-in", "awaiting-turn", "restoring", "active"] as const).map(
+      (phase) => finalErrorIn(phase, { ...rests, ...more }),
     );
   assert.deepEqual(words({}), [null, null, noSession, null, notExecuted, notExecuted]);
   assert.deepEqual(words({ isInTransaction: true }).slice(-2), [rolledBack, rolledBack]);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from "node:crypto";
 import { test } from "node:test";
-import { clientKeyOf, Login, LoginWitness } from "../../../src/edge/sql/handover/login.ts";
+import { clientKeyOf, Login, LoginRecorder } from "../../../src/edge/sql/handover/login.ts";
 import { message } from "../parts/wire-server.ts";
 
 const hmac = (key: Buffer, text: string) => createHmac("sha256", key).update(text).digest();
@@ -23,8 +23,8 @@ const firstMessage = (text: string) => {
 };
 
 /** A client that knows its password logs in, and is watched. `header`: `n` cannot bind to a channel, `y` could. */
-function watch(password: string, header = "n"): LoginWitness {
-  const witness = new LoginWitness();
+function watch(password: string, header = "n"): LoginRecorder {
+  const witness = new LoginRecorder();
   const bare = "n=app,r=client";
   const challenge = `r=clientserver,s=${salt.toString("base64")},i=4096`;
   const channel = Buffer.from(`${header},,`).toString("base64");
@@ -48,7 +48,7 @@ for (const header of ["n", "y"])
     assert.ok(clientKey && timingSafeEqual(hash(clientKey), storedKeyOf("secret")));
     const login = new Login(clientKey);
     const answer = (bytes: Buffer) =>
-      login.answer({ type: "R", body: bytes.subarray(5) })?.toString("latin1");
+      login.respond({ type: "R", body: bytes.subarray(5) })?.toString("latin1");
     const first = answer(request(10, "SCRAM-SHA-256-PLUS\0SCRAM-SHA-256\0\0"));
     const bare = /n,,(.*)$/s.exec(first ?? "")?.[1] ?? "";
     const challenge = `${bare.slice(bare.indexOf("r="))}server,s=c2FsdA==,i=4096`;
@@ -68,7 +68,7 @@ test("no ClientKey is derived after a password change", () => {
 
 test("a plain-text or MD5 password is not stored", () => {
   for (const kind of [3, 5]) {
-    const witness = new LoginWitness();
+    const witness = new LoginRecorder();
     witness.fromServer(request(kind, "salt"));
     witness.fromClient(message("p", "secret\0"));
     witness.fromServer(request(0));
@@ -77,12 +77,12 @@ test("a plain-text or MD5 password is not stored", () => {
 });
 
 test("a login without a password is repeated only if none is required", () => {
-  const witness = new LoginWitness();
+  const witness = new LoginRecorder();
   witness.fromServer(Buffer.concat([request(0), message("S", "TimeZone\0UTC\0"), message("K", "12345678")]));
   assert.equal(witness.seen?.scram, null);
   assert.equal(witness.seen?.key?.toString(), "12345678");
   assert.equal(witness.seen?.settings.get("TimeZone"), "UTC");
   assert.throws(() =>
-    new Login(null).answer({ type: "R", body: request(10, "SCRAM-SHA-256\0\0").subarray(5) }),
+    new Login(null).respond({ type: "R", body: request(10, "SCRAM-SHA-256\0\0").subarray(5) }),
   );
 });

@@ -5,12 +5,12 @@ import { test } from "node:test";
 import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
 import { until } from "../parts/edges.ts";
 import { completeFirstWrite, done, message, query, ready } from "../parts/wire-server.ts";
-import { answerOf, nothing, row, startAskedGate } from "./asked-gate.ts";
+import { answerOf, nothing, row, startQueriedGate } from "./queried-gate.ts";
 
 const isTold = '"isPlanned":true';
 
 test("requests after an accepted offer are not executed here, even if the switchover is cancelled", async () => {
-  await using gate = await startAskedGate();
+  await using gate = await startQueriedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
   await until(() => client.received().includes(isTold), "its edge is told");
@@ -25,7 +25,7 @@ test("requests after an accepted offer are not executed here, even if the switch
 });
 
 test("the backend of a moved session stays connected until the switchover is cancelled", async (context) => {
-  await using gate = await startAskedGate();
+  await using gate = await startQueriedGate();
   using client = await gate.connect();
   const moved = context.mock.method(gate.side, "moved");
   assert.equal(await gate.side.drain(5000), 0);
@@ -44,7 +44,7 @@ test("the backend of a moved session stays connected until the switchover is can
 });
 
 test("a session that its edge does not move continues when the switchover is cancelled", async () => {
-  await using gate = await startAskedGate();
+  await using gate = await startQueriedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
   client.socket.write(query("select 1"));
@@ -53,7 +53,7 @@ test("a session that its edge does not move continues when the switchover is can
 });
 
 test("asynchronous messages during a state query are forwarded whole, before the offer", async () => {
-  await using gate = await startAskedGate({ answer: null });
+  await using gate = await startQueriedGate({ answer: null });
   using client = await gate.connect();
   const drained = gate.side.drain(5000);
   await until(() => gate.asked.length === 2, "it is asked");
@@ -80,7 +80,9 @@ test("asynchronous messages during a state query are forwarded whole, before the
 });
 
 test("a session that receives a notification during a drain is still queried", async () => {
-  await using gate = await startAskedGate({ answer: answerOf(row("user", "test"), row("listens", "news")) });
+  await using gate = await startQueriedGate({
+    answer: answerOf(row("user", "test"), row("listens", "news")),
+  });
   using client = await gate.connect();
   client.socket.write(query("select 1"));
   await until(() => gate.postgres.queries.length === 1, "it arrives");
@@ -93,7 +95,7 @@ test("a session that receives a notification during a drain is still queried", a
 });
 
 test("a session moves after a large parameter, with the setting that followed it", async () => {
-  await using gate = await startAskedGate();
+  await using gate = await startQueriedGate();
   using client = await gate.connect();
   await completeFirstWrite(client, gate.postgres);
   const [socket = assert.fail()] = gate.postgres.sockets;
@@ -119,7 +121,7 @@ test("a session moves after a large parameter, with the setting that followed it
 });
 
 test("a session is closed if its backend exits during a state query", async () => {
-  await using gate = await startAskedGate({ answer: null });
+  await using gate = await startQueriedGate({ answer: null });
   using client = await gate.connect();
   const drained = gate.side.drain(5000);
   await until(() => gate.asked.length === 2, "it is asked");

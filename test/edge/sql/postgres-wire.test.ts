@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
-  asksWhoItIs,
+  isAuthRequest,
+  isPasswordMessage,
   readFirstPacket,
   SessionFollower,
-  tellsWhoItIs,
 } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { done, message, query, ready, sslRequest, startup } from "../parts/wire-server.ts";
 
@@ -141,7 +141,7 @@ test("each kind of first packet is recognized, and an invalid one is rejected at
   assert.deepEqual(readFirstPacket(startup().subarray(0, 12)), { kind: "incomplete" });
   assert.deepEqual(readFirstPacket(sslRequest), { kind: "encryption", by: "TLS", bytes: 8 });
   assert.equal(readFirstPacket(startup()).kind, "start");
-  assert.equal(readFirstPacket(Buffer.from("GET / HTTP/1.1\r\n")).kind, "nonsense");
+  assert.equal(readFirstPacket(Buffer.from("GET / HTTP/1.1\r\n")).kind, "invalid");
 });
 
 test("no bytes whatsoever make the follower throw or stall", () => {
@@ -163,22 +163,22 @@ test("authentication messages are recognized only if nothing else is in their ch
     return message("R", Buffer.concat([body, Buffer.from(rest)]));
   };
   const challenge = asking(11, "r=1,s=2,i=4096");
-  assert.equal(asksWhoItIs(asking(3)), true);
-  assert.equal(asksWhoItIs(asking(10, "SCRAM-SHA-256\0\0")), true);
-  assert.equal(asksWhoItIs(challenge), true);
+  assert.equal(isAuthRequest(asking(3)), true);
+  assert.equal(isAuthRequest(asking(10, "SCRAM-SHA-256\0\0")), true);
+  assert.equal(isAuthRequest(challenge), true);
   const negotiated = message("v", Buffer.alloc(8));
-  assert.equal(asksWhoItIs(Buffer.concat([negotiated, asking(10, "SCRAM-SHA-256\0\0")])), true);
-  assert.equal(asksWhoItIs(Buffer.concat([negotiated, asking(0)])), false);
-  assert.equal(asksWhoItIs(negotiated), false);
+  assert.equal(isAuthRequest(Buffer.concat([negotiated, asking(10, "SCRAM-SHA-256\0\0")])), true);
+  assert.equal(isAuthRequest(Buffer.concat([negotiated, asking(0)])), false);
+  assert.equal(isAuthRequest(negotiated), false);
   const isIn = Buffer.concat([asking(0), ready("I")]);
   for (const other of [asking(0), asking(12, "v=3"), isIn, Buffer.concat([challenge, isIn]), ready("I"), row])
-    assert.equal(asksWhoItIs(other), false, other.toString("latin1"));
+    assert.equal(isAuthRequest(other), false, other.toString("latin1"));
   for (const part of [challenge.subarray(0, 3), challenge.subarray(0, -1), Buffer.alloc(0), message("R")])
-    assert.equal(asksWhoItIs(part), false, part.toString("latin1"));
+    assert.equal(isAuthRequest(part), false, part.toString("latin1"));
   const proof = message("p", "c=biws,r=1,p=5");
-  assert.equal(tellsWhoItIs(proof), true);
+  assert.equal(isPasswordMessage(proof), true);
   for (const other of [Buffer.concat([proof, query("commit")]), query("commit"), proof.subarray(0, -1)])
-    assert.equal(tellsWhoItIs(other), false, other.toString("latin1"));
+    assert.equal(isPasswordMessage(other), false, other.toString("latin1"));
 });
 
 test("a client that sends Terminate during its query has left, also after the response", () => {

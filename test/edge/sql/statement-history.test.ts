@@ -122,9 +122,9 @@ test("the next gate recognizes the settings that an edge restores", () => {
     ["app.tenant", "it's \\ ours"],
   ] as const;
   const successor = new Successor(new Login(null), { settings, statements: [], unnamed: null });
-  const step = successor.hear(ready("I"));
-  assert.ok(step.kind === "goes-on");
-  const history = read(step.say);
+  const step = successor.receive(ready("I"));
+  assert.ok(step.kind === "continues");
+  const history = read(step.send);
   assert.deepEqual(
     [history.isAsynchronous, history.settingNames, history.hidesState],
     [true, ["app.tenant"], false],

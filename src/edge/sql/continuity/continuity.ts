@@ -4,7 +4,7 @@
  */
 
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import type { Remake } from "../../../core/sql/move.ts";
+import type { RestorableState } from "../../../core/sql/move.ts";
 import { cancelled } from "../session-end.ts";
 import { crashWarning, type SessionLoss } from "./crash-evidence.ts";
 import { Execution } from "./execution.ts";
@@ -184,7 +184,7 @@ export class Continuity {
   }
 
   /** The gate's report, at its place among the responses. */
-  report(remake: Remake): void {
+  report(remake: RestorableState): void {
     this.#trackRead();
     this.#tracker.execution.state.report(remake);
     this.#needsFirstReport = false;

@@ -31,7 +31,7 @@ export class PlainRead {
   readonly #source: ClientMessage | null;
   /** Whole messages of the response, which the client has received. */
   #passed: Buffer[] | null = null;
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   #rest: Buffer | null = null;
 
   /** null: `text` is not exactly one read, as a Query or as [Parse] Bind [Describe] Execute Sync. */
@@ -79,21 +79,22 @@ export class PlainRead {
     }
     // Half of the budget stays free for transactions, which cannot be replayed without it.
     const fits =
-      this.#keptBytes + length <= journalMaxBytes && length + journalsMaxBytes / 2 <= this.#budget.freeBytes;
+      this.#bufferedBytes + length <= journalMaxBytes &&
+      length + journalsMaxBytes / 2 <= this.#budget.freeBytes;
     if (!fits || restMaxBytes < length - at) return null;
     const own = bytes === chunk ? Buffer.from(chunk) : bytes;
     const whole = own.subarray(0, at);
     this.#rest = at < length ? own.subarray(at) : null;
     this.#passed ??= [];
     this.#passed.push(whole);
-    this.#keptBytes += length;
+    this.#bufferedBytes += length;
     this.#budget.freeBytes -= length;
     return whole;
   }
 
   /** Ends the shortcut, and returns the response so far. The client has all its whole messages. */
   abandon(): string {
-    this.#budget.freeBytes += this.#keptBytes;
+    this.#budget.freeBytes += this.#bufferedBytes;
     return Buffer.concat([...(this.#passed ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
   }
 
@@ -102,7 +103,7 @@ export class PlainRead {
     const state = this.#state;
     const source = this.#source;
     this.isComplete = true;
-    this.#budget.freeBytes += this.#keptBytes;
+    this.#budget.freeBytes += this.#bufferedBytes;
     if (source !== null) state.prepare("", source.type === "P" ? source : undefined);
     state.addWords(this.#statement.words);
     state.sequences = null;

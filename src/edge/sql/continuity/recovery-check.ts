@@ -7,8 +7,8 @@
  * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no later
  *   failover can reverse the verdict.
  */
-import type { Holding } from "../../../core/sql/move.ts";
-import { asked, extensionTableOfTrigger, unknownExtension } from "../session-question.ts";
+import type { StateItem } from "../../../core/sql/move.ts";
+import { extensionTableOfTrigger, rowsQuery, unknownExtension } from "../state-query.ts";
 import { anyWrite } from "./execution.ts";
 import { type Interruption, wordsOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
@@ -115,7 +115,7 @@ export function recoveryCheck({ state, words, seen, commit }: Interruption): Buf
     return `select '${root}', unnest('{${[...plain].map((word) => `"${word}"`).join(",")}}'::text[])`;
   });
   const ofTicket = commit.kind === "ticket" ? verdict(BigInt(commit.ticket.xid).toString()) : "";
-  return asked(reach(roots.join(" union all ")) + ofTicket, { jit: "off" });
+  return rowsQuery(reach(roots.join(" union all ")) + ofTicket, { jit: "off" });
 }
 
 export interface Findings {
@@ -134,7 +134,7 @@ export interface Findings {
   readonly ticket: { readonly status: string; readonly timeline: number } | null;
 }
 
-export function findingsIn(rows: readonly Holding[]): Findings {
+export function findingsIn(rows: readonly StateItem[]): Findings {
   const first = (kind: string) => rows.find(({ what }) => what === kind);
   const nameOf = (kind: string) => first(kind)?.name ?? null;
   const ticket = first("ticket");

@@ -6,7 +6,7 @@
  * - A recovery commits nothing of the client's and tells the client nothing, so it can begin again at another primary.
  */
 import { serializationFailure } from "../session-end.ts";
-import { SessionAnswer } from "../session-question.ts";
+import { StateResponse } from "../state-query.ts";
 import type { Interruption } from "./interruption.ts";
 import { type Findings, findingsIn, recoveryCheck } from "./recovery-check.ts";
 import {
@@ -46,7 +46,7 @@ export class Recovery {
   readonly #tracker: Tracker;
   readonly #steps: Waiting<RecoveryEnd>;
   /** While the check is running. */
-  #answer: SessionAnswer | null = null;
+  #answer: StateResponse | null = null;
   #onResponse: (text: string) => void = () => undefined;
 
   /** `tracker`: of the new session; what it has for the client must be given to `responded`. `toServer`: past the tracker. */
@@ -94,11 +94,11 @@ export class Recovery {
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {
-    const answer = new SessionAnswer();
+    const answer = new StateResponse();
     this.#answer = answer;
     toServer(recoveryCheck(this.#lost).toString("latin1"));
     while (this.#answer !== null) yield;
-    return answer.holdings === null || answer.hasFailed ? null : findingsIn(answer.holdings);
+    return answer.items === null || answer.hasFailed ? null : findingsIn(answer.items);
   }
 
   /** The transaction has committed. `response`: see `CommitInFlight`. */

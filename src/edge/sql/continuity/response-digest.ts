@@ -2,7 +2,7 @@
 import { createHash, type Hash } from "node:crypto";
 
 /** Most responses are shorter, and keeping them is cheaper than a hash. */
-export const keptMaxBytes = 512;
+export const bufferedMaxBytes = 512;
 
 export class ResponseDigest {
   #kept = "";
@@ -16,7 +16,7 @@ export class ResponseDigest {
   add(text: string): void {
     this.#bytes += text.length;
     this.#kept += text;
-    if (this.#bytes <= keptMaxBytes) return;
+    if (this.#bytes <= bufferedMaxBytes) return;
     this.#hash ??= createHash("sha256");
     this.#hash.update(this.#kept, "latin1");
     this.#kept = "";

@@ -3,14 +3,14 @@
  *
  * Changes are applied when PostgreSQL confirms them. Prepared statements are not transactional; settings are (`transaction.ts`).
  */
-import type { PreparedAgain, Remake } from "../../../core/sql/move.ts";
+import type { PreparedStatement, RestorableState } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
 import { parseIn } from "../protocol/message-cutter.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
 import { closeStatement, ownName, sync } from "./wire.ts";
 
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
-export type Restore = Remake & { readonly commands?: string };
+export type Restore = RestorableState & { readonly commands?: string };
 
 export interface SequenceValues {
   /** Of `currval`, by the OID of the sequence. `lastval` has the key 0. */
@@ -27,7 +27,7 @@ const wordsMax = 5000;
 const lexicalSettings = ["client_encoding", "names", "standard_conforming_strings", "all"];
 
 export class SessionState {
-  #report: Remake = { settings: [], statements: [], unnamed: null };
+  #report: RestorableState = { settings: [], statements: [], unnamed: null };
   /** Parse messages by the name of their statement. */
   #prepared = new Map<string, ClientMessage>();
   /** What the open transaction has replaced in `prepared`. */
@@ -44,7 +44,7 @@ export class SessionState {
   sequences: SequenceValues | null = null;
 
   /** The gate has queried the session between two transactions. */
-  report(remake: Remake): void {
+  report(remake: RestorableState): void {
     // No view lists custom settings, and a gate before 0.5.0 overlooks some spellings of their names.
     const reported = new Set(remake.settings.map(([name]) => name));
     const overlooked = [...this.#settings.keys()].some((key) =>
@@ -160,7 +160,7 @@ export class SessionState {
     return [...named, ...commands].some((text) => /[\\\x80-\xff]/.test(text));
   }
 
-  #reset(report: Remake): void {
+  #reset(report: RestorableState): void {
     this.#report = report;
     this.#prepared = new Map();
     this.#settings = new Map();
@@ -177,6 +177,6 @@ export class SessionState {
   }
 }
 
-function preparedIn(name: string, parse: string): PreparedAgain {
+function preparedIn(name: string, parse: string): PreparedStatement {
   return { ...parseIn(parse.slice(5)), name };
 }

@@ -2,8 +2,8 @@
  * Reads what the functions of a database can do to a session, and which words of a statement can reach them through other functions,
  * views, triggers and policies. A word matches every object of that name, so the result has too many words rather than too few.
  */
-import type { Holding } from "../../../core/sql/move.ts";
-import { asked, extensionTableOfTrigger, stateItemsIn, unknownExtension } from "../session-question.ts";
+import type { StateItem } from "../../../core/sql/move.ts";
+import { extensionTableOfTrigger, rowsQuery, stateItemsIn, unknownExtension } from "../state-query.ts";
 import { detached } from "../text/cache.ts";
 import { effectsOfBody, marker } from "../text/effects.ts";
 import { isAscii, isPlainName, lowerCase } from "../text/tokens.ts";
@@ -88,7 +88,7 @@ union all select distinct 'calls', case classid::regclass::text
 
 /** `known`: the last result, which is reused if no function has changed. null: a query failed. */
 export async function readCatalog(query: InternalQuery, known: Catalog | null): Promise<Catalog | null> {
-  const run = async (sql: string) => stateItemsIn((await query.run(asked(sql, settings))).messages);
+  const run = async (sql: string) => stateItemsIn((await query.run(rowsQuery(sql, settings))).messages);
   const rows = await run(summary);
   if (rows === null) return null;
   const defaults = rows
@@ -113,7 +113,7 @@ class CallGraph {
   readonly settingNames = new Set<string>();
   readonly #callers = new Map<string, Set<string>>();
 
-  add({ what, name, value }: Holding): void {
+  add({ what, name, value }: StateItem): void {
     // The bytes of other names depend on the client's encoding.
     const caller = isAscii(name) ? lowerCase(name) : anyStatement;
     if (what === "calls") return this.#addCall(caller, lowerCase(value ?? ""));

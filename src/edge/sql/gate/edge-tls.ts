@@ -18,7 +18,7 @@ export class EdgeTls {
   readonly #handshakesMax: number;
   /** The TCP connections whose handshake is in progress, by peer address. */
   readonly #handshakes = new Map<string, Socket>();
-  readonly #forget: () => void;
+  readonly #unsubscribe: () => void;
   #acceptor: TlsAcceptor | null = null;
 
   /** `onRetired`: these connections will be closed soon, because their CA was retired (GATETLS-4). */
@@ -32,8 +32,8 @@ export class EdgeTls {
     this.#onEdge = onEdge;
     this.#onRetired = onRetired;
     this.#handshakesMax = atOnceMax;
-    this.#follow();
-    this.#forget = trust.onChange(() => this.#follow());
+    this.#updateAcceptor();
+    this.#unsubscribe = trust.onChange(() => this.#updateAcceptor());
   }
 
   /** Takes over a connection that began with `first`. False: that is not an edge's TLS greeting, or this gate has no certificate. */
@@ -56,15 +56,15 @@ export class EdgeTls {
 
   /** Resets the connections whose handshake is in progress. */
   close(): void {
-    this.#forget();
+    this.#unsubscribe();
     for (const carrier of this.#handshakes.values()) reset(carrier);
   }
 
-  #follow(): void {
+  #updateAcceptor(): void {
     const { credentials } = this.#trust;
     if (credentials === null) this.#acceptor = null;
     else if (this.#acceptor === null)
-      this.#acceptor = new TlsAcceptor(credentials, (client) => this.#judge(client));
+      this.#acceptor = new TlsAcceptor(credentials, (client) => this.#verify(client));
     else this.#retire(this.#acceptor.replace(credentials));
   }
 
@@ -78,7 +78,7 @@ export class EdgeTls {
     setTimeout(end, retiredForMs).unref();
   }
 
-  #judge(client: TLSSocket): void {
+  #verify(client: TLSSocket): void {
     const name = nameOf(client);
     const carrier = this.#handshakes.get(name) ?? client;
     this.#handshakes.delete(name);

@@ -6,54 +6,54 @@ export type GatePhase =
   /** The startup packet has not been forwarded yet. */
   | "opening"
   /** PostgreSQL has the startup packet, and the client has no response yet, so its edge can retry transparently. */
-  | "introduced"
+  | "startup-sent"
   | "logging-in"
   /** An early login (EARLY-3) whose member is primary now. It waits for its turn to receive ReadyForQuery. */
-  | "called"
+  | "awaiting-turn"
   /** The edge restores the session's state after an early login. */
-  | "entering"
-  | "in"
-  | "over";
+  | "restoring"
+  | "active"
+  | "closed";
 
 /** The client has received its first ReadyForQuery. */
-export function isIn(phase: GatePhase): boolean {
-  return phase === "entering" || phase === "in";
+export function isLoggedIn(phase: GatePhase): boolean {
+  return phase === "restoring" || phase === "active";
 }
 
 /** An early login that has its turn at PostgreSQL, or waits for it (`gate-entry.ts`). */
 export function takesTurn(phase: GatePhase): boolean {
-  return phase === "called" || phase === "entering";
+  return phase === "awaiting-turn" || phase === "restoring";
 }
 
 /** The phase after a response was forwarded. */
-export function afterWords(
+export function phaseAfterResponse(
   phase: GatePhase,
   { hasStarted, isBusy }: Pick<SessionFollower, "hasStarted" | "isBusy">,
 ): GatePhase {
   switch (phase) {
-    case "introduced":
+    case "startup-sent":
     case "logging-in":
-      return hasStarted ? "in" : "logging-in";
-    case "called":
-      return hasStarted ? "entering" : "called";
-    case "entering":
-      return isBusy ? "entering" : "in";
+      return hasStarted ? "active" : "logging-in";
+    case "awaiting-turn":
+      return hasStarted ? "restoring" : "awaiting-turn";
+    case "restoring":
+      return isBusy ? "restoring" : "active";
     case "opening":
-    case "in":
-    case "over":
+    case "active":
+    case "closed":
       return phase;
     default:
       return phase satisfies never;
   }
 }
 
-type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenAnswers" | "isAtEnd">;
+type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenResponses" | "isAtEnd">;
 
 /** SESSION-7. The error for a session that is closed now. null: it is reset, because its outcome is unknown or its edge retries the login. */
-export function lastWordIn(
+export function finalErrorIn(
   phase: GatePhase,
-  { isAnswered, isInTransaction, isBetweenAnswers, isAtEnd }: Following,
+  { isAnswered, isInTransaction, isBetweenResponses, isAtEnd }: Following,
 ): Buffer | null {
-  if (isIn(phase)) return isAnswered ? (isInTransaction ? rolledBack : notExecuted) : null;
-  return phase === "logging-in" && isBetweenAnswers && !isAtEnd ? noSession : null;
+  if (isLoggedIn(phase)) return isAnswered ? (isInTransaction ? rolledBack : notExecuted) : null;
+  return phase === "logging-in" && isBetweenResponses && !isAtEnd ? noSession : null;
 }

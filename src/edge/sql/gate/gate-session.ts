@@ -16,7 +16,7 @@
  *   One with a statement under way is reset: its outcome is unknown. A log-in is reset as long as its client has heard nothing of
  *   PostgreSQL, since its edge repeats it then.
  * - SESSION-8. Before a planned change a session is asked what it holds, once it has nothing under way, and its edge learns how another
- *   one can take its place (OFFER-1). Nothing of its client is passed on meanwhile, nor while its edge may be leaving (INTERVIEW-3). If that
+ *   one can take its place (OFFER-1). Nothing of its client is passed on meanwhile, nor while its edge may be leaving (STATEQUERY-3). If that
  *   stays, so does the session.
  * - SESSION-9. A session that replaces another one does not have its values of `currval` and `lastval`. If a client asks for one that its edge
  *   has not recorded (CONTINUITY-7), it learns that the session ends, and not that there is no value.
@@ -31,37 +31,43 @@ import { reset } from "../../clients/reset.ts";
 import { connectWithSlab, kept } from "../../clients/slab.ts";
 import { withStaleErrors } from "../handover/stale-statement.ts";
 import { withLocalDelivery } from "../local-socket.ts";
-import { ClientWords } from "../protocol/client-messages.ts";
+import { ClientMessageQueue } from "../protocol/client-messages.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import {
-  asksWhoItIs,
   backendKeyIn,
+  isAuthRequest,
+  isPasswordMessage,
   isReady,
   SessionFollower,
-  tellsWhoItIs,
 } from "../protocol/postgres-wire.ts";
+import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { ServerMessageScanner } from "../protocol/server-messages.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
-import { inPlainText, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
-import { addressOf, type ClientPlace, introduced, placeIn, startOf } from "../protocol/startup-packet.ts";
-import { keptMaxBytes } from "../protocol/unanswered.ts";
+import { encryptionDeclined, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
+import {
+  addressOf,
+  type ClientOrigin,
+  originIn,
+  startOf,
+  withApplicationName,
+} from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import { backendExited, closeInOrder, lingerMs, noSequence } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { CommitProof } from "./commit-proof.ts";
-import { afterWords, type GatePhase, isIn, lastWordIn, takesTurn } from "./gate-phase.ts";
+import { finalErrorIn, type GatePhase, isLoggedIn, phaseAfterResponse, takesTurn } from "./gate-phase.ts";
 import { InternalQuery } from "./internal-query.ts";
-import { type Interviewed, SessionInterview } from "./session-interview.ts";
 import type { SessionOwner } from "./session-owner.ts";
+import { type ReportedSession, StateReporter } from "./state-reporter.ts";
 import { StatementHistory } from "./statement-history.ts";
 
 /** A client that says nothing for so long is no client. PostgreSQL's authentication_timeout is 60 s. */
 const firstPacketMs = 10_000;
-/** For each answer in a log-in, and to take what it was told last: a program needs no longer. */
-const answersWithinMs: SpanMs = 1000;
+/** For each answer in a log-in, and to take what it was rows last: a program needs no longer. */
+const clientRespondsWithinMs: SpanMs = 1000;
 const passwordMessage = "p".charCodeAt(0);
 
-export class GateSession implements Interviewed {
+export class GateSession implements ReportedSession {
   readonly isNear: boolean;
   /** Its TCP connection. */
   readonly #carrier: Socket;
@@ -81,21 +87,21 @@ export class GateSession implements Interviewed {
   /** null: not asked for yet. A client that is held costs PostgreSQL nothing, however often it comes back. */
   #server: Socket | null = null;
   readonly #opening: ClientOpening;
-  readonly #words = new ClientWords(this.#follower);
+  readonly #requests = new ClientMessageQueue(this.#follower);
   readonly #keptForClient: Buffer[] = [];
   /** Of those, what was found fit for the client. */
   #judged: Buffer | null = null;
-  /** The kernel has not taken what it was told last. */
+  /** The kernel has not taken what it was rows last. */
   #isClientBlocked = false;
   /** While it logs in. It is PostgreSQL's turn: for ever. */
-  #awaitsAnswerUntil: InstantMs = Number.POSITIVE_INFINITY;
+  #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
   readonly #since = monotonicNow();
   /** As its edge tells; without one, as the connection does. */
-  #place: ClientPlace;
+  #place: ClientOrigin;
   #backendKey: Buffer | null = null;
-  /** What a client was told of the first of the sessions that this one goes on for; null: it is the first. */
+  /** What a client was rows of the first of the sessions that this one goes on for; null: it is the first. */
   #firstKey: string | null = null;
-  #interview: SessionInterview | null = null;
+  #reporter: StateReporter | null = null;
   /** Its cancel request waits until the session that it names is found. */
   #isRedirecting = false;
 
@@ -118,7 +124,8 @@ export class GateSession implements Interviewed {
       .on("data", (chunk: Buffer) => this.#fromClient(chunk))
       .on("end", () => {
         // Its edge goes on elsewhere.
-        if (this.#interview?.hasToldAll && this.#interview.isToLeave) this.#finish(this.#interview.isLeaving);
+        if (this.#reporter?.isReportCurrent && this.#reporter.isToMove)
+          this.#finish(this.#reporter.isLeaving);
         else this.#flushToServer();
       })
       .on("error", () => this.destroy())
@@ -126,20 +133,20 @@ export class GateSession implements Interviewed {
   }
 
   get isBusy(): boolean {
-    const { isOpen = false, waitsForCatalog = false } = this.#interview ?? {};
-    return !this.isOver && (this.#isAtWork || isOpen || waitsForCatalog || this.#isBeingTold);
+    const { isOpen = false, waitsForCatalog = false } = this.#reporter ?? {};
+    return !this.isOver && (this.#mayFinish || isOpen || waitsForCatalog || this.#isWritePending);
   }
 
   /** Over TLS, it is known only a moment later that words went out. Cut before, a client would miss them. */
-  get #isBeingTold(): boolean {
-    return this.#isClientBlocked && monotonicNow() < this.#awaitsAnswerUntil;
+  get #isWritePending(): boolean {
+    return this.#isClientBlocked && monotonicNow() < this.#awaitsClientUntil;
   }
 
   /** It may finish in a drain: what it has begun, or to log in. Who is at the keyboard is not waited for. */
-  get #isAtWork(): boolean {
-    if (isIn(this.#phase)) return this.#follower.isBusy;
-    const isLoggingIn = this.#phase === "logging-in" && this.#interview !== null;
-    return isLoggingIn && monotonicNow() < this.#awaitsAnswerUntil;
+  get #mayFinish(): boolean {
+    if (isLoggedIn(this.#phase)) return this.#follower.isBusy;
+    const isLoggingIn = this.#phase === "logging-in" && this.#reporter !== null;
+    return isLoggingIn && monotonicNow() < this.#awaitsClientUntil;
   }
 
   /** Hexadecimal, as its client would send them to cancel: of the session itself, and of the one that it goes on for. */
@@ -153,8 +160,8 @@ export class GateSession implements Interviewed {
   }
 
   /** Finds out how its edge can begin it elsewhere (OFFER-1); null: that cannot. */
-  get interview(): SessionInterview | null {
-    return this.#interview;
+  get reporter(): StateReporter | null {
+    return this.#reporter;
   }
 
   isOn(clients: ReadonlySet<Socket>): boolean {
@@ -164,8 +171,8 @@ export class GateSession implements Interviewed {
   /** EARLY-3. Its member leads. */
   join(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
-    this.#interview?.join(owner);
-    if (this.#keptForClient.length > 0) this.#phase = "called";
+    this.#reporter?.join(owner);
+    if (this.#keptForClient.length > 0) this.#phase = "awaiting-turn";
     this.release();
   }
 
@@ -174,41 +181,41 @@ export class GateSession implements Interviewed {
     return this.#place.hostName ?? this.#place.region;
   }
 
-  get sight(): SessionInfo {
+  get summary(): SessionInfo {
     const forMs = Math.round(monotonicNow() - this.#since);
     const backendPid = this.#backendKey?.readUInt32BE(0) ?? null;
-    const early = this.#interview?.isEarly === true && { isEarly: true as const };
+    const early = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
     return { ...this.#place, backendPid, busy: this.isBusy, forMs, ...early };
   }
 
   /** SESSION-7. Nothing goes out any more at `byAt`. */
-  endBy(byAt: InstantMs, lastWord = this.#lastWord()): void {
-    if (lastWord === null || this.isOver) return this.destroy();
+  endBy(byAt: InstantMs, finalError = this.#finalError()): void {
+    if (finalError === null || this.isOver) return this.destroy();
     // SESSION-1: no statement may come between this question and the write.
     const withinMs = Math.min(lingerMs, byAt - monotonicNow());
     if (withinMs <= 0) return this.destroy();
-    this.#client.write(lastWord);
+    this.#client.write(finalError);
     this.#end();
     closeInOrder(this.#client, withinMs);
     if (this.#server !== null) reset(this.#server);
   }
 
-  #lastWord(): Buffer | null {
+  #finalError(): Buffer | null {
     if (this.#client.readableEnded || (this.#isClientBlocked && this.#keptForClient.length > 0)) return null;
-    return lastWordIn(this.#phase, this.#follower);
+    return finalErrorIn(this.#phase, this.#follower);
   }
 
   /** CONTINUITY-14. For an edge, when PostgreSQL has closed the connection during a request, without an error. */
   #exitNotice(): Buffer | null {
-    const { isBetweenAnswers, isAtEnd } = this.#follower;
-    const isEdgeWaiting = this.#interview !== null && this.#phase === "in" && !this.#client.readableEnded;
-    return isEdgeWaiting && isBetweenAnswers && !isAtEnd ? backendExited : null;
+    const { isBetweenResponses, isAtEnd } = this.#follower;
+    const isEdgeWaiting = this.#reporter !== null && this.#phase === "active" && !this.#client.readableEnded;
+    return isEdgeWaiting && isBetweenResponses && !isAtEnd ? backendExited : null;
   }
 
-  // --- what its interview needs ---
+  // --- what its reporter needs ---
 
   get passedBytes(): number {
-    return this.#words.passedBytes;
+    return this.#requests.passedBytes;
   }
 
   get isQuiet(): boolean {
@@ -216,39 +223,39 @@ export class GateSession implements Interviewed {
   }
 
   get isOver(): boolean {
-    return this.#phase === "over";
+    return this.#phase === "closed";
   }
 
   get catalog(): CatalogCache {
     return this.#owner.catalogOf(this.#database);
   }
 
-  sendToServer(question: Buffer): void {
-    this.#server?.write(question);
+  sendToServer(request: Buffer): void {
+    this.#server?.write(request);
     // It may have been paused for what its client had not taken yet.
     this.#server?.resume();
   }
 
   offer(offer: Buffer): boolean {
     // What PostgreSQL has said meanwhile comes first. It is whole, and its client has all that was said before.
-    const words = Buffer.concat([...this.#keptForClient, offer]);
+    const messages = Buffer.concat([...this.#keptForClient, offer]);
     // SESSION-1: no statement may come between this question and the write.
-    if (this.#owner.tellsUntil() <= monotonicNow()) return false;
-    this.#client.write(words, this.#onTaken);
+    if (this.#owner.sendDeadline() <= monotonicNow()) return false;
+    this.#client.write(messages, this.#onWritten);
     this.#keptForClient.length = 0;
-    this.#awaitsAnswerUntil = monotonicNow() + answersWithinMs;
+    this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
     this.#isClientBlocked = this.#client.writableLength > 0;
     // Its end may be behind what is kept.
     this.#client.resume();
     return true;
   }
 
-  queueForClient(words: Buffer): void {
-    this.#keptForClient.push(words);
+  queueForClient(messages: Buffer): void {
+    this.#keptForClient.push(messages);
   }
 
-  mustEnd(lastWord = this.#lastWord()): void {
-    this.endBy(this.#owner.tellsUntil(), lastWord);
+  close(finalError = this.#finalError()): void {
+    this.endBy(this.#owner.sendDeadline(), finalError);
   }
 
   /** At once, with a reset: what lies in a buffer of ours or of the kernel does not go out any more (SAFE-4). */
@@ -268,9 +275,9 @@ export class GateSession implements Interviewed {
   }
 
   #end(): void {
-    this.#phase = "over";
+    this.#phase = "closed";
     clearTimeout(this.#firstTimer);
-    this.#interview?.end();
+    this.#reporter?.end();
     this.query.close();
     this.#owner.ended(this);
   }
@@ -280,32 +287,32 @@ export class GateSession implements Interviewed {
     if (verdict === "cut") this.destroy();
     // SESSION-8.
     if (this.#isHeld) return false;
-    return verdict === "pass" || (verdict === "finish" && this.#isAtWork);
+    return verdict === "pass" || (verdict === "finish" && this.#mayFinish);
   }
 
   /** Also what nobody has asked for, such as a notification: one that keeps it back never rests, and cannot be asked. */
-  #mayTell(): boolean {
+  #maySend(): boolean {
     return this.#mayPass() || (this.#follower.isQuiet && !this.#isHeld && this.#owner.verdict() === "finish");
   }
 
   /** SESSION-8. */
   get #isHeld(): boolean {
-    return this.#isAsked || this.#interview?.isLeaving === true;
+    return this.#isQueried || this.#reporter?.isLeaving === true;
   }
 
   /** PostgreSQL owes an answer to a question of ours. */
-  get #isAsked(): boolean {
-    return this.#proof?.isOpen || this.#interview?.isOpen === true;
+  get #isQueried(): boolean {
+    return this.#proof?.isOpen || this.#reporter?.isOpen === true;
   }
 
   /** SESSION-3. If its edge has left, its end is behind what is kept, and that is no more than an edge says again. */
-  #readLater(): void {
-    if (!this.#interview?.isLeaving || keptMaxBytes < this.#words.keptBytes) this.#client.pause();
+  #pauseClient(): void {
+    if (!this.#reporter?.isLeaving || bufferedMaxBytes < this.#requests.bufferedBytes) this.#client.pause();
   }
 
   /** SESSION-5. Who asks for encryption first is answered by a writer only (SESSION-4). */
   #mayLogIn(): boolean {
-    if (isIn(this.#phase) || !this.#owner.mayLogIn()) return false;
+    if (isLoggedIn(this.#phase) || !this.#owner.mayLogIn()) return false;
     return this.#phase !== "opening" || this.#opening.packet.kind === "start";
   }
 
@@ -317,7 +324,7 @@ export class GateSession implements Interviewed {
 
   #fromClient(chunk: Buffer): void {
     if (this.isOver) return;
-    if (this.#phase !== "opening") this.#words.keep(chunk);
+    if (this.#phase !== "opening") this.#requests.add(chunk);
     else {
       this.#opening.take(chunk);
       const { bytes } = this.#opening;
@@ -341,27 +348,27 @@ export class GateSession implements Interviewed {
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayPass = this.#mayPass();
     if (this.isOver) return;
-    const mayGoOn = mayPass || this.#mayLogIn() || this.#mayCancel();
-    if (!mayGoOn || !isReady) {
-      if (this.#opening.bytes.length + this.#words.keptBytes > 0) this.#readLater();
-      if (mayGoOn && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();
+    const mayContinue = mayPass || this.#mayLogIn() || this.#mayCancel();
+    if (!mayContinue || !isReady) {
+      if (this.#opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
+      if (mayContinue && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();
       return;
     }
     if (this.#phase === "opening" && !this.#readFirst()) return;
     // One that never rests would never be asked: over TLS, its client may have an answer before we know that it went out.
-    if (this.#isClientBlocked && this.#follower.isQuiet && this.#interview?.isAwaited) {
+    if (this.#isClientBlocked && this.#follower.isQuiet && this.#reporter?.isAwaited) {
       this.#client.pause();
       return;
     }
-    for (let next = this.#words.next; next !== null; next = this.#words.next) {
+    for (let next = this.#requests.next; next !== null; next = this.#requests.next) {
       const isPassword = !this.#follower.hasStarted && next[0] === passwordMessage;
-      if ((!mayPass && !tellsWhoItIs(next)) || (!isPassword && this.#mustWait())) {
+      if ((!mayPass && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
         this.#client.pause();
         return;
       }
-      const chunk = this.#words.take(this.#mustWait);
-      if (!isIn(this.#phase)) this.#awaitsAnswerUntil = Number.POSITIVE_INFINITY;
-      if (this.#phase !== "in") this.#owner.awaitsServer(this);
+      const chunk = this.#requests.take(this.#mustWait);
+      if (!isLoggedIn(this.#phase)) this.#awaitsClientUntil = Number.POSITIVE_INFINITY;
+      if (this.#phase !== "active") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
       this.#client.pause();
       return;
@@ -373,9 +380,9 @@ export class GateSession implements Interviewed {
   /** Whether the next message of the client must wait for a response. */
   readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustBeProven;
 
-  /** INTERVIEW-2. Inside a transaction nobody can ask, and before the end of a request PostgreSQL does not answer. */
+  /** STATEQUERY-2. Inside a transaction nobody can ask, and before the end of a request PostgreSQL does not answer. */
   get #mustCatchUp(): boolean {
-    if (!this.#interview?.isBehind || !this.#follower.isBetweenRequests) return false;
+    if (!this.#reporter?.isBehind || !this.#follower.isBetweenRequests) return false;
     return !this.#follower.isAnswered || !this.#follower.isInTransaction;
   }
 
@@ -394,10 +401,10 @@ export class GateSession implements Interviewed {
       .on("end", () => {
         // It answers no question of ours any more. Without a proof the outcome of the last statement is unknown.
         if (this.#proof?.isOpen) this.destroy();
-        else if (this.#interview?.isOpen) this.endBy(this.#owner.tellsUntil());
+        else if (this.#reporter?.isOpen) this.endBy(this.#owner.sendDeadline());
         else this.#flushToClient();
       })
-      .on("error", () => this.mustEnd(this.#lastWord() ?? this.#exitNotice()));
+      .on("error", () => this.close(this.#finalError() ?? this.#exitNotice()));
   }
 
   #fromServer(chunk: Buffer): void {
@@ -406,7 +413,7 @@ export class GateSession implements Interviewed {
     this.#keptForClient.push(chunk);
     this.#flushToClient();
     if (!this.#owner.isEarly || !isReady(chunk)) return;
-    this.#interview?.warmUp();
+    this.#reporter?.warmUp();
     this.#server?.resume();
   }
 
@@ -418,16 +425,16 @@ export class GateSession implements Interviewed {
         if (this.#client.readableEnded) this.destroy();
         else this.#client.resume();
         return false;
-      case "nonsense":
+      case "invalid":
       case "no-tls":
         this.destroy();
         return false;
       case "refused":
-        this.#client.write(inPlainText);
+        this.#client.write(encryptionDeclined);
         this.#owner.awaitsClient(this);
         return this.#readFirst();
       case "tls":
-        if (step.handshake === null) this.#client.write(takesTls);
+        if (step.handshake === null) this.#client.write(tlsAccepted);
         if (this.#owner.tls !== null) this.#beginTls(this.#owner.tls, step.handshake);
         return false;
       case "cancel":
@@ -435,16 +442,16 @@ export class GateSession implements Interviewed {
         return false;
       case "start": {
         clearTimeout(this.#firstTimer);
-        this.#phase = "introduced";
+        this.#phase = "startup-sent";
         const start = this.#start(step.packet);
         if (start === null) {
           this.destroy();
           return false;
         }
-        if (this.hostName !== null) this.#owner.hear(this.hostName);
-        this.#server?.write(introduced(start, this.#place));
+        if (this.hostName !== null) this.#owner.edgeConnected(this.hostName);
+        this.#server?.write(withApplicationName(start, this.#place));
         this.#owner.awaitsServer(this);
-        if (step.rest.length > 0) this.#words.keep(step.rest);
+        if (step.rest.length > 0) this.#requests.add(step.rest);
         return true;
       }
       default:
@@ -454,7 +461,7 @@ export class GateSession implements Interviewed {
 
   async #cancel(packet: Buffer): Promise<void> {
     clearTimeout(this.#firstTimer);
-    this.#phase = "introduced";
+    this.#phase = "startup-sent";
     this.#isRedirecting = true;
     const request = await this.#owner.redirected(packet);
     this.#isRedirecting = false;
@@ -466,14 +473,14 @@ export class GateSession implements Interviewed {
 
   /** What its edge has added is taken out again, as far as it is for us alone. null: it is not let in. */
   #start(packet: Buffer): Buffer | null {
-    this.#place = placeIn(packet) ?? this.#place;
+    this.#place = originIn(packet) ?? this.#place;
     const start = startOf(packet);
     // Others would take the standby for the primary.
     if (this.#owner.isForReaders && !start.onlyReads) return null;
     this.#firstKey = start.firstKey;
     this.#database = start.database;
     if (!this.#owner.isForReaders) this.#proof = new CommitProof(this, start);
-    if (start.canMove) this.#interview = new SessionInterview(this, this.#owner, start);
+    if (start.canMove) this.#reporter = new StateReporter(this, this.#owner, start);
     return start.rest;
   }
 
@@ -485,43 +492,43 @@ export class GateSession implements Interviewed {
   }
 
   #flushToClient(): void {
-    let hasTold = false;
+    let hasSent = false;
     let hasChanged = false;
     while (!this.isOver && this.#keptForClient.length > 0) {
       const first = this.#keptForClient[0] as Buffer;
       if (this.#judged !== first && !this.#isFit(first)) return;
       const chunk = this.#keptForClient[0] as Buffer;
       // SESSION-1: no statement may come between this question and the write.
-      if (this.#isClientBlocked || !(this.#mayTell() || (this.#mayLogIn() && asksWhoItIs(chunk)))) {
-        // INTERVIEW-1, PROOFSQL-1: the answer must come in.
-        if (!this.#isAsked) this.#server?.pause();
+      if (this.#isClientBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
+        // STATEQUERY-1, PROOFSQL-1: the answer must come in.
+        if (!this.#isQueried) this.#server?.pause();
         // It has logged in, or waits for its client: others need not wait for that.
-        if (!isIn(this.#phase)) this.#owner.entered(this);
+        if (!isLoggedIn(this.#phase)) this.#owner.entered(this);
         return;
       }
-      send(this.#client, chunk, this.#onTaken);
+      send(this.#client, chunk, this.#onWritten);
       this.#keptForClient.shift();
       this.#judged = null;
-      hasTold = true;
+      hasSent = true;
       const before = this.#phase;
       const isBlocked = this.#client.writableLength > 0;
-      if (isBlocked || before !== "in") this.#awaitsAnswerUntil = monotonicNow() + answersWithinMs;
-      const wasBusy = this.#isAtWork;
+      if (isBlocked || before !== "active") this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
+      const wasBusy = this.#mayFinish;
       this.#follower.fromServer(chunk);
-      if (before !== "in") {
-        this.#phase = afterWords(before, this.#follower);
+      if (before !== "active") {
+        this.#phase = phaseAfterResponse(before, this.#follower);
         this.#backendKey ??= backendKeyIn(chunk);
-        if (this.#phase === "in") this.#owner.entered(this);
-        else if (!isIn(before)) this.#owner.awaitsClient(this);
+        if (this.#phase === "active") this.#owner.entered(this);
+        else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
       }
       this.#isClientBlocked = isBlocked;
-      hasChanged ||= wasBusy && !this.#isAtWork;
+      hasChanged ||= wasBusy && !this.#mayFinish;
     }
     if (this.isOver || this.#isClientBlocked) return;
-    if (hasTold) this.#interview?.rest();
+    if (hasSent) this.#reporter?.responseSent();
     if (hasChanged) this.#owner.changed();
-    // INTERVIEW-2, PROOFSQL-2: the next request may have waited for this response.
-    if (hasTold && this.#words.keptBytes > 0) this.#flushToServer();
+    // STATEQUERY-2, PROOFSQL-2: the next request may have waited for this response.
+    if (hasSent && this.#requests.bufferedBytes > 0) this.#flushToServer();
     if (this.#server?.readableEnded || this.#server?.destroyed) this.#finish();
     else this.#server?.resume();
   }
@@ -541,7 +548,7 @@ export class GateSession implements Interviewed {
     this.#keptForClient[0] = this.#judged;
     const proof = this.#proof;
     if (found.hasCancelledStatement) proof?.statementCancelled();
-    if (!found.endsTransaction || this.#phase !== "in") return true;
+    if (!found.endsTransaction || this.#phase !== "active") return true;
     if (this.history.hasChangedCatalog) this.#owner.catalogChanged(this.#database);
     const isEnding = this.#follower.hasTerminated || this.#server?.writableEnded;
     if (isEnding || !this.#said.isIdle || !this.#follower.isAnsweredBy(found.readyCount))
@@ -551,27 +558,27 @@ export class GateSession implements Interviewed {
   }
 
   /** As if PostgreSQL had said so itself, and ended. */
-  #endInstead(before: Buffer, lastWord: Buffer): void {
-    this.#judged = Buffer.concat([before, lastWord]);
+  #endInstead(before: Buffer, finalError: Buffer): void {
+    this.#judged = Buffer.concat([before, finalError]);
     this.#keptForClient.splice(0, Number.POSITIVE_INFINITY, this.#judged);
     this.#server?.destroy();
     this.#flushToClient();
   }
 
   /** SESSION-2. Called once a write is done, which is in the same turn unless the kernel's buffer is full. */
-  readonly #onTaken = (): void => {
+  readonly #onWritten = (): void => {
     if (!this.#isClientBlocked || this.#client.writableLength > 0) return;
     this.#isClientBlocked = false;
     this.#flushToClient();
-    this.#interview?.rest();
+    this.#reporter?.responseSent();
     this.#flushToServer();
     this.#owner.changed();
   };
 
   /** PostgreSQL has said its last word, and it was passed on; or it ended without one. `hasMoved`: its edge took an offer instead. */
   #finish(hasMoved = false): void {
-    const lastWord = this.#lastWord() ?? this.#exitNotice();
-    if (lastWord !== null) return this.mustEnd(lastWord);
+    const finalError = this.#finalError() ?? this.#exitNotice();
+    if (finalError !== null) return this.close(finalError);
     this.#end();
     this.#client.destroySoon();
     if (hasMoved && this.#server !== null) this.#owner.moved(this.#server);

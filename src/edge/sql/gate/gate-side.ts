@@ -25,20 +25,20 @@ import type { Metrics } from "../../telemetry/metrics.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import type { HeardEdges } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import { AbandonedBackends } from "./abandoned-backends.ts";
 import { CatalogCache } from "./catalog-cache.ts";
 import type { GateSiblings } from "./gate-control.ts";
 import { GateEntry } from "./gate-entry.ts";
 import { GateSession } from "./gate-session.ts";
-import { LeftBackends } from "./left-backends.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
 /** More than PostgreSQL's usual `max_connections`. Further connections are reset. */
-const mostSessions = 5000;
+const defaultSessionsMax = 5000;
 const reasonsMax = 20;
 /** Twice the time of a state report, a login and its first query, so that clients get CPU time too. */
 const loginTakesMs: SpanMs = 50;
 /** Between sessions that reconnect to this gate. A login takes 15 ms of a core. */
-const againEveryMs: SpanMs = 20;
+const reconnectEveryMs: SpanMs = 20;
 /** For all early logins. Longer: a switchover with thousands of sessions begins later, and has a shorter pause. */
 const prepareWithinMs: SpanMs = 5000;
 
@@ -69,7 +69,7 @@ export class GateSide implements SessionOwner<GateSession> {
   readonly #options: GateSideOptions;
   readonly #sessions = new Set<GateSession>();
   readonly #entry = new GateEntry();
-  readonly #left = new LeftBackends();
+  readonly #abandoned = new AbandonedBackends();
   readonly #waiters = new Waiters();
   /** Why sessions cannot move in this drain. Each reason is logged once. */
   readonly #reasons = new Set<string>();
@@ -92,8 +92,8 @@ export class GateSide implements SessionOwner<GateSession> {
     return this.#sessions;
   }
 
-  get sights(): readonly SessionInfo[] {
-    return [...this.#sessions].map((session) => session.sight);
+  get summaries(): readonly SessionInfo[] {
+    return [...this.#sessions].map((session) => session.summary);
   }
 
   get busy(): number {
@@ -104,7 +104,7 @@ export class GateSide implements SessionOwner<GateSession> {
 
   /** null: there are too many sessions, and the connection was reset. */
   admit(client: Socket, carrier: Socket): GateSession | null {
-    if ((this.#options.sessionsMax ?? mostSessions) <= this.#sessions.size) {
+    if ((this.#options.sessionsMax ?? defaultSessionsMax) <= this.#sessions.size) {
       reset(carrier);
       return null;
     }
@@ -124,12 +124,12 @@ export class GateSide implements SessionOwner<GateSession> {
 
   order(command: GateCommand): GateOutcome {
     const wasOpen = this.verdict() === "pass";
-    const toldUntil = this.tellsUntil();
+    const sendUntil = this.sendDeadline();
     const outcome = obey(this.#state, command);
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
     if (!wasOpen && this.verdict() === "pass") this.#entry.open(monotonicNow());
-    if (outcome.cutSessions) this.#cutAll(toldUntil);
+    if (outcome.cutSessions) this.#cutAll(sendUntil);
     this.#followState();
     return outcome;
   }
@@ -154,9 +154,9 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   /** The first state query of a session takes five times as long as later ones, so it runs before the drain. */
-  askAll(): void {
+  warmUpAll(): void {
     if (this.verdict() !== "pass") return;
-    for (const session of this.#sessions) if (!session.interview?.isWarm) session.interview?.askHoldings();
+    for (const session of this.#sessions) if (!session.reporter?.isWarm) session.reporter?.report();
   }
 
   /**
@@ -164,31 +164,31 @@ export class GateSide implements SessionOwner<GateSession> {
    * Resolves with the number of sessions.
    */
   async prepareMoves(next: NextPrimary): Promise<number> {
-    const sessions = [...this.#sessions].filter((session) => session.interview !== null);
+    const sessions = [...this.#sessions].filter((session) => session.reporter !== null);
     for (const catalog of this.#catalogs.values()) catalog.expire();
     const pauseMs = Math.min(loginTakesMs, prepareWithinMs / sessions.length);
     for (const session of sessions) {
       if (this.verdict() !== "pass") break;
-      session.interview?.tellNext(next);
+      session.reporter?.announceNext(next);
       await pause(pauseMs);
     }
     return sessions.length;
   }
 
   /** GATETLS-4. Makes the edges move these sessions to new connections, one after another. */
-  async sendAway(clients: ReadonlySet<Socket>): Promise<void> {
+  async reconnect(clients: ReadonlySet<Socket>): Promise<void> {
     for (const session of [...this.#sessions]) {
       if (!session.isOn(clients)) continue;
-      session.interview?.leave();
-      await pause(againEveryMs);
+      session.reporter?.leave();
+      await pause(reconnectEveryMs);
     }
   }
 
   /** Reports the state of at most `count` idle sessions, so that their edges can restore them after a failover. */
-  askThoseAtRest(count: number): void {
+  reportIdle(count: number): void {
     if (this.verdict() !== "pass") return;
     let left = count;
-    for (const session of this.#sessions) if (session.interview?.askIfAtRest() && --left === 0) return;
+    for (const session of this.#sessions) if (session.reporter?.reportIfIdle() && --left === 0) return;
   }
 
   /** Resolves with the number of busy sessions: 0, or those that are left after `waitMs`. */
@@ -196,7 +196,7 @@ export class GateSide implements SessionOwner<GateSession> {
     if (!this.#state.draining) this.#reasons.clear();
     this.#state = startDrain(this.#state);
     this.#followState();
-    for (const session of this.#sessions) session.interview?.askHoldings();
+    for (const session of this.#sessions) session.reporter?.report();
     return this.#waiters.until(() => this.busy === 0, waitMs).then(() => this.busy);
   }
 
@@ -209,7 +209,7 @@ export class GateSide implements SessionOwner<GateSession> {
     if (this.#cutTimer) clearTimeout(this.#cutTimer);
     this.#state = { ...closedGate, epoch: this.#state.epoch };
     this.#cutAll();
-    this.#left.close();
+    this.#abandoned.close();
   }
 
   // --- SessionOwner ---
@@ -222,7 +222,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return mayLogIn(this.#state, monotonicNow());
   }
 
-  tellsUntil(): InstantMs {
+  sendDeadline(): InstantMs {
     const { mode, holdAt, cutAt } = this.#state;
     return mode === "closed" ? Number.NEGATIVE_INFINITY : Math.min(holdAt, cutAt);
   }
@@ -231,7 +231,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return this.#options.edges.attend(socket, first, carrier);
   }
 
-  hear(region: string): void {
+  edgeConnected(region: string): void {
     this.#options.edges.hear(region);
   }
 
@@ -273,7 +273,7 @@ export class GateSide implements SessionOwner<GateSession> {
     this.#options.siblings?.share({ kind: "functions-changed", database });
   }
 
-  asked(decision: MoveDecision): void {
+  recordDecision(decision: MoveDecision): void {
     const { member, metrics } = this.#options;
     metrics.count("holdfast_edge_gate_sessions_asked_total", { member, outcome: decision.kind });
     if (decision.kind === "moves" || !this.isDraining || this.#reasons.has(decision.because)) return;
@@ -304,7 +304,7 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   moved(server: Socket): void {
-    if (this.isDraining && !this.isForReaders) this.#left.keep(server);
+    if (this.isDraining && !this.isForReaders) this.#abandoned.keep(server);
     else server.destroy();
   }
 
@@ -315,8 +315,8 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   /** `sendUntil`: when the lease of these sessions expires. After that they are reset without an error message. */
-  #cutAll(toldUntil = Number.NEGATIVE_INFINITY): void {
-    for (const session of this.#sessions) session.endBy(toldUntil);
+  #cutAll(sendUntil = Number.NEGATIVE_INFINITY): void {
+    for (const session of this.#sessions) session.endBy(sendUntil);
     this.changed();
   }
 
@@ -332,7 +332,7 @@ export class GateSide implements SessionOwner<GateSession> {
     // setTimeout takes 2^31 ms at most; an instant that never comes needs no timer.
     const inMs = this.#state.cutAt - monotonicNow();
     if (inMs < 2 ** 31) this.#cutTimer = setTimeout(() => this.#followState(), Math.max(1, Math.ceil(inMs)));
-    if (this.mayLogIn()) this.#left.close();
+    if (this.mayLogIn()) this.#abandoned.close();
     else if (verdict === "hold") return;
     for (const session of this.#sessions) session.release();
   }

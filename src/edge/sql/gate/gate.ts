@@ -32,9 +32,9 @@ import type {
 import { GateSide } from "./gate-side.ts";
 
 /** The state of a session is reported after it was idle for so long. Shorter: more sessions survive a failover; longer: less load. */
-const askEveryMs = 2000;
+const reportEveryMs = 2000;
 /** Each report costs PostgreSQL some milliseconds. */
-const askedAtOnceMax = 20;
+const reportsAtOnceMax = 20;
 
 /** For read-only sessions to leave a member that is being promoted. Writes wait meanwhile. */
 const leaveWithinMs: SpanMs = 400;
@@ -55,7 +55,7 @@ export class MemberGate implements GateControl {
   readonly #edgeTls: EdgeTls;
   readonly #metrics: Metrics;
   readonly #forget: () => void;
-  #askTimer: NodeJS.Timeout | null = null;
+  #reportTimer: NodeJS.Timeout | null = null;
   #loginEpoch: Epoch | null = null;
   #listensAt: Address | null = null;
   onLogin: ((epoch: Epoch | null) => void) | null = null;
@@ -75,7 +75,7 @@ export class MemberGate implements GateControl {
       trust,
       (client, carrier) => this.admit(client, carrier),
       (clients) => {
-        for (const side of [this.writers, this.#readers]) void side.sendAway(clients);
+        for (const side of [this.writers, this.#readers]) void side.reconnect(clients);
       },
     );
     const edges = {
@@ -128,9 +128,9 @@ export class MemberGate implements GateControl {
   }
 
   async listen(): Promise<Address> {
-    this.#askTimer = setInterval(() => {
-      for (const side of [this.writers, this.#readers]) side.askThoseAtRest(askedAtOnceMax);
-    }, askEveryMs).unref();
+    this.#reportTimer = setInterval(() => {
+      for (const side of [this.writers, this.#readers]) side.reportIdle(reportsAtOnceMax);
+    }, reportEveryMs).unref();
     this.#listensAt = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
     return this.#listensAt;
   }
@@ -140,13 +140,13 @@ export class MemberGate implements GateControl {
   }
 
   sessions(): readonly SessionInfo[] {
-    return [...this.writers.sights, ...this.#readers.sights];
+    return [...this.writers.summaries, ...this.#readers.summaries];
   }
 
   follow(epoch: Epoch, isChanging: boolean): void {
     this.writers.seeEpoch(epoch);
     // This shortens the pause of the coming switchover.
-    if (isChanging) this.writers.askAll();
+    if (isChanging) this.writers.warmUpAll();
   }
 
   drain(waitMs: SpanMs): Promise<number> {
@@ -210,7 +210,7 @@ export class MemberGate implements GateControl {
   }
 
   close(): Promise<void> {
-    if (this.#askTimer) clearInterval(this.#askTimer);
+    if (this.#reportTimer) clearInterval(this.#reportTimer);
     this.#forget();
     this.#listensAt = null;
     return new Promise((resolve) => {

@@ -40,14 +40,14 @@ export class MemberGates {
 
   /** Applies `configs` as far as possible. Resolves with a message for each change that failed. */
   async change(configs: readonly GateConfig[]): Promise<readonly string[]> {
-    const troubles: string[] = [];
+    const problems: string[] = [];
     for (const [member, gate] of this.#open) {
       const wanted = configs.find((config) => config.member === member);
       if (wanted && JSON.stringify(wanted) === JSON.stringify(gate.config)) continue;
       if (gate.state.verdict === "cut") await gate.orderReaders({ epoch: 0, until: 0, leave: true });
       // Its member may have been promoted meanwhile.
       if (gate.state.verdict !== "cut") {
-        troubles.push(`the gate of ${member} stays as it is while clients write through it`);
+        problems.push(`the gate of ${member} stays as it is while clients write through it`);
         continue;
       }
       this.#open.delete(member);
@@ -60,11 +60,11 @@ export class MemberGates {
         await gate.listen();
         this.#open.set(config.member, gate);
       } catch (error) {
-        troubles.push((error as Error).message);
+        problems.push((error as Error).message);
         await gate.close();
       }
     }
-    return troubles;
+    return problems;
   }
 
   async close(): Promise<void> {

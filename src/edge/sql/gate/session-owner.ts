@@ -5,9 +5,9 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import type { GateVerdict } from "../../../core/sql/gate.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
-import type { InterviewOwner } from "./session-interview.ts";
+import type { ReporterOwner } from "./state-reporter.ts";
 
-export interface SessionOwner<Session> extends InterviewOwner {
+export interface SessionOwner<Session> extends ReporterOwner {
   /** Only authentication is forwarded until the member is primary (EARLY-3). */
   readonly isEarly: boolean;
   /** null: clients are served in plain text. */
@@ -19,11 +19,11 @@ export interface SessionOwner<Session> extends InterviewOwner {
   /** Invalidates it in all processes of the gate. */
   catalogChanged(database: string): void;
   /** The lease's deadline for sending anything to a client. */
-  tellsUntil(): InstantMs;
+  sendDeadline(): InstantMs;
   /** Takes over a connection that begins with an edge's greeting; false: it does not. `carrier`: the TCP connection below it. */
   attend(socket: Socket, first: Buffer, carrier: Socket): boolean;
   /** An edge of this region has just connected. */
-  hear(region: RegionName): void;
+  edgeConnected(region: RegionName): void;
   /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */
   mayEnter(session: Session): boolean;
   /** During a login: which side must respond next. */

@@ -4,7 +4,7 @@
  * No view shows custom settings (`SET app.tenant`), so their names are collected here and their values queried later. No view shows the
  * unnamed prepared statement either. The words of the statements show which functions the session can have called (`catalog.ts`).
  */
-import type { Holding } from "../../../core/sql/move.ts";
+import type { StateItem } from "../../../core/sql/move.ts";
 import { reportRequest } from "../continuity/tracker.ts";
 import { ownName } from "../continuity/wire.ts";
 import {
@@ -44,7 +44,7 @@ export class StatementHistory implements MessageTap {
   readonly types = typeSet("QPBF");
   /** The edge has requested a state report, and has not received it. */
   wantsReport = false;
-  /** INTERVIEW-2. The client may have set a WAL position that the gate has not checked. */
+  /** STATEQUERY-2. The client may have set a WAL position that the gate has not checked. */
   hasNewPosition = false;
   /** A statement may have changed the catalog, and the gate has not announced that. */
   hasChangedCatalog = false;
@@ -69,7 +69,7 @@ export class StatementHistory implements MessageTap {
   }
 
   /** Empty if there is no unnamed statement. */
-  get unnamed(): readonly Holding[] {
+  get unnamed(): readonly StateItem[] {
     if (this.#unnamed === null) return [];
     const { text, types } = parseIn(this.#unnamed);
     return [{ what: "unnamed", name: "", value: text, types }];

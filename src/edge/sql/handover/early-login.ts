@@ -20,7 +20,7 @@ export class EarlyLogin {
   readonly upstream: Socket;
   readonly #successor: Successor;
   /** Sent after the startup packet. */
-  #saidBytes = 0;
+  #sentBytes = 0;
   #isBegun = false;
 
   constructor(next: NextPrimary, upstream: Socket, login: Login) {
@@ -36,10 +36,10 @@ export class EarlyLogin {
   }
 
   /** False: the login has failed. */
-  hear(chunk: Buffer): boolean {
-    const step = this.#successor.hear(chunk);
-    if (step.kind === "goes-on") this.#say(step.say);
-    return step.kind === "goes-on";
+  receive(chunk: Buffer): boolean {
+    const step = this.#successor.receive(chunk);
+    if (step.kind === "continues") this.#send(step.send);
+    return step.kind === "continues";
   }
 
   get isBegun(): boolean {
@@ -47,14 +47,14 @@ export class EarlyLogin {
   }
 
   /** The switchover has begun: restores the session's state. */
-  goOn(remake: ExpectedState): { readonly successor: Successor; readonly saidBytes: number } {
-    this.#say(this.#successor.give(remake));
-    return { successor: this.#successor, saidBytes: this.#saidBytes };
+  restore(state: ExpectedState): { readonly successor: Successor; readonly sentBytes: number } {
+    this.#send(this.#successor.restore(state));
+    return { successor: this.#successor, sentBytes: this.#sentBytes };
   }
 
-  #say(words: Buffer): void {
-    if (words.length === 0) return;
-    this.#saidBytes += words.length;
-    this.upstream.write(words);
+  #send(bytes: Buffer): void {
+    if (bytes.length === 0) return;
+    this.#sentBytes += bytes.length;
+    this.upstream.write(bytes);
   }
 }

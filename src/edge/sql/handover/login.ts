@@ -19,7 +19,7 @@ const request = { ok: 0, mechanisms: 10, challenge: 11, outcome: 12 } as const;
 /** Longer than any login. */
 const loginMaxBytes = 64 * 1024;
 
-export interface SeenLogin {
+export interface RecordedLogin {
   /** null: PostgreSQL required no password. */
   readonly scram: { readonly authMessage: string; readonly proof: Buffer } | null;
   /** The cancel key that the client has received. */
@@ -32,7 +32,7 @@ export interface SeenLogin {
 export type LoginStage = "offered" | "challenged" | "proven";
 
 /** Reads both directions of a login, up to the first ReadyForQuery. */
-export class LoginWitness {
+export class LoginRecorder {
   readonly #server = new MessageReader();
   readonly #client = new MessageReader();
   readonly #settings = new Map<string, string>();
@@ -42,14 +42,14 @@ export class LoginWitness {
   #isKnown = true;
   #bytes = 0;
   /** The last message of PostgreSQL, if that was an authentication request. */
-  #asked: number | null = null;
+  #lastRequest: number | null = null;
   #hasSentOther = false;
 
   /** null: the login cannot continue at another PostgreSQL. */
   get stage(): LoginStage | null {
     if (!this.#isKnown || this.#hasSentOther || this.#server.rest.length > 0) return null;
-    if (this.#asked === request.mechanisms) return "offered";
-    if (this.#asked !== request.challenge) return null;
+    if (this.#lastRequest === request.mechanisms) return "offered";
+    if (this.#lastRequest !== request.challenge) return null;
     return this.#proofs.length < 2 || this.#client.rest.length > 0 ? "challenged" : "proven";
   }
 
@@ -62,11 +62,11 @@ export class LoginWitness {
 
   fromServer(bytes: Buffer): void {
     if (!this.#mayGrow(bytes)) return;
-    for (const { type, body } of this.#server.read(bytes)) this.#hear(type, body);
+    for (const { type, body } of this.#server.read(bytes)) this.#record(type, body);
   }
 
   /** null: the login cannot be repeated. */
-  get seen(): SeenLogin | null {
+  get seen(): RecordedLogin | null {
     if (!this.#isKnown) return null;
     const common = { key: this.#key, settings: this.#settings };
     if (this.#proofs.length === 0) return { ...common, scram: null };
@@ -86,10 +86,10 @@ export class LoginWitness {
     return this.#isKnown;
   }
 
-  #hear(type: string, body: Buffer): void {
-    this.#asked = type === "R" ? body.readUInt32BE(0) : null;
+  #record(type: string, body: Buffer): void {
+    this.#lastRequest = type === "R" ? body.readUInt32BE(0) : null;
     if (type === "K") this.#key = Buffer.from(body);
-    else if (type === "S") setTold(this.#settings, body);
+    else if (type === "S") recordParameter(this.#settings, body);
     else if (type === "R") {
       const kind = body.readUInt32BE(0);
       if (kind === request.challenge) this.#challenge = body.toString("latin1", 4);
@@ -98,7 +98,7 @@ export class LoginWitness {
   }
 }
 
-function setTold(settings: Map<string, string>, body: Buffer): void {
+function recordParameter(settings: Map<string, string>, body: Buffer): void {
   const [name = "", value = ""] = textsIn(body);
   settings.set(name, value);
 }
@@ -107,13 +107,16 @@ const hmac = (key: Buffer, text: string): Buffer => createHmac("sha256", key).up
 const xor = (a: Buffer, b: Buffer): Buffer => Buffer.from(a.map((byte, at) => byte ^ (b[at] ?? 0)));
 
 /** null: the password has changed. */
-export function clientKeyOf(scram: NonNullable<SeenLogin["scram"]>, storedKey: Buffer): Buffer | null {
+export function clientKeyOf(scram: NonNullable<RecordedLogin["scram"]>, storedKey: Buffer): Buffer | null {
   const key = xor(scram.proof, hmac(storedKey, scram.authMessage));
   return createHash("sha256").update(key).digest().equals(storedKey) ? key : null;
 }
 
 /** LOGIN-2. The messages that tell a client that its proof was accepted. */
-export function acceptanceOf({ authMessage }: NonNullable<SeenLogin["scram"]>, serverKey: Buffer): Buffer {
+export function acceptanceOf(
+  { authMessage }: NonNullable<RecordedLogin["scram"]>,
+  serverKey: Buffer,
+): Buffer {
   const signature = `v=${hmac(serverKey, authMessage).toString("base64")}`;
   return Buffer.concat([message("R", int32(request.outcome), signature), message("R", int32(request.ok))]);
 }
@@ -129,16 +132,16 @@ export class Login {
   }
 
   /** null: the request needs no response. Throws if the login cannot continue. */
-  answer({ body }: Pick<Message, "type" | "body">): Buffer | null {
+  respond({ body }: Pick<Message, "type" | "body">): Buffer | null {
     const kind = body.readUInt32BE(0);
     const rest = body.toString("latin1", 4);
     if (kind === request.ok || kind === request.outcome) return null;
-    if (this.#clientKey === null) throw new Error("it is asked for a password now");
+    if (this.#clientKey === null) throw new Error("the server now requires a password");
     if (kind === request.mechanisms && rest.split("\0").includes(mechanism)) {
       const first = `n,,${this.#bare}`;
       return message("p", `${mechanism}\0`, int32(first.length), first);
     }
-    if (kind !== request.challenge) throw new Error("it is asked for a password in another way");
+    if (kind !== request.challenge) throw new Error("the server now requires another authentication method");
     return message("p", this.#proofFor(this.#clientKey, rest));
   }
 
@@ -148,7 +151,7 @@ export class Login {
 
   #proofFor(clientKey: Buffer, challenge: string): string {
     const nonce = /^r=([^,]*)/.exec(challenge)?.[1] ?? "";
-    if (!nonce.startsWith(this.#nonce)) throw new Error("it was answered with the words of another login");
+    if (!nonce.startsWith(this.#nonce)) throw new Error("the SCRAM nonce of the server does not match");
     // `biws`: no channel binding, as in the first message.
     const withoutProof = `c=biws,r=${nonce}`;
     const storedKey = createHash("sha256").update(clientKey).digest();

@@ -4,7 +4,7 @@
  * - PREPARED-1. Drivers describe a statement once, and decode all later rows by that. So a statement runs in the next session only if it has
  *   the same parameter types and result columns there, and no setting that was applied to its text has changed.
  */
-import type { PreparedAgain } from "../../../core/sql/move.ts";
+import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { ownName } from "../continuity/wire.ts";
 import {
   cstringAt,
@@ -35,12 +35,12 @@ export interface Expectations {
   /** Custom settings that must exist, at least with an empty value. */
   readonly customSettings: readonly string[];
   /** Prepared by the transaction that a failover has interrupted. The recovery prepares them again. */
-  readonly interrupted: readonly (PreparedAgain & Expectation)[];
+  readonly interrupted: readonly (PreparedStatement & Expectation)[];
 }
 
 interface Prepared {
   /** null: it was made by PREPARE, or is no longer needed. */
-  source: PreparedAgain | null;
+  source: PreparedStatement | null;
   /** null: it has none that matter here. */
   readonly effects: TextEffects | null;
   settingsVersion: number;
@@ -275,7 +275,7 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
   return { type, statement: statement?.slice(0, nameMaxBytes) ?? null, portal, parsed };
 }
 
-function preparedOf(source: PreparedAgain | null, effects: TextEffects): Prepared {
+function preparedOf(source: PreparedStatement | null, effects: TextEffects): Prepared {
   const matters = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
   return { source, effects: matters ? effects : null, settingsVersion: 0, parameters: null, columns: null };
 }

@@ -1,5 +1,5 @@
 /** The requests that give a new session the state of an old one, and the check of each response. */
-import type { PreparedAgain } from "../../../core/sql/move.ts";
+import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
 import type { Restore } from "../continuity/session-state.ts";
 import { ownName } from "../continuity/wire.ts";
@@ -82,13 +82,13 @@ function required(...messages: readonly Buffer[]): RestoreStep {
 }
 
 /** Parameter types that PostgreSQL has inferred stay fixed, so they are declared this time. */
-function prepare(statement: PreparedAgain, expectation: Expectation): RestoreStep {
+function prepare(statement: PreparedStatement, expectation: Expectation): RestoreStep {
   const typed = { ...statement, types: expectation.parameters ?? statement.types };
   return verified([parse(typed)], typed, expectation);
 }
 
 /** PREPARE or LISTEN. */
-function runCommand(command: PreparedAgain, expectationOf: Expectations["of"]): RestoreStep {
+function runCommand(command: PreparedStatement, expectationOf: Expectations["of"]): RestoreStep {
   const { text, parameterTypes: parameters } = command;
   const messages = [parse(command), bind, execute];
   const name = effectsOf(text).commands[0]?.name;
@@ -103,7 +103,7 @@ function runCommand(command: PreparedAgain, expectationOf: Expectations["of"]): 
 /** PREPARED-1. Drivers keep many statements that they never use again, so a stale one does not cost the session. */
 function verified(
   messages: readonly Buffer[],
-  statement: PreparedAgain,
+  statement: PreparedStatement,
   expectation: Expectation,
 ): RestoreStep {
   const { name } = statement;
@@ -123,7 +123,7 @@ function verified(
 }
 
 /** A statement that PostgreSQL rejects returns no rows to misread. It may depend on a SET LOCAL, and succeed in the replay. */
-function compareOnly(statement: PreparedAgain & Expectation): RestoreStep {
+function compareOnly(statement: PreparedStatement & Expectation): RestoreStep {
   return {
     messages: [parse({ ...statement, name: ownName }), describe(ownName), close(ownName)],
     check: (response) =>
@@ -163,7 +163,7 @@ function setConfig([name, value]: readonly [string, string], onlyIfDifferent: bo
   ];
 }
 
-function parse({ name, text, types }: PreparedAgain): Buffer {
+function parse({ name, text, types }: PreparedStatement): Buffer {
   return message("P", `${name}\0${text}\0`, types.length, Buffer.concat(types.map(int32)));
 }
 

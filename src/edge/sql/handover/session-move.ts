@@ -4,36 +4,36 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import type { EarlyLogin } from "./early-login.ts";
-import { Login, type SeenLogin } from "./login.ts";
+import { Login, type RecordedLogin } from "./login.ts";
 import type { ExpectedState } from "./restore-steps.ts";
 import { Successor, type SuccessorStep } from "./successor.ts";
 
 export class SessionMove {
   readonly since: InstantMs = monotonicNow();
-  readonly login: SeenLogin;
+  readonly login: RecordedLogin;
   /** LOGIN-2. The messages that complete the client's own login; null: it is already logged in. */
   readonly acceptance: Buffer | null;
   readonly #clientKey: Buffer | null;
-  readonly #remake: ExpectedState;
+  readonly #state: ExpectedState;
   #successor: Successor | null = null;
   /** Sent after the startup packet in the current attempt. */
-  #saidBytes = 0;
+  #sentBytes = 0;
   #isEarly = false;
 
   constructor(
-    login: SeenLogin,
+    login: RecordedLogin,
     clientKey: Buffer | null,
-    remake: ExpectedState,
+    state: ExpectedState,
     acceptance: Buffer | null = null,
   ) {
     this.acceptance = acceptance;
     this.login = login;
     this.#clientKey = clientKey;
-    this.#remake = remake;
+    this.#state = state;
   }
 
-  get saidBytes(): number {
-    return this.#saidBytes;
+  get sentBytes(): number {
+    return this.#sentBytes;
   }
 
   /** The current attempt uses an early login. */
@@ -44,32 +44,32 @@ export class SessionMove {
   /** Starts an attempt on a new connection. */
   begin(upstream: Socket, start: Buffer): void {
     this.#isEarly = false;
-    this.#successor = new Successor(new Login(this.#clientKey), this.#remake);
-    this.#saidBytes = 0;
+    this.#successor = new Successor(new Login(this.#clientKey), this.#state);
+    this.#sentBytes = 0;
     upstream.write(start);
   }
 
   /** Starts an attempt with the login that was made before the switchover (EARLY-1). */
-  goOnWith(early: EarlyLogin): void {
-    const { successor, saidBytes } = early.goOn(this.#remake);
+  beginWithEarlyLogin(early: EarlyLogin): void {
+    const { successor, sentBytes } = early.restore(this.#state);
     this.#successor = successor;
-    this.#saidBytes = saidBytes;
+    this.#sentBytes = sentBytes;
     this.#isEarly = true;
   }
 
-  hear(upstream: Socket, chunk: Buffer): SuccessorStep {
+  receive(upstream: Socket, chunk: Buffer): SuccessorStep {
     const successor = this.#successor;
-    if (successor === null) throw new Error("a member speaks before it was asked");
-    const step = successor.hear(chunk);
-    if (step.kind === "goes-on" && step.say.length > 0) {
-      this.#saidBytes += step.say.length;
-      upstream.write(step.say);
+    if (successor === null) throw new Error("received data before an attempt began");
+    const step = successor.receive(chunk);
+    if (step.kind === "continues" && step.send.length > 0) {
+      this.#sentBytes += step.send.length;
+      upstream.write(step.send);
     }
     return step;
   }
 
   /** ParameterStatus messages for the values that have changed, and the end of the client's login if that was interrupted. */
-  news(settings: ReadonlyMap<string, string>): readonly Buffer[] {
+  messagesForClient(settings: ReadonlyMap<string, string>): readonly Buffer[] {
     const changed = [...settings]
       .filter(([name, value]) => this.login.settings.get(name) !== value)
       .map(([name, value]) => message("S", `${name}\0${value}\0`));

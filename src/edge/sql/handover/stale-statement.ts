@@ -4,7 +4,7 @@
  * The old session would have failed it with SQLSTATE 0A000, after which drivers prepare it again. The new session gets a placeholder of the
  * same name that fails whenever it is planned, and the gate turns that failure into PostgreSQL's own error.
  */
-import type { PreparedAgain } from "../../../core/sql/move.ts";
+import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import { tokenize } from "../text/tokens.ts";
 
@@ -19,7 +19,7 @@ const resultTypeChanged = message(
 );
 
 /** It takes the same number of parameters, so that a Bind gets as far as planning. */
-export function placeholderFor({ name, text, types }: PreparedAgain): PreparedAgain {
+export function placeholderFor({ name, text, types }: PreparedStatement): PreparedStatement {
   let count = types.length;
   for (const token of tokenize(text)?.[0]?.tokens ?? [])
     if (token[0] === "$") count = Math.max(count, Number(token.slice(1)));

@@ -4,7 +4,7 @@ import type { Login } from "./login.ts";
 import { type ExpectedState, type RestoreStep, restoreSteps } from "./restore-steps.ts";
 
 export type SuccessorStep =
-  | { readonly kind: "goes-on"; readonly say: Buffer }
+  | { readonly kind: "continues"; readonly send: Buffer }
   /** `settings`: the ParameterStatus values of the new session. `rest`: later bytes, which are for the client. */
   | { readonly kind: "ready"; readonly settings: ReadonlyMap<string, string>; readonly rest: Buffer }
   | { readonly kind: "failed"; readonly because: string; readonly mayTryAgain: boolean };
@@ -14,42 +14,42 @@ const nothing = Buffer.alloc(0);
 export class Successor {
   readonly #reader = new MessageReader();
   readonly #login: Login;
-  #remake: ExpectedState | null;
+  #state: ExpectedState | null;
   readonly #settings = new Map<string, string>();
-  #isIn = false;
+  #isLoggedIn = false;
   /** The steps whose responses are not complete. */
   readonly #steps: RestoreStep[] = [];
   #response: Message[] = [];
 
   /** `state`: null for an early login, which gets it later through `restore`. */
-  constructor(login: Login, remake: ExpectedState | null) {
+  constructor(login: Login, state: ExpectedState | null) {
     this.#login = login;
-    this.#remake = remake;
+    this.#state = state;
   }
 
   /** Returns the bytes to send to PostgreSQL. */
-  give(remake: ExpectedState): Buffer {
-    this.#remake = remake;
-    return this.#isIn ? this.#send(restoreSteps(remake)) : nothing;
+  restore(state: ExpectedState): Buffer {
+    this.#state = state;
+    return this.#isLoggedIn ? this.#send(restoreSteps(state)) : nothing;
   }
 
   /** Takes the next bytes from PostgreSQL. */
-  hear(chunk: Buffer): SuccessorStep {
-    const say: Buffer[] = [];
+  receive(chunk: Buffer): SuccessorStep {
+    const send: Buffer[] = [];
     const messages = this.#reader.read(chunk);
     for (const [at, one] of messages.entries()) {
-      const step = this.#hearOne(one);
+      const step = this.#receiveOne(one);
       if (step.kind === "ready") {
-        const behind = messages.slice(at + 1).map(({ type, body }) => message(type, body));
-        return { ...step, rest: Buffer.concat([...behind, this.#reader.rest]) };
+        const later = messages.slice(at + 1).map(({ type, body }) => message(type, body));
+        return { ...step, rest: Buffer.concat([...later, this.#reader.rest]) };
       }
       if (step.kind === "failed") return step;
-      say.push(step.say);
+      send.push(step.send);
     }
-    return { kind: "goes-on", say: Buffer.concat(say) };
+    return { kind: "continues", send: Buffer.concat(send) };
   }
 
-  #hearOne(one: Message): SuccessorStep {
+  #receiveOne(one: Message): SuccessorStep {
     const { type, body } = one;
     if (type === "E") {
       const { code, message: because } = errorIn(body);
@@ -57,7 +57,7 @@ export class Successor {
       if (code === "28P01")
         return {
           kind: "failed",
-          because: `${because}: it has expired, or is another by now`,
+          because: `${because}: the password has expired or changed`,
           mayTryAgain: false,
         };
       // Class 57: the server is starting or stopping. 53300: it has too many connections.
@@ -67,24 +67,24 @@ export class Successor {
     if (type === "S") {
       const [name = "", value = ""] = textsIn(body);
       this.#settings.set(name, value);
-    } else if (type === "R" && !this.#isIn) return this.#answer(one);
+    } else if (type === "R" && !this.#isLoggedIn) return this.#authenticate(one);
     else if (type === "Z") {
-      if (this.#isIn) return this.#endStep();
-      this.#isIn = true;
+      if (this.#isLoggedIn) return this.#endStep();
+      this.#isLoggedIn = true;
       return {
-        kind: "goes-on",
-        say: this.#remake === null ? nothing : this.#send(restoreSteps(this.#remake)),
+        kind: "continues",
+        send: this.#state === null ? nothing : this.#send(restoreSteps(this.#state)),
       };
-    } else if (this.#isIn) this.#response.push(one);
-    return { kind: "goes-on", say: nothing };
+    } else if (this.#isLoggedIn) this.#response.push(one);
+    return { kind: "continues", send: nothing };
   }
 
   #endStep(): SuccessorStep {
     const result = this.#steps.shift()?.check(this.#response);
     this.#response = [];
     if (result?.kind === "failed") return { ...result, mayTryAgain: false };
-    if (result?.kind === "follow-up") return { kind: "goes-on", say: this.#send([result.step]) };
-    if (result === undefined || this.#steps.length > 0) return { kind: "goes-on", say: nothing };
+    if (result?.kind === "follow-up") return { kind: "continues", send: this.#send([result.step]) };
+    if (result === undefined || this.#steps.length > 0) return { kind: "continues", send: nothing };
     return { kind: "ready", settings: this.#settings, rest: nothing };
   }
 
@@ -93,9 +93,9 @@ export class Successor {
     return Buffer.concat(steps.flatMap(({ messages }) => [...messages, message("S")]));
   }
 
-  #answer(question: Message): SuccessorStep {
+  #authenticate(request: Message): SuccessorStep {
     try {
-      return { kind: "goes-on", say: this.#login.answer(question) ?? nothing };
+      return { kind: "continues", send: this.#login.respond(request) ?? nothing };
     } catch (error) {
       return { kind: "failed", because: (error as Error).message, mayTryAgain: false };
     }

@@ -1,10 +1,10 @@
 /** The bytes that a gate has received from a client and not yet forwarded to PostgreSQL. */
 import type { SessionFollower } from "./postgres-wire.ts";
 
-export class ClientWords {
+export class ClientMessageQueue {
   readonly #follower: SessionFollower;
   readonly #chunks: Buffer[] = [];
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   #passedBytes = 0;
 
   /** `follower`: sees each byte that leaves the queue. */
@@ -12,8 +12,8 @@ export class ClientWords {
     this.#follower = follower;
   }
 
-  get keptBytes(): number {
-    return this.#keptBytes;
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** OFFER-2. */
@@ -26,9 +26,9 @@ export class ClientWords {
     return this.#chunks[0] ?? null;
   }
 
-  keep(chunk: Buffer): void {
+  add(chunk: Buffer): void {
     this.#chunks.push(chunk);
-    this.#keptBytes += chunk.length;
+    this.#bufferedBytes += chunk.length;
   }
 
   /** Removes the next chunk for PostgreSQL, or its messages up to where `mustStop` is true. */
@@ -39,7 +39,7 @@ export class ClientWords {
     const isPart = bytes < chunk.length;
     if (isPart) this.#chunks.unshift(chunk.subarray(bytes));
     const taken = isPart ? chunk.subarray(0, bytes) : chunk;
-    this.#keptBytes -= taken.length;
+    this.#bufferedBytes -= taken.length;
     this.#passedBytes += taken.length;
     return taken;
   }

@@ -9,7 +9,7 @@ import { type Encryption, type FirstPacket, readFirstPacket } from "./postgres-w
 export type OpeningStep =
   | { readonly kind: "incomplete" }
   /** The client violates the protocol. */
-  | { readonly kind: "nonsense" }
+  | { readonly kind: "invalid" }
   /** The client began a direct handshake, and TLS is not configured. */
   | { readonly kind: "no-tls" }
   /** An encryption request is declined, and the client may continue in plain text. */
@@ -53,12 +53,12 @@ export class ClientOpening {
     const { packet } = this;
     switch (packet.kind) {
       case "incomplete":
-      case "nonsense":
+      case "invalid":
         return packet;
       case "handshake":
         return this.#offersTls && !this.#isSecure ? this.#begin(this.#first) : { kind: "no-tls" };
       case "encryption":
-        return this.#answer(packet.by, this.#first.subarray(packet.bytes));
+        return this.#negotiate(packet.by, this.#first.subarray(packet.bytes));
       case "cancel":
       case "start": {
         const first = this.#first;
@@ -71,11 +71,11 @@ export class ClientOpening {
     }
   }
 
-  #answer(by: Encryption, rest: Buffer): OpeningStep {
+  #negotiate(by: Encryption, rest: Buffer): OpeningStep {
     // SQLCLIENT-2.
-    if (this.#refused.includes(by) || this.#isSecure) return { kind: "nonsense" };
+    if (this.#refused.includes(by) || this.#isSecure) return { kind: "invalid" };
     // SQLCLIENT-1.
-    if (by === "TLS" && this.#offersTls) return rest.length > 0 ? { kind: "nonsense" } : this.#begin(null);
+    if (by === "TLS" && this.#offersTls) return rest.length > 0 ? { kind: "invalid" } : this.#begin(null);
     this.#refused.push(by);
     this.#first = rest;
     return { kind: "refused" };

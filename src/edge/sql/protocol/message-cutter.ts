@@ -1,5 +1,5 @@
 /** Finds the boundaries of PostgreSQL's messages in a stream. A message is a type byte, a length of four bytes that counts itself, and a body. */
-import type { PreparedAgain } from "../../../core/sql/move.ts";
+import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
 import { ownName, stringAt, uint32At, wholeMaxBytes } from "../continuity/wire.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
@@ -136,7 +136,7 @@ export function isOwnNameAt(bytes: Buffer, from: number): boolean {
 }
 
 /** The fields in the body of a Parse. */
-export function parseIn(body: string): PreparedAgain {
+export function parseIn(body: string): PreparedStatement {
   const name = stringAt(body, 0);
   const text = stringAt(body, name.length + 1);
   return { name: name.slice(0, nameMaxBytes), text, types: typesAt(body, name.length + text.length + 2) };

@@ -57,7 +57,7 @@ export class SessionFollower {
 
   /** A transaction is open, or a request is in flight. */
   get isBusy(): boolean {
-    return this.#started && (this.#inTransaction || this.#isAnswering);
+    return this.#started && (this.#inTransaction || this.#isInFlight);
   }
 
   get isInTransaction(): boolean {
@@ -66,7 +66,7 @@ export class SessionFollower {
 
   /** Every request has its complete response, and neither side is closing the session. */
   get isAnswered(): boolean {
-    return this.#started && !this.#isAnswering && !this.#isAtEnd;
+    return this.#started && !this.#isInFlight && !this.#isAtEnd;
   }
 
   /** The last message was an error that may be fatal, or the client has sent Terminate. */
@@ -105,11 +105,11 @@ export class SessionFollower {
   }
 
   /** No message of the server is partly forwarded, so another message can be inserted. */
-  get isBetweenAnswers(): boolean {
+  get isBetweenResponses(): boolean {
     return this.#fromServer.isBetweenMessages;
   }
 
-  get #isAnswering(): boolean {
+  get #isInFlight(): boolean {
     return (
       this.#unsynced ||
       this.#isInRequest ||
@@ -201,19 +201,21 @@ const AUTHENTICATION = code("R");
 const NEGOTIATE = code("v");
 const PASSWORD = code("p");
 /** AuthenticationOk and AuthenticationSASLFinal, which reveal that a login has succeeded. */
-const lastWords = [0, 12];
+const finalAuthCodes = [0, 12];
 
 /** Whether the chunk is exactly one authentication request that needs a response, perhaps after NegotiateProtocolVersion. */
-export function asksWhoItIs(chunk: Buffer): boolean {
+export function isAuthRequest(chunk: Buffer): boolean {
   const isNegotiated = 5 <= chunk.length && chunk[0] === NEGOTIATE;
-  const asked = isNegotiated ? chunk.subarray(1 + chunk.readUInt32BE(1)) : chunk;
+  const request = isNegotiated ? chunk.subarray(1 + chunk.readUInt32BE(1)) : chunk;
   return (
-    isOneMessage(asked, AUTHENTICATION) && 9 <= asked.length && !lastWords.includes(asked.readUInt32BE(5))
+    isOneMessage(request, AUTHENTICATION) &&
+    9 <= request.length &&
+    !finalAuthCodes.includes(request.readUInt32BE(5))
   );
 }
 
 /** Whether the chunk is exactly one password or SASL message. */
-export function tellsWhoItIs(chunk: Buffer): boolean {
+export function isPasswordMessage(chunk: Buffer): boolean {
   return isOneMessage(chunk, PASSWORD);
 }
 
@@ -243,7 +245,7 @@ export type FirstPacket =
   | { readonly kind: "cancel"; readonly bytes: number }
   /** StartupMessage. */
   | { readonly kind: "start"; readonly bytes: number }
-  | { readonly kind: "nonsense" };
+  | { readonly kind: "invalid" };
 
 const SSL_REQUEST = 80877103;
 const GSS_REQUEST = 80877104;
@@ -253,7 +255,7 @@ export function readFirstPacket(bytes: Buffer): FirstPacket {
   if (bytes[0] === tlsHandshake) return { kind: "handshake" };
   if (bytes.length < 8) return { kind: "incomplete" };
   const length = bytes.readUInt32BE(0);
-  if (length < 8 || startMaxBytes < length) return { kind: "nonsense" };
+  if (length < 8 || startMaxBytes < length) return { kind: "invalid" };
   if (bytes.length < length) return { kind: "incomplete" };
   const request = bytes.readUInt32BE(4);
   if (length === 8 && (request === SSL_REQUEST || request === GSS_REQUEST))

@@ -15,7 +15,7 @@ import { reset } from "../../clients/reset.ts";
 
 /** Retransmissions or probes. Their interval doubles from 0.2 s, so this is 25 s, a little more than keepalives take. */
 const unansweredMax = 7;
-const lookEveryMs: SpanMs = 5000;
+const checkEveryMs: SpanMs = 5000;
 /** On a system without these files, no connection is reset early. */
 const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
@@ -23,7 +23,7 @@ const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
  * Matches an established connection (01) with a retransmission timer (01) or a zero-window probe timer (04). One expression scans the
  * whole table, because few of 10,000 connections match and the scan blocks the event loop.
  */
-const tries =
+const retrying =
   /^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) 01 \S+ 0([14]):\S+ ([0-9A-F]+) +\d+ +(\d+)/gm;
 
 export class SilentPeers {
@@ -32,7 +32,7 @@ export class SilentPeers {
   readonly #everyMs: SpanMs;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(unanswered = unansweredMax, everyMs = lookEveryMs) {
+  constructor(unanswered = unansweredMax, everyMs = checkEveryMs) {
     this.#unansweredMax = unanswered;
     this.#everyMs = everyMs;
   }
@@ -41,28 +41,28 @@ export class SilentPeers {
   watch(socket: Socket): void {
     this.#sockets.add(socket);
     socket.on("close", () => this.#sockets.delete(socket));
-    this.#lookLater();
+    this.#checkLater();
   }
 
-  #lookLater(): void {
+  #checkLater(): void {
     if (this.#timer !== null || this.#sockets.size === 0) return;
-    this.#timer = setTimeout(() => void this.#look(), this.#everyMs).unref();
+    this.#timer = setTimeout(() => void this.#check(), this.#everyMs).unref();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const texts = await Promise.all(tables.map((file) => readFile(file, "latin1").catch(() => "")));
     const silent = new Set(texts.flatMap((text) => silentPeersIn(text, this.#unansweredMax)));
     if (silent.size > 0)
       for (const socket of this.#sockets)
         if (silent.has(nameOf(socket.localPort, socket.remoteAddress, socket.remotePort))) reset(socket);
     this.#timer = null;
-    this.#lookLater();
+    this.#checkLater();
   }
 }
 
 /** The connections (`nameOf`) with at least `least` consecutive unacknowledged retransmissions or probes. */
 export function silentPeersIn(table: string, least: number): readonly string[] {
-  return [...table.matchAll(tries)].flatMap(
+  return [...table.matchAll(retrying)].flatMap(
     ([, , localPort = "", host = "", port = "", kind, retransmits = "", probes]) => {
       const unanswered = kind === "1" ? Number.parseInt(retransmits, 16) : Number(probes);
       if (unanswered < least) return [];

@@ -14,9 +14,9 @@ const protocol = "postgresql";
 /** As PostgreSQL's. libpq may read only this much of a record, and an asynchronous client then waits for ever for the rest. */
 const recordMaxBytes = 8192;
 
-export const takesTls = Buffer.from("S");
+export const tlsAccepted = Buffer.from("S");
 /** Declines an SSLRequest or GSSENCRequest. */
-export const inPlainText = Buffer.from("N");
+export const encryptionDeclined = Buffer.from("N");
 /** Declines a direct handshake with the fatal alert handshake_failure (RFC 8446, 6.2). */
 export const noTls = Buffer.from([21, 3, 1, 0, 2, 2, 40]);
 

@@ -16,12 +16,12 @@ const regionParameter = "holdfast.client_region";
 const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
 const firstKeyParameter = "holdfast.first_key";
-/** PostgreSQL receives this one, because the state query reads it (`session-question.ts`). */
+/** PostgreSQL receives this one, because the state query reads it (`state-query.ts`). */
 const readsParameter = "holdfast.reads";
 
 const forGate = { [hostParameter]: null, [movesParameter]: null, [firstKeyParameter]: null };
 
-export interface ClientPlace {
+export interface ClientOrigin {
   /** `host:port`. */
   readonly address: string;
   /** The region of the client's edge; null: the client connected to the gate directly. */
@@ -71,9 +71,9 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
  * Adds the client's origin, and that its edge can move the session. `firstKey`: the cancel key that the client has, if this session
  * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too.
  */
-export function located(
+export function withOrigin(
   packet: Buffer,
-  { address, region, hostName }: ClientPlace,
+  { address, region, hostName }: ClientOrigin,
   { firstKey = null, onlyReads = false }: { readonly firstKey?: Buffer | null; readonly onlyReads?: boolean },
 ): Buffer {
   return withParameters(packet, {
@@ -119,7 +119,7 @@ export function startOf(packet: Buffer): SessionStart {
 }
 
 /** null: no edge has added it. */
-export function placeIn(packet: Buffer): ClientPlace | null {
+export function originIn(packet: Buffer): ClientOrigin | null {
   const parameters = readParameters(packet);
   const address = parameters?.get(addressParameter);
   if (address === undefined) return null;
@@ -128,7 +128,7 @@ export function placeIn(packet: Buffer): ClientPlace | null {
 }
 
 /** Gives a client without an `application_name` its address and region as one, for `pg_stat_activity`. */
-export function introduced(packet: Buffer, { address, region }: ClientPlace): Buffer {
+export function withApplicationName(packet: Buffer, { address, region }: ClientOrigin): Buffer {
   const parameters = readParameters(packet);
   if (parameters === null || isReplication(parameters) || hasOwnName(parameters)) return packet;
   return withParameters(packet, { application_name: region === null ? address : `${address} ${region}` });

@@ -1,7 +1,7 @@
 /** Connects `Continuity` to a client's session at an edge: its sockets, the deadline of a recovery, the log and the metrics. */
 import type { Epoch } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import type { Remake } from "../../../core/sql/move.ts";
+import type { RestorableState } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { announce } from "../../telemetry/own-log.ts";
 import { Continuity } from "../continuity/continuity.ts";
@@ -104,7 +104,7 @@ export class ContinuityLink {
     this.#flush();
   }
 
-  report(remake: Remake): void {
+  report(remake: RestorableState): void {
     this.#continuity.report(remake);
   }
 

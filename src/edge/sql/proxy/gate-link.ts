@@ -20,7 +20,7 @@ import type { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { closeInOrder, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, Search } from "./link-phase.ts";
-import type { Copy } from "./read-routing.ts";
+import type { Replica } from "./read-routing.ts";
 import { isWriterOf, type SessionHost } from "./session-host.ts";
 
 const connectTimeoutMs = 500;
@@ -57,7 +57,7 @@ export class GateLink {
   #phase: LinkPhase = { kind: "new" };
   #isCancel = false;
   /** The replica that runs the statement to cancel; null: the primary; undefined: not known. */
-  #cancelsAt: Copy | null | undefined;
+  #cancelsAt: Replica | null | undefined;
   /** A login at the next primary, before a switchover. */
   #early: EarlyLogin | null = null;
   /** LEFTGATE-1. null: no earlier gate can still execute a request. */
@@ -101,13 +101,13 @@ export class GateLink {
   }
 
   /** Leaves the current gate, if any, and searches for one. See `Search` for the arguments. */
-  connect(move: SessionMove | null, avoided: Copy | null): void {
+  connect(move: SessionMove | null, avoided: Replica | null): void {
     const search = this.#beginSearch(move, avoided);
     this.#dropEarlyLogin();
     this.#attempt(search);
   }
 
-  connectToCancel(replica: Copy | null | undefined): void {
+  connectToCancel(replica: Replica | null | undefined): void {
     this.#isCancel = true;
     this.#cancelsAt = replica;
     this.connect(null, null);
@@ -129,7 +129,7 @@ export class GateLink {
     const { gate, region, epoch } = expected;
     const target = { socket: early.upstream, gate, region, replica: null, expected, epoch };
     this.#enter({ kind: "starting", search, target });
-    move.goOnWith(early);
+    move.beginWithEarlyLogin(early);
   }
 
   /** EARLY-1. */
@@ -190,7 +190,7 @@ export class GateLink {
       this.#owner.writable();
       this.receive(socket, chunk);
     } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
-    else if (socket === this.#early?.upstream && !this.#early.hear(chunk)) this.#dropEarlyLogin();
+    else if (socket === this.#early?.upstream && !this.#early.receive(chunk)) this.#dropEarlyLogin();
   }
 
   /** Releases the timers and the socket that the next phase does not keep. */
@@ -202,7 +202,7 @@ export class GateLink {
     if ("target" in last && last.target !== this.target) close(last.target.socket);
   }
 
-  #beginSearch(move: SessionMove | null, avoided: Copy | null, close?: (socket: Socket) => void): Search {
+  #beginSearch(move: SessionMove | null, avoided: Replica | null, close?: (socket: Socket) => void): Search {
     const timer = setTimeout(() => this.#owner.searchFailed(search), this.#host.holdMaxMs);
     const search: Search = { move, avoided, timer, retries: 0 };
     this.#enter({ kind: "backoff", search }, close);
@@ -239,7 +239,7 @@ export class GateLink {
     this.#enter({ kind: "dialing", search, target, timer: setTimeout(() => this.#lost(socket), withinMs) });
   }
 
-  #chooseReplica({ avoided }: Search): Copy | null {
+  #chooseReplica({ avoided }: Search): Replica | null {
     const { copies } = this.#host;
     if (copies === null) return null;
     return this.#cancelsAt === undefined ? copies.choose(avoided, monotonicNow()) : this.#cancelsAt;
@@ -282,9 +282,9 @@ export class GateLink {
 
   #restore({ search, target }: Attempt, move: SessionMove, chunk: Buffer): void {
     const { socket } = target;
-    const step = move.hear(socket, chunk);
+    const step = move.receive(socket, chunk);
     switch (step.kind) {
-      case "goes-on":
+      case "continues":
         return;
       case "failed":
         // EARLY-2: a primary may accept what it refused as a standby.

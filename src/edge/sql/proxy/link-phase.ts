@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { SessionMove } from "../handover/session-move.ts";
-import type { Copy } from "./read-routing.ts";
+import type { Replica } from "./read-routing.ts";
 import type { ExpectedWriter } from "./session-host.ts";
 
 /** One connection to a gate. */
@@ -12,7 +12,7 @@ export interface GateTarget {
   readonly gate: Address;
   readonly region: RegionName;
   /** null: the gate is the primary's. */
-  readonly replica: Copy | null;
+  readonly replica: Replica | null;
   /** The next primary, while no routing table names it yet; null: the table names this gate. */
   expected: ExpectedWriter | null;
   /** The epoch of that primary. */
@@ -24,7 +24,7 @@ export interface Search {
   /** The session to restore; null: the client is still logging in. */
   readonly move: SessionMove | null;
   /** The replica that the session has left, and does not return to. */
-  readonly avoided: Copy | null;
+  readonly avoided: Replica | null;
   /** The deadline for all attempts. */
   readonly timer: NodeJS.Timeout;
   retries: number;

@@ -10,7 +10,7 @@ import type { RoutingTable } from "../../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 
-export interface Copy {
+export interface Replica {
   readonly member: MemberName;
   readonly region: RegionName;
   readonly gate: Address;
@@ -19,33 +19,35 @@ export interface Copy {
 /** Longer: clients return later to a standby that has caught up. Shorter: more refused connections. */
 const refusedForMs: SpanMs = 1000;
 
-export class Copies {
+export class ReplicaRouter {
   readonly #region: RegionName;
-  readonly #copies: readonly Copy[];
-  readonly #refusedUntil = new Map<Copy, InstantMs>();
+  readonly #replicas: readonly Replica[];
+  readonly #refusedUntil = new Map<Replica, InstantMs>();
   /** The standbys that the routing table allows; empty before the first table. */
-  #standbys: readonly Copy[] = [];
+  #standbys: readonly Replica[] = [];
 
   /** `region`: of the clients. `replicas`: the nearest first. */
-  constructor(region: RegionName, copies: readonly Copy[]) {
+  constructor(region: RegionName, replicas: readonly Replica[]) {
     this.#region = region;
-    this.#copies = copies;
+    this.#replicas = replicas;
   }
 
   follow({ regions }: RoutingTable, primary: MemberName | undefined): void {
-    const isNear = this.#copies.some(({ member, region }) => member === primary && region === this.#region);
+    const isNear = this.#replicas.some(({ member, region }) => member === primary && region === this.#region);
     // A drained region gets no clients.
-    const serves = ({ region }: Copy) => ["active", "standby"].includes(regions[region] ?? "active");
-    this.#standbys = isNear ? [] : this.#copies.filter((copy) => copy.member !== primary && serves(copy));
+    const serves = ({ region }: Replica) => ["active", "standby"].includes(regions[region] ?? "active");
+    this.#standbys = isNear
+      ? []
+      : this.#replicas.filter((replica) => replica.member !== primary && serves(replica));
   }
 
   /** `except`: the standby that a session has just left. Returns null for the primary. */
-  choose(except: Copy | null, now: InstantMs): Copy | null {
-    const isFree = (copy: Copy) => (this.#refusedUntil.get(copy) ?? Number.NEGATIVE_INFINITY) <= now;
-    return this.#standbys.find((copy) => copy.member !== except?.member && isFree(copy)) ?? null;
+  choose(except: Replica | null, now: InstantMs): Replica | null {
+    const isFree = (replica: Replica) => (this.#refusedUntil.get(replica) ?? Number.NEGATIVE_INFINITY) <= now;
+    return this.#standbys.find((replica) => replica.member !== except?.member && isFree(replica)) ?? null;
   }
 
-  refused(copy: Copy, now: InstantMs): void {
-    this.#refusedUntil.set(copy, now + refusedForMs);
+  refused(replica: Replica, now: InstantMs): void {
+    this.#refusedUntil.set(replica, now + refusedForMs);
   }
 }

@@ -10,7 +10,7 @@ import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import type { Copies, Copy } from "./read-routing.ts";
+import type { Replica, ReplicaRouter } from "./read-routing.ts";
 
 export interface ExpectedWriter {
   readonly member: string;
@@ -23,7 +23,7 @@ export type CancelTarget =
   /** At the edge, which has cancelled it. */
   | { readonly kind: "waiting" }
   /** `copy`: null at the primary. */
-  | { readonly kind: "sent"; readonly copy: Copy | null };
+  | { readonly kind: "sent"; readonly copy: Replica | null };
 
 /** Notifies the session that a cancel request names; null: it was not found. */
 export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
@@ -40,7 +40,7 @@ export interface SessionHost<Session> {
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
   /** The replicas of a read-only listener; null: it connects to the primary. */
-  readonly copies: Copies | null;
+  readonly copies: ReplicaRouter | null;
   /** SESSIONMOVE-2. A failover of this data store loses no acknowledged write. */
   readonly isSynchronous: boolean;
   /** Whether sessions are tracked, so that busy ones continue after a failover (ADR 0055). */

@@ -3,25 +3,25 @@
  * flight.
  */
 import { randomBytes } from "node:crypto";
-import type { Remake } from "../../../core/sql/move.ts";
+import type { RestorableState } from "../../../core/sql/move.ts";
 import type { Piece } from "../../clients/slab.ts";
 import {
   acceptanceOf,
   clientKeyOf,
+  LoginRecorder,
   type LoginStage,
-  LoginWitness,
-  type SeenLogin,
+  type RecordedLogin,
 } from "../handover/login.ts";
 import { PreparedStatements } from "../handover/prepared-statements.ts";
 import { unreportedSettings } from "../handover/restore-steps.ts";
 import { SessionMove } from "../handover/session-move.ts";
 import type { MoveOffer } from "../move-offer.ts";
 import { isTerminate, SessionFollower } from "../protocol/postgres-wire.ts";
+import { ResendBuffer } from "../protocol/resend-buffer.ts";
 import { startOf } from "../protocol/startup-packet.ts";
-import { Unanswered } from "../protocol/unanswered.ts";
 
 interface LoginAgain {
-  readonly login: SeenLogin;
+  readonly login: RecordedLogin;
   readonly clientKey: Buffer | null;
 }
 
@@ -32,17 +32,17 @@ const loginLossesMax = 3;
 export class SessionMemory {
   readonly #prepared = new PreparedStatements();
   #follower = new SessionFollower(this.#prepared);
-  readonly unanswered = new Unanswered();
-  #witness: LoginWitness | null = new LoginWitness();
+  readonly unanswered = new ResendBuffer();
+  #recorder: LoginRecorder | null = new LoginRecorder();
   /** null: the login cannot be repeated. */
-  #login: SeenLogin | null = null;
+  #login: RecordedLogin | null = null;
   /** The gate's last offer; null: there is none. */
-  #held: MoveOffer | null = null;
+  #offer: MoveOffer | null = null;
   /** The client has sent Terminate, or has closed its connection. */
   #isLeaving = false;
   #loginLosses = 0;
   /** What the client has received of its login, and how much of that the next PostgreSQL has not repeated yet. */
-  #told: Buffer = Buffer.alloc(0);
+  #loginReceived: Buffer = Buffer.alloc(0);
   #repeated: Buffer | null = null;
 
   get isLeaving(): boolean {
@@ -76,43 +76,43 @@ export class SessionMemory {
 
   /** `mayLeave`: the bytes are forwarded now, so a Terminate takes effect. */
   fromClient(bytes: Buffer, piece: Piece, mayLeave: boolean): void {
-    this.#witness?.fromClient(bytes);
+    this.#recorder?.fromClient(bytes);
     this.#follower.fromClient(bytes);
-    this.unanswered.say(piece);
+    this.unanswered.add(piece);
     if (mayLeave) this.#isLeaving = isTerminate(bytes);
   }
 
   /** Exactly one complete request is in flight, and it is buffered. */
   get keepsOneRequest(): boolean {
-    return this.#follower.awaitsOneRequest && this.unanswered.keptBytes > 0;
+    return this.#follower.awaitsOneRequest && this.unanswered.bufferedBytes > 0;
   }
 
   /** Returns the part that is for the client. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): Buffer {
     const ownBytes = this.#follower.fromServer(chunk);
     const own = ownBytes === chunk.length ? chunk : chunk.subarray(0, ownBytes);
-    if (this.#witness !== null) this.#watchLogin(this.#witness, own);
+    if (this.#recorder !== null) this.#watchLogin(this.#recorder, own);
     if (this.#follower.isAnswered) this.#prepared.allAnswered();
     if (this.#follower.isQuiet) this.unanswered.answered();
     return own;
   }
 
-  #watchLogin(witness: LoginWitness, said: Buffer): void {
-    witness.fromServer(said);
-    if (witness.stage === "offered") this.#told = Buffer.concat([this.#told, said]);
+  #watchLogin(recorder: LoginRecorder, bytes: Buffer): void {
+    recorder.fromServer(bytes);
+    if (recorder.stage === "offered") this.#loginReceived = Buffer.concat([this.#loginReceived, bytes]);
     if (!this.#follower.hasStarted) return;
-    this.#login = witness.seen;
-    this.#witness = null;
+    this.#login = recorder.seen;
+    this.#recorder = null;
   }
 
   get loginStage(): LoginStage | null {
-    return this.#witness?.stage ?? null;
+    return this.#recorder?.stage ?? null;
   }
 
   /** LOGIN-2. False: the client is logged in, or its login cannot continue at another PostgreSQL. */
   loseLogin(): boolean {
     if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
-    this.#repeated = this.loginStage === "offered" ? this.#told : null;
+    this.#repeated = this.loginStage === "offered" ? this.#loginReceived : null;
     return true;
   }
 
@@ -128,28 +128,28 @@ export class SessionMemory {
 
   /** LOGIN-2. null: the proof is wrong, or the keys of its role are not known. */
   moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
-    const scram = this.#witness?.seen?.scram;
+    const scram = this.#recorder?.seen?.scram;
     const clientKey = scram && storedKey && clientKeyOf(scram, storedKey);
     if (!scram || !clientKey || serverKey === null) return null;
     // A cancel key begins with a process ID, which is positive.
     const key = randomBytes(8);
     key.writeUInt8(key.readUInt8(0) & 0x7f);
     const login = { scram, key, settings: new Map() };
-    this.#witness = null;
+    this.#recorder = null;
     const remake = { settings: [], statements: [], unnamed: null };
     return this.moveWith(remake, { login, clientKey }, acceptanceOf(scram, serverKey));
   }
 
   hold(offer: MoveOffer): void {
-    this.#held = offer;
+    this.#offer = offer;
   }
 
   /** SESSIONMOVE-2. null: the client has sent something since the last offer, or the session cannot move. */
-  moveFromRest(start: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
-    const held = this.#held;
-    if (held === null || !this.#follower.isQuiet || !this.unanswered.isAtRestAfter(held.passedBytes))
+  moveIdle(start: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
+    const offer = this.#offer;
+    if (offer === null || !this.#follower.isQuiet || !this.unanswered.isIdleAfter(offer.passedBytes))
       return null;
-    return this.move(held, start, storedKeyOf);
+    return this.move(offer, start, storedKeyOf);
   }
 
   /** null: the session cannot move, and nothing has changed. */
@@ -163,7 +163,7 @@ export class SessionMemory {
     // A gate before 0.5.0 overlooks some spellings of a setting's name.
     if (again === null || unreportedSettings(state).length > 0 || !this.unanswered.keepAfter(passedBytes))
       return null;
-    this.#held = null;
+    this.#offer = null;
     return new SessionMove(again.login, again.clientKey, state);
   }
 
@@ -173,8 +173,8 @@ export class SessionMemory {
   }
 
   /** For a session that `Continuity` recovers: the buffered requests are not sent again. */
-  moveWith(remake: Remake, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
-    this.#held = null;
+  moveWith(remake: RestorableState, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
+    this.#offer = null;
     this.#prepared.interrupt();
     this.#follower = new SessionFollower(this.#prepared);
     this.#follower.fromServer(idle);

@@ -7,7 +7,7 @@ import { acceptWithSlab, kept, type Piece } from "../../clients/slab.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
-import { inPlainText, noTls, type SqlTls, takesTls } from "../protocol/sql-tls.ts";
+import { encryptionDeclined, noTls, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import { send } from "../send.ts";
 import { closeInOrder, plainRefused } from "../session-end.ts";
 
@@ -105,16 +105,16 @@ export class SqlClient {
     switch (step.kind) {
       case "incomplete":
         return;
-      case "nonsense":
+      case "invalid":
         return this.closeInOrder();
       case "no-tls":
         this.#socket.write(noTls);
         return this.closeInOrder();
       case "refused":
-        this.#socket.write(inPlainText);
+        this.#socket.write(encryptionDeclined);
         return this.#open();
       case "tls":
-        if (step.handshake === null) this.#socket.write(takesTls);
+        if (step.handshake === null) this.#socket.write(tlsAccepted);
         if (this.#tls !== null) this.#begin(this.#tls, step.handshake);
         return;
       case "cancel":

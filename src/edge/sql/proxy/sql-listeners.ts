@@ -8,7 +8,7 @@ import type { RoutingTable } from "../../../core/model/routing.ts";
 import type { MoveTerms } from "../../../core/model/session.ts";
 import type { Address, SqlListenerAddress } from "../../../core/model/topology.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
-import type { Copy } from "./read-routing.ts";
+import type { Replica } from "./read-routing.ts";
 import type { CancelTarget, ExpectedWriter } from "./session-host.ts";
 import { TcpProxy, type TcpProxyConfig } from "./tcp-proxy.ts";
 
@@ -17,7 +17,7 @@ export interface SqlAddresses {
   readonly tcp: Readonly<Record<StoreName, SqlListenerAddress>>;
   /** For clients that only read. */
   readonly tcpReads: Readonly<
-    Record<StoreName, { readonly listen: Address; readonly copies: readonly Copy[] }>
+    Record<StoreName, { readonly listen: Address; readonly copies: readonly Replica[] }>
   >;
 }
 

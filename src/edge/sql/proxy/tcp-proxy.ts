@@ -22,7 +22,7 @@ import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooMany } from "../session-end.ts";
-import { Copies, type Copy } from "./read-routing.ts";
+import { type Replica, ReplicaRouter } from "./read-routing.ts";
 import { type CancelSession, type ExpectedWriter, isWriterOf, type SessionHost } from "./session-host.ts";
 import { TcpSession } from "./tcp-session.ts";
 
@@ -53,7 +53,7 @@ export interface TcpProxyConfig {
   /** Searches all listeners and processes of the edge. */
   readonly cancel: CancelSession;
   /** The replicas of a read-only listener, nearest first. Absent: the listener connects to the primary. */
-  readonly copies?: readonly Copy[];
+  readonly copies?: readonly Replica[];
   /** Fallback data stores for when this one has no primary, nearest first. */
   readonly or?: readonly StoreName[];
 }
@@ -66,7 +66,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   readonly #heartbeat: EdgeHeartbeat;
   readonly #metrics: Metrics;
   readonly #unsubscribe: () => void;
-  copies: Copies | null;
+  copies: ReplicaRouter | null;
   /** See `TcpProxyConfig`. */
   or: readonly StoreName[];
   /** SCRAM keys by role. They are never written to disk (LOGIN-1). */
@@ -105,7 +105,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
       this.#reconnectOutdated();
     });
     this.or = config.or ?? [];
-    this.copies = config.copies ? new Copies(config.region, config.copies) : null;
+    this.copies = config.copies ? new ReplicaRouter(config.region, config.copies) : null;
   }
 
   get sessions(): number {
@@ -161,8 +161,8 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   /** The members that may serve clients that only read, the nearest first. */
-  replaceCopies(copies: readonly Copy[], table: RoutingTable | null): void {
-    this.copies = new Copies(this.config.region, copies);
+  replaceCopies(copies: readonly Replica[], table: RoutingTable | null): void {
+    this.copies = new ReplicaRouter(this.config.region, copies);
     if (table) this.copies.follow(table, this.#route?.writer?.member);
   }
 

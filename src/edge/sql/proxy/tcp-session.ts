@@ -19,7 +19,7 @@ import { announce } from "../../telemetry/own-log.ts";
 import { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { offerIn } from "../move-offer.ts";
-import { addressOf, type ClientPlace, located, startOf } from "../protocol/startup-packet.ts";
+import { addressOf, type ClientOrigin, startOf, withOrigin } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import {
   cancelled,
@@ -34,7 +34,7 @@ import {
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
 import type { GateTarget, Search } from "./link-phase.ts";
-import type { Copy } from "./read-routing.ts";
+import type { Replica } from "./read-routing.ts";
 import type { CancelTarget, SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
@@ -47,7 +47,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   readonly #link: GateLink;
   readonly #host: SessionHost<TcpSession>;
   /** Added to the startup packet for the gate. */
-  readonly #origin: ClientPlace;
+  readonly #origin: ClientOrigin;
   /** The error that the client gets instead of a session; null: it is accepted. */
   readonly #refusal: Buffer | null;
   readonly #memory = new SessionMemory();
@@ -158,7 +158,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     const { isClosed, established, output } = this.#link;
     if (isClosed) return;
     this.#memory.fromClient(bytes, piece, established !== null);
-    if (established === null && bufferedMaxBytes < this.#memory.unanswered.keptBytes) this.#client.pause();
+    if (established === null && bufferedMaxBytes < this.#memory.unanswered.bufferedBytes)
+      this.#client.pause();
     if (output !== null && !send(output, bytes)) this.#client.pause();
   }
 
@@ -199,19 +200,19 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   sendStartup(socket: Socket, move: SessionMove | null): void {
     const onlyReads = this.#host.copies !== null;
     if (move !== null) {
-      move.begin(socket, located(this.#startup, this.#origin, { firstKey: move.login.key, onlyReads }));
+      move.begin(socket, withOrigin(this.#startup, this.#origin, { firstKey: move.login.key, onlyReads }));
       return;
     }
-    socket.write(this.#isCancel ? this.#startup : located(this.#startup, this.#origin, { onlyReads }));
+    socket.write(this.#isCancel ? this.#startup : withOrigin(this.#startup, this.#origin, { onlyReads }));
     this.#sendBuffered(socket, 0);
   }
 
   moved(socket: Socket, move: SessionMove, settings: ReadonlyMap<string, string>): void {
     if (this.#continuity?.endIfWritesAreLost()) return;
-    for (const status of move.news(settings)) this.#client.write(status);
+    for (const status of move.messagesForClient(settings)) this.#client.write(status);
     this.#memory.moved(move, settings);
     if (move.acceptance !== null) this.#startTracking();
-    this.#sendBuffered(socket, move.saidBytes);
+    this.#sendBuffered(socket, move.sentBytes);
     socket.resume();
     this.#client.resume();
     this.#host.moved("moved", monotonicNow() - move.since);
@@ -222,7 +223,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   #sendBuffered(socket: Socket, sentBytes: number): void {
     const { unanswered } = this.#memory;
     this.#partialOffer = null;
-    unanswered.beginAgain(sentBytes);
+    unanswered.restart(sentBytes);
     for (const piece of unanswered.pieces) send(socket, piece);
   }
 
@@ -308,7 +309,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     const move = mayMove ? this.#memory.move(offer, this.#startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client may run twice.
-      const hasRequestInTransit = this.#host.copies === null && this.#memory.unanswered.keptBytes > 0;
+      const hasRequestInTransit = this.#host.copies === null && this.#memory.unanswered.bufferedBytes > 0;
       return this.#link.switchOver(target, move, hasRequestInTransit);
     }
     if (!offer.isPlanned && offer.next) this.#logInEarly(offer.next);
@@ -319,7 +320,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   #logInEarly(next: NextPrimary): void {
     const again = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
     if (again === null || this.#host.copies !== null) return;
-    const startup = located(this.#startup, this.#origin, { firstKey: again.login.key });
+    const startup = withOrigin(this.#startup, this.#origin, { firstKey: again.login.key });
     this.#link.logInEarly(next, new Login(again.clientKey), startup);
   }
 
@@ -348,9 +349,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   }
 
   /** Moves a session that was idle since its gate's report. False: it cannot move, and nothing has changed. */
-  #moveIdle(avoided: Copy | null): boolean {
+  #moveIdle(avoided: Replica | null): boolean {
     if (this.isRecovering) return false;
-    const move = this.#memory.moveFromRest(this.#startup, this.#storedKeyOf);
+    const move = this.#memory.moveIdle(this.#startup, this.#storedKeyOf);
     if (move !== null) this.#link.connect(move, avoided);
     return move !== null;
   }

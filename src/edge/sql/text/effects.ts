@@ -7,7 +7,7 @@ import { TextCache } from "./cache.ts";
 import { identifierOf, type Tokenized, tokenize, tokenizeFragment, wordOf } from "./tokens.ts";
 
 export const warningsSetting = "client_min_messages";
-/** The WAL position that a client must see on a standby (INTERVIEW-2). */
+/** The WAL position that a client must see on a standby (STATEQUERY-2). */
 export const afterSetting = "holdfast.after";
 
 /** Effects are listed among the words of a text, so that a caller inherits them like the names of the functions that it reaches. */

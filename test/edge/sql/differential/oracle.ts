@@ -110,7 +110,7 @@ function differenceOf(received: Response, expected: Response): Violation["code"]
 async function failLike(session: Session, exchange: Exchange): Promise<void> {
   const { done, failed } = splitAtError(exchange);
   const [first] = done;
-  const fail = (name = "oracle"): Request => [parse(name, "nonsense"), sync];
+  const fail = (name = "oracle"): Request => [parse(name, "invalid"), sync];
   // A simple query would drop the client's unnamed statement.
   const own = (sql: string): Request => [
     parse("oracle", sql),

@@ -85,7 +85,7 @@ export const groups: readonly (readonly string[])[] = [
     "select sum(n) from notes",
   ],
   ["select add_note(4)", "call add_two()", "do $$ begin insert into notes values (5); end $$", "notify news"],
-  ["select 1 / 0", "nonsense", "insert into missing values (1)", "insert into notes values (1 / 0)"],
+  ["select 1 / 0", "invalid", "insert into missing values (1)", "insert into notes values (1 / 0)"],
   [
     "",
     "/* ; /* commit; */ */ select generate_series(1, 3)",

@@ -237,9 +237,9 @@ test("when a CA is retired, sessions between regions move to new connections wit
   await Promise.all(clients.map((client) => client.connect()));
   await Promise.all(clients.map((client, at) => client.query(`set app.tenant = '${at}'`)));
   const ask = "select pg_backend_pid() as pid, current_setting('app.tenant') as tenant";
-  const askAll = async () =>
+  const warmUpAll = async () =>
     (await Promise.all(clients.map((client) => client.query(ask)))).map(({ rows }) => rows[0]);
-  const before = await askAll();
+  const before = await warmUpAll();
   const old = authority;
   const next = await makeAuthority("t");
   const bring = async (number: number, authorities: string) => {
@@ -263,14 +263,14 @@ test("when a CA is retired, sessions between regions move to new connections wit
     const both = next.certificate + old.certificate;
     agent.replace(new Credentials({ ...(certified?.texts ?? assert.fail()), authorities: both }));
     await bring(2, both);
-    assert.deepEqual(await askAll(), before);
+    assert.deepEqual(await warmUpAll(), before);
     const { certificate, key } = await issueLeaf(next, { identity: agentOf("t", "west"), hosts: [] });
     agent.replace(new Credentials({ leaf: key + certificate, authorities: both, revoked: "" }));
     await bring(3, next.certificate);
-    const haveMoved = async () => (await askAll()).every(({ pid }, at) => pid !== before[at].pid);
+    const haveMoved = async () => (await warmUpAll()).every(({ pid }, at) => pid !== before[at].pid);
     await until(haveMoved, "all go over, though their clients never rest", 20_000);
     assert.deepEqual(
-      (await askAll()).map(({ tenant }) => tenant),
+      (await warmUpAll()).map(({ tenant }) => tenant),
       ["0", "1", "2"],
     );
   } finally {

@@ -59,7 +59,7 @@ const sql = fc.constantFrom(
     "select abs(-1)",
     "select generate_series(1, 3)",
     "select 1 / 0",
-    "nonsense",
+    "invalid",
     "insert into missing values (1)",
   ],
   ...[
@@ -163,9 +163,9 @@ async function play(
   };
   const onData = (socket: Socket, chunk: Buffer): void => {
     if (successor !== null) {
-      const step = successor.hear(chunk);
+      const step = successor.receive(chunk);
       if (step.kind === "failed") assert.fail(step.because);
-      if (step.kind === "goes-on") return void socket.write(step.say);
+      if (step.kind === "continues") return void socket.write(step.send);
       successor = null;
       if (through?.isRecovering)
         through.resume({ forks: [], replayAfterLocks: true, crash: "none" }, step.settings);

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
-import { located } from "../../../../src/edge/sql/protocol/startup-packet.ts";
+import { withOrigin } from "../../../../src/edge/sql/protocol/startup-packet.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { type EdgeProcess, edgeConfig, folder, startProcess, until } from "../../../edge/parts/edges.ts";
 import { cancelRequestOf, SqlWorld } from "../../../edge/parts/sql-world.ts";
@@ -167,7 +167,7 @@ test("a cancel request reaches a running statement during a drain", async () => 
 test("a region's sessions stay while its heartbeat reaches any worker", async () => {
   const [one, other] = await openNextEpoch();
   const from = (region: string) =>
-    connectAvoiding(other, gatePort(), located(startup(), { address: "127.0.0.1:1", region }, {}));
+    connectAvoiding(other, gatePort(), withOrigin(startup(), { address: "127.0.0.1:1", region }, {}));
   const beat = Buffer.from("HOLDFAST-EDGE north\n");
   const heartbeat = await connectAvoiding(one, gatePort(), beat);
   using _beating = setInterval(() => heartbeat.socket.write(beat), 200);
@@ -267,7 +267,7 @@ test("readers do not count as gone while a frozen worker outlives the main proce
   const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };
   const allowed = { member, epoch, until: monotonicNow() + 60_000, leave: false };
   assert.equal((await edge.post("/v1/gate/readers", allowed)).status, 200);
-  const first = located(startup(), { address: "127.0.0.1:1", region: "west" }, { onlyReads: true });
+  const first = withOrigin(startup(), { address: "127.0.0.1:1", region: "west" }, { onlyReads: true });
   const reader = await connectAvoiding(other, gatePort(), first);
   const gate = new EdgeGate({ admin, token: adminToken }, edge.gates[member]);
   t.after(() => gate.close());

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
-import { located } from "../../../src/edge/sql/protocol/startup-packet.ts";
+import { withOrigin } from "../../../src/edge/sql/protocol/startup-packet.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { int32, MessageReader } from "../../../src/host/postgres-messages.ts";
@@ -21,7 +21,7 @@ import {
 const takenAfterMs = 50;
 
 /** What is written goes out at once; the writer hears of it later. */
-function slowToTell(socket: Socket): Socket {
+function withSlowWrites(socket: Socket): Socket {
   const slow = new Duplex({
     read: () => socket.resume(),
     write: (chunk, _encoding, onDone) => {
@@ -37,7 +37,7 @@ function slowToTell(socket: Socket): Socket {
   return Object.assign(slow, { setKeepAlive: () => slow }) as unknown as Socket;
 }
 
-/** A row as `session-question.ts` asks for it. */
+/** A row as `state-query.ts` asks for it. */
 export function row(...[what, name, value]: readonly [string, string, string?]): string {
   const texts = [what, name, value, undefined];
   return texts.map((text) => (text === undefined ? "-" : Buffer.from(text).toString("hex"))).join(",");
@@ -51,7 +51,7 @@ export function answerOf(...rows: readonly string[]): Buffer {
 /** What a session answers that holds nothing. */
 export const nothing = answerOf(row("user", "test"));
 
-export interface AskedGate extends AsyncDisposable {
+export interface QueriedGate extends AsyncDisposable {
   readonly side: GateSide;
   readonly postgres: WireServer;
   /** Questions so far. */
@@ -61,25 +61,25 @@ export interface AskedGate extends AsyncDisposable {
   connect(): Promise<WireClient>;
 }
 
-/** `answer`: to each question about a session; null: the test answers itself. `isSlowToTell`: as over TLS on a busy host. */
-export async function startAskedGate({
+/** `answer`: to each question about a session; null: the test answers itself. `hasSlowWrites`: as over TLS on a busy host. */
+export async function startQueriedGate({
   isForReaders = false,
-  isSlowToTell = false,
+  hasSlowWrites = false,
   answer = nothing as Buffer | null,
-} = {}): Promise<AskedGate> {
+} = {}): Promise<QueriedGate> {
   const postgres = await startWireServer();
   const asked: string[] = [];
   const target = { host: "127.0.0.1", port: postgres.port };
   const edges = { hear: () => undefined, attend: () => false };
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
   const side = new GateSide({ ...common, isForReaders });
-  const order: AskedGate["order"] = (mode) => {
+  const order: QueriedGate["order"] = (mode) => {
     const inAMinute = monotonicNow() + 60_000;
     side.order({ epoch: 1, mode, holdAt: inAMinute, cutAt: inAMinute });
   };
   order("open");
   const gate = createServer({ allowHalfOpen: true }, (socket) => {
-    side.admit(isSlowToTell ? slowToTell(socket) : socket, socket);
+    side.admit(hasSlowWrites ? withSlowWrites(socket) : socket, socket);
   }).listen(0, "127.0.0.1");
   await once(gate, "listening");
   const listenTo = (socket: Socket): void => {
@@ -102,7 +102,7 @@ export async function startAskedGate({
       const before = new Set(postgres.sockets);
       const place = { address: "127.0.0.1:1", region: "west" };
       const { port } = gate.address() as AddressInfo;
-      const client = startWireClient(port, located(startup(), place, { onlyReads: isForReaders }));
+      const client = startWireClient(port, withOrigin(startup(), place, { onlyReads: isForReaders }));
       await until(() => client.received().endsWith("I"), "it is let in");
       for (const socket of postgres.sockets) if (!before.has(socket)) listenTo(socket);
       return client;

@@ -4,7 +4,7 @@
  * They run in the session itself, as a FunctionCall message. That preserves the client's unnamed statement, and its last query in
  * `pg_stat_activity`.
  */
-import type { Holding } from "../../core/sql/move.ts";
+import type { StateItem } from "../../core/sql/move.ts";
 import {
   calledFunction,
   type Message,
@@ -50,7 +50,7 @@ export const extensionTableOfTrigger = (oid: string): string => `
 const onlyReads = "current_setting('holdfast.reads', true)";
 
 /** Settings that a session may have, although `pg_settings` does not list them as set by it. */
-interface MayBeSet {
+interface UnlistedSettings {
   /** Its client or a function may have set them. */
   readonly names: readonly string[];
   /** A database or role has a default for them, which may be newer than the session. */
@@ -64,7 +64,7 @@ const listOf = (names: readonly string[]): string => `'{${[...new Set(names)].jo
  *
  * A moved session keeps the defaults that it began with, except those that only a superuser may set.
  */
-const ofSession = ({ names, defaults }: MayBeSet): string => `
+const ofSession = ({ names, defaults }: UnlistedSettings): string => `
 select 'user', session_user::text, null, null
 union all select 'setting', 'role', current_setting('role'), null
 union all select 'setting', 'search_path', search_path, null from caller
@@ -108,20 +108,20 @@ select 'replayed', '', case
     then replayed + case when (replayed - '0/0') % 8192 = 0 then 40 else 0 end >= after::pg_lsn end::text, null
 from current_setting('${afterSetting}', true) after, pg_last_wal_replay_lsn() replayed`;
 
-export const questionAboutTemporary = (): Buffer => asked(ofTemporarySchema);
-export const questionAboutReplay = (): Buffer => asked(ofReplay);
-export const questionAbout = (mayBeSet: MayBeSet): Buffer => asked(ofSession(mayBeSet));
+export const temporaryObjectsQuery = (): Buffer => rowsQuery(ofTemporarySchema);
+export const replayQuery = (): Buffer => rowsQuery(ofReplay);
+export const sessionStateQuery = (unlisted: UnlistedSettings): Buffer => rowsQuery(ofSession(unlisted));
 
 /** Each value as the bytes that the client would get, in hexadecimal: nothing in it needs an escape. */
 const column = (name: string): string =>
   `coalesce(encode(convert_to(${name}, current_setting('client_encoding')), 'hex'), '-')`;
 
 /**
- * `query` returns the four columns of a `Holding`. It runs with `pg_catalog` alone on the search path, so that no function, operator or type
+ * `query` returns the four columns of a `StateItem`. It runs with `pg_catalog` alone on the search path, so that no function, operator or type
  * of a user can take part, not even behind IN or CASE, which cannot be qualified. The session's own path is `caller.search_path`.
  * The path and `settings` last until the end of the call, which is a transaction of its own.
  */
-export function asked(query: string, settings: Readonly<Record<string, string>> = {}): Buffer {
+export function rowsQuery(query: string, settings: Readonly<Record<string, string>> = {}): Buffer {
   const columns = ["what", "name", "value", "types"];
   const rows = `string_agg(concat_ws(',', ${columns.map(column).join(", ")}), ' ')`;
   const inner = `select ${rows} as held from (${query}) rows (${columns.join(", ")})`;
@@ -135,35 +135,35 @@ export function asked(query: string, settings: Readonly<Record<string, string>> 
 }
 
 /** Collects the response to such a query. */
-export class SessionAnswer {
+export class StateResponse {
   readonly #reader = new MessageReader();
-  readonly #said: Message[] = [];
+  readonly #messages: Message[] = [];
 
   /** `others`: notices, notifications and changed settings. */
   read(chunk: Buffer): { readonly others: Buffer; readonly isWhole: boolean } {
     const messages = this.#reader.read(chunk);
     const others = messages.filter(({ type }) => "NAS".includes(type));
-    this.#said.push(...messages.filter(({ type }) => !"NAS".includes(type)));
+    this.#messages.push(...messages.filter(({ type }) => !"NAS".includes(type)));
     return {
       others: Buffer.concat(others.map(({ type, body }) => message(type, body))),
       // A notification may follow at once, and come in two parts.
-      isWhole: this.#said.at(-1)?.type === "Z" && !this.#reader.isInMessage,
+      isWhole: this.#messages.at(-1)?.type === "Z" && !this.#reader.isInMessage,
     };
   }
 
   /** Also if only its commit failed, after the result. */
   get hasFailed(): boolean {
-    return this.#said.some(({ type }) => type === "E");
+    return this.#messages.some(({ type }) => type === "E");
   }
 
   /** null: the query failed. */
-  get holdings(): readonly Holding[] | null {
-    return stateItemsIn(this.#said);
+  get items(): readonly StateItem[] | null {
+    return stateItemsIn(this.#messages);
   }
 }
 
-/** The rows in the response to `asked`; null: the query failed. */
-export function stateItemsIn(response: readonly Message[]): readonly Holding[] | null {
+/** The rows in the response to `rowsQuery`; null: the query failed. */
+export function stateItemsIn(response: readonly Message[]): readonly StateItem[] | null {
   const answer = response.find(({ type }) => type === "V");
   if (answer === undefined) return null;
   const held = /<held>([^<]*)</.exec(valueIn(answer.body) ?? "")?.[1] ?? "";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CatalogCache } from "../../../src/edge/sql/gate/catalog-cache.ts";
 import { InternalQuery } from "../../../src/edge/sql/gate/internal-query.ts";
-import { SessionInterview } from "../../../src/edge/sql/gate/session-interview.ts";
+import { StateReporter } from "../../../src/edge/sql/gate/state-reporter.ts";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
 import { SessionFollower } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { fatal } from "../../../src/edge/sql/session-end.ts";
@@ -32,18 +32,18 @@ test("a WAL position is checked even if the response to its SET reaches the clie
     catalog: new CatalogCache(),
     release: nothing,
     offer: () => true,
-    mustEnd: nothing,
+    close: nothing,
   };
-  const owner = { isForReaders: true, isDraining: false, changed: nothing, asked: nothing };
-  const interview = new SessionInterview(session, owner, { user: "app", database: "orders", isEarly: false });
+  const owner = { isForReaders: true, isDraining: false, changed: nothing, recordDecision: nothing };
+  const reporter = new StateReporter(session, owner, { user: "app", database: "orders", isEarly: false });
   new SessionFollower({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
-  interview.rest();
+  reporter.responseSent();
   assert.equal(sent.length, 0);
   session.isQuiet = true;
-  interview.rest();
+  reporter.responseSent();
   assert.equal(sent.length, 1);
-  assert.ok(interview.isOpen, "the next statement waits");
-  interview.end();
+  assert.ok(reporter.isOpen, "the next statement waits");
+  reporter.end();
 });
 
 test("a query of the gate that a late cancel request hits is retried three times", async () => {

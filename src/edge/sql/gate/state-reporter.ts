@@ -1,26 +1,26 @@
 /**
  * Queries the state of an idle session, and sends its edge an offer with what a new session needs (SESSION-8).
  *
- * - INTERVIEW-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
- * - INTERVIEW-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
+ * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
+ * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
  *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves on.
- * - INTERVIEW-3. An edge that accepts an offer sends all later client messages to the next session. So the gate forwards none of them
+ * - STATEQUERY-3. An edge that accepts an offer sends all later client messages to the next session. So the gate forwards none of them
  *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { decideMove, type Holding, type MoveDecision } from "../../../core/sql/move.ts";
+import { decideMove, type MoveDecision, type StateItem } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { offerMessage } from "../move-offer.ts";
 import type { SessionStart } from "../protocol/startup-packet.ts";
 import { noPosition } from "../session-end.ts";
 import {
-  questionAbout,
-  questionAboutReplay,
-  questionAboutTemporary,
+  replayQuery,
+  sessionStateQuery,
   stateItemsIn,
+  temporaryObjectsQuery,
   temporarySchema,
-} from "../session-question.ts";
+} from "../state-query.ts";
 import { tokenize } from "../text/tokens.ts";
 import type { Catalog } from "./catalog.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
@@ -35,7 +35,7 @@ const leavesWithinMs: SpanMs = 3000;
 /** The same in a switchover. Longer: after a cancelled switchover, sessions that did not move wait longer. */
 const leavesSoonMs: SpanMs = 1000;
 
-export interface Interviewed {
+export interface ReportedSession {
   /** Bytes of the client that were forwarded to PostgreSQL (OFFER-2). */
   readonly passedBytes: number;
   /** The session is idle, and all responses were sent to the client. */
@@ -49,45 +49,45 @@ export interface Interviewed {
   /** Sends it to the edge. False: the lease does not permit that now. */
   offer(offer: Buffer): boolean;
   /** Closes a session that can neither stay nor move. `finalError`: the cause, if that is not a change of primary. */
-  mustEnd(lastWord?: Buffer): void;
+  close(finalError?: Buffer): void;
 }
 
-export interface InterviewOwner {
+export interface ReporterOwner {
   /** The member is a standby, and accepts only read-only clients. */
   readonly isForReaders: boolean;
   readonly isDraining: boolean;
   /** A session may no longer be busy. */
   changed(): void;
   /** Records whether a session can move. */
-  asked(decision: MoveDecision): void;
+  recordDecision(decision: MoveDecision): void;
 }
 
-const silent: MoveDecision = { kind: "stays", because: "it did not say what it holds" };
+const queryFailed: MoveDecision = { kind: "stays", because: "its state query failed" };
 
-export class SessionInterview {
-  readonly #session: Interviewed;
-  #owner: InterviewOwner;
+export class StateReporter {
+  readonly #session: ReportedSession;
+  #owner: ReporterOwner;
   readonly #start: Pick<SessionStart, "user" | "database" | "isEarly">;
   readonly #startedAt = monotonicNow();
   /** The last result, and `passedBytes` at that time; null: the session was not queried yet. */
   #known: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
-  #lookedAtBytes = -1;
+  #checkedAtBytes = -1;
   /** Another session is reading the catalog of this database. */
   #waitsForCatalog = false;
-  /** INTERVIEW-2. */
+  /** STATEQUERY-2. */
   #replayTimer: NodeJS.Timeout | null = null;
-  #mustLeave = false;
-  /** INTERVIEW-3. null: the edge has no planned offer, or has not accepted it in time. */
+  #mustMove = false;
+  /** STATEQUERY-3. null: the edge has no planned offer, or has not accepted it in time. */
   #leaveTimer: NodeJS.Timeout | null = null;
   /** EARLY-1. Sent with the next offer; null: no switchover is near. */
   #next: NextPrimary | null = null;
   #isWarm = false;
 
   constructor(
-    session: Interviewed,
-    owner: InterviewOwner,
+    session: ReportedSession,
+    owner: ReporterOwner,
     start: Pick<SessionStart, "user" | "database" | "isEarly">,
   ) {
     this.#session = session;
@@ -95,17 +95,17 @@ export class SessionInterview {
     this.#start = start;
   }
 
-  /** INTERVIEW-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
+  /** STATEQUERY-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
   get isOpen(): boolean {
-    return this.#isAsking || (this.#mustLeave && this.#waitsForCatalog);
+    return this.#isBusy || (this.#mustMove && this.#waitsForCatalog);
   }
 
-  get #isAsking(): boolean {
+  get #isBusy(): boolean {
     return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
   }
 
   /** Its commits do not wait for a standby. */
-  get isEarly(): boolean {
+  get isAsynchronous(): boolean {
     return this.#session.history.isAsynchronous ?? this.#start.isEarly;
   }
 
@@ -120,41 +120,41 @@ export class SessionInterview {
 
   get #isWanted(): boolean {
     return (
-      this.#owner.isDraining || this.#next !== null || this.#mustLeave || this.#session.history.wantsReport
+      this.#owner.isDraining || this.#next !== null || this.#mustMove || this.#session.history.wantsReport
     );
   }
 
   /** No client message was forwarded since the last state query. */
-  get hasToldAll(): boolean {
+  get isReportCurrent(): boolean {
     return this.#known?.atBytes === this.#session.passedBytes;
   }
 
   /** The edge is to move the session at once. */
-  get isToLeave(): boolean {
-    return this.#owner.isDraining || this.#mustLeave || this.isLeaving;
+  get isToMove(): boolean {
+    return this.#owner.isDraining || this.#mustMove || this.isLeaving;
   }
 
-  /** INTERVIEW-3. */
+  /** STATEQUERY-3. */
   get isLeaving(): boolean {
     return this.#leaveTimer !== null;
   }
 
-  /** INTERVIEW-2. The client has set a WAL position that the standby may not have replayed. */
+  /** STATEQUERY-2. The client has set a WAL position that the standby may not have replayed. */
   get isBehind(): boolean {
     return this.#owner.isForReaders && this.#session.history.hasNewPosition;
   }
 
   /** Called periodically. Reports a session that has been idle since the last call, and returns whether it did. */
-  askIfAtRest(): boolean {
+  reportIfIdle(): boolean {
     const { passedBytes } = this.#session;
-    const isAtRest = this.#lookedAtBytes === passedBytes && !this.hasToldAll;
-    this.#lookedAtBytes = passedBytes;
-    if (isAtRest) this.askHoldings();
-    return isAtRest;
+    const isIdle = this.#checkedAtBytes === passedBytes && !this.isReportCurrent;
+    this.#checkedAtBytes = passedBytes;
+    if (isIdle) this.report();
+    return isIdle;
   }
 
   /** The session follows the orders of another group from now on. */
-  join(owner: InterviewOwner): void {
+  join(owner: ReporterOwner): void {
     this.#owner = owner;
   }
 
@@ -162,28 +162,28 @@ export class SessionInterview {
   warmUp(): void {
     if (this.isOpen) return;
     this.#isWarm = true;
-    this.#ask(questionAbout({ names: [], defaults: [] }), () => undefined);
+    this.#query(sessionStateQuery({ names: [], defaults: [] }), () => undefined);
   }
 
   /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
-  tellNext(next: NextPrimary): void {
+  announceNext(next: NextPrimary): void {
     this.#next = next;
     // Its database or role may have got new defaults since it was last queried.
     this.#isWarm = this.isWarm;
     this.#known = null;
-    this.askHoldings();
+    this.report();
   }
 
   /** Makes the edge move the session as soon as it is idle. */
   leave(): void {
-    this.#mustLeave = true;
-    this.askHoldings();
+    this.#mustMove = true;
+    this.report();
   }
 
   /** A response was sent to the client, so the session may be idle. */
-  rest(): void {
+  responseSent(): void {
     if (this.#owner.isForReaders) this.#catchUp();
-    if (this.#isWanted) this.askHoldings();
+    if (this.#isWanted) this.report();
   }
 
   /** The session has run a state query before. */
@@ -192,14 +192,17 @@ export class SessionInterview {
   }
 
   /** Sends an offer if the session is idle. Its state is queried again only if the client has sent anything since. */
-  askHoldings(): void {
-    if (this.#session.isOver || this.#isAsking) return;
+  report(): void {
+    if (this.#session.isOver || this.#isBusy) return;
     this.#waitsForCatalog = false;
     if (!this.#session.isQuiet) return;
-    if (this.#known !== null && this.hasToldAll) return this.#offer(this.#known.decision);
+    if (this.#known !== null && this.isReportCurrent) return this.#offer(this.#known.decision);
     const { history, catalog } = this.#session;
     if (history.hidesState)
-      return this.#decide({ kind: "stays", because: "its statements hide what they set" });
+      return this.#decide({
+        kind: "stays",
+        because: "one of its statements may have set state that cannot be read",
+      });
     const fresh = catalog.fresh(monotonicNow());
     if (fresh !== null) return this.#queryState(fresh);
     void (catalog.reading === null ? this.#readCatalog() : this.#awaitCatalog());
@@ -210,7 +213,7 @@ export class SessionInterview {
     this.#isReadingCatalog = true;
     const read = await catalog.read(query, this.#start.user);
     this.#isReadingCatalog = false;
-    if (read === null) this.#decide(silent);
+    if (read === null) this.#decide(queryFailed);
     else this.#queryState(read);
     this.#resumeIfDone();
   }
@@ -220,7 +223,7 @@ export class SessionInterview {
     await this.#session.catalog.reading;
     if (!this.#waitsForCatalog) return;
     this.#waitsForCatalog = false;
-    this.askHoldings();
+    this.report();
     this.#resumeIfDone();
   }
 
@@ -228,9 +231,9 @@ export class SessionInterview {
     const { history, catalog } = this.#session;
     const hiding = catalog.hidingStateSince(this.#startedAt).find((word) => history.hasEverUsed(word));
     if (hiding !== undefined)
-      return this.#judge([], [{ what: "function", name: hiding, value: null, types: [] }]);
-    this.#ask(questionAbout({ names: [...history.settingNames, ...settingNames], defaults }), (told) =>
-      this.#judge(told?.map(markBatch) ?? null, history.unnamed),
+      return this.#evaluate([], [{ what: "function", name: hiding, value: null, types: [] }]);
+    this.#query(sessionStateQuery({ names: [...history.settingNames, ...settingNames], defaults }), (rows) =>
+      this.#evaluate(rows?.map(markBatch) ?? null, history.unnamed),
     );
   }
 
@@ -240,27 +243,27 @@ export class SessionInterview {
     this.#session.release();
   }
 
-  /** INTERVIEW-2. */
+  /** STATEQUERY-2. */
   #catchUp(): void {
     // Over TLS, a write completes a moment later, and this is then called again.
     if (!this.#session.isQuiet || this.isOpen || !this.#session.history.hasNewPosition) return;
     this.#session.history.hasNewPosition = false;
-    this.#askReplay(monotonicNow() + replayWithinMs);
+    this.#queryReplay(monotonicNow() + replayWithinMs);
   }
 
-  #askReplay(until: InstantMs): void {
-    this.#ask(questionAboutReplay(), (told) => {
+  #queryReplay(until: InstantMs): void {
+    this.#query(replayQuery(), (rows) => {
       if (this.#session.isOver) return;
-      const replayed = told?.[0]?.value;
-      if (replayed === "true") return this.#owner.isDraining ? this.askHoldings() : undefined;
-      if (replayed !== "false") return this.#session.mustEnd(noPosition);
+      const replayed = rows?.[0]?.value;
+      if (replayed === "true") return this.#owner.isDraining ? this.report() : undefined;
+      if (replayed !== "false") return this.#session.close(noPosition);
       if (until <= monotonicNow()) {
-        this.#mustLeave = true;
-        return this.askHoldings();
+        this.#mustMove = true;
+        return this.report();
       }
       this.#replayTimer = setTimeout(() => {
         this.#replayTimer = null;
-        this.#askReplay(until);
+        this.#queryReplay(until);
       }, replayEveryMs);
     });
   }
@@ -272,16 +275,16 @@ export class SessionInterview {
   }
 
   /** `more`: state that PostgreSQL does not list. */
-  #judge(told: readonly Holding[] | null, more: readonly Holding[]): void {
-    if (told === null) return this.#decide(silent);
-    const rest = told.filter(({ what }) => what !== temporarySchema);
-    if (rest.length === told.length) return this.#decide(decideMove([...told, ...more], this.#start.user));
-    this.#ask(questionAboutTemporary(), (temporary) =>
-      this.#judge(temporary === null ? null : [...rest, ...temporary], more),
+  #evaluate(rows: readonly StateItem[] | null, more: readonly StateItem[]): void {
+    if (rows === null) return this.#decide(queryFailed);
+    const rest = rows.filter(({ what }) => what !== temporarySchema);
+    if (rest.length === rows.length) return this.#decide(decideMove([...rows, ...more], this.#start.user));
+    this.#query(temporaryObjectsQuery(), (temporary) =>
+      this.#evaluate(temporary === null ? null : [...rest, ...temporary], more),
     );
   }
 
-  #ask(request: Buffer, onRows: (rows: readonly Holding[] | null) => void): void {
+  #query(request: Buffer, onRows: (rows: readonly StateItem[] | null) => void): void {
     this.#isQuerying = true;
     this.#session.query.send(request, ({ messages }) => {
       this.#isQuerying = false;
@@ -293,7 +296,7 @@ export class SessionInterview {
   #decide(decision: MoveDecision): void {
     if (this.#session.isOver) return;
     this.#known = { atBytes: this.#session.passedBytes, decision };
-    this.#owner.asked(decision);
+    this.#owner.recordDecision(decision);
     this.#offer(decision);
   }
 
@@ -303,17 +306,17 @@ export class SessionInterview {
     const next = this.#next;
     this.#next = null;
     if (decision.kind !== "moves") {
-      if (this.#mustLeave) this.#session.mustEnd();
+      if (this.#mustMove) this.#session.close();
       return;
     }
-    const { isToLeave: isPlanned } = this;
+    const { isToMove: isPlanned } = this;
     const { passedBytes } = this.#session;
     const { remake } = decision;
     const offer = offerMessage({ isPlanned, passedBytes, remake, ...(next && { next }) });
     const isSent = this.#session.offer(offer);
     if (!isSent) this.#next = next;
     // If it stayed, it could read stale data.
-    if (this.#mustLeave) this.#replayTimer = setTimeout(() => this.#session.mustEnd(), leavesWithinMs);
+    if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), leavesWithinMs);
     else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#stay(), leavesSoonMs);
   }
 
@@ -324,7 +327,7 @@ export class SessionInterview {
 }
 
 /** PostgreSQL lists the whole string that a PREPARE was sent in. Its other statements must not run again. */
-function markBatch(item: Holding): Holding {
+function markBatch(item: StateItem): StateItem {
   if (item.what !== "sql-prepared") return item;
   const [first, second] = tokenize(item.value ?? "") ?? [];
   return first?.tokens[0] === "prepare" && second === undefined

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../parts/edges.ts";
 import { done, query, ready } from "../parts/wire-server.ts";
-import { answerOf, row, startAskedGate } from "./asked-gate.ts";
+import { answerOf, row, startQueriedGate } from "./queried-gate.ts";
 
 const replayed = answerOf(row("replayed", "", "true"));
 const set = query("set holdfast.after = '0/16B3748'");
 
 test("a statement right after SET holdfast.after waits for the standby", async () => {
-  await using gate = await startAskedGate({ isForReaders: true, isSlowToTell: true, answer: null });
+  await using gate = await startQueriedGate({ isForReaders: true, hasSlowWrites: true, answer: null });
   const { postgres, asked } = gate;
   using client = await gate.connect();
   client.socket.write(set);
@@ -26,8 +26,8 @@ test("a statement right after SET holdfast.after waits for the standby", async (
 });
 
 test("a statement in the same chunk as SET holdfast.after waits for the standby", async () => {
-  for (const isSlowToTell of [false, true]) {
-    await using gate = await startAskedGate({ isForReaders: true, isSlowToTell, answer: null });
+  for (const hasSlowWrites of [false, true]) {
+    await using gate = await startQueriedGate({ isForReaders: true, hasSlowWrites, answer: null });
     const { postgres, asked } = gate;
     using client = await gate.connect();
     client.socket.write(Buffer.concat([query("select 0"), set, query("select 1"), query("select 2")]));
@@ -45,7 +45,7 @@ test("a statement in the same chunk as SET holdfast.after waits for the standby"
 });
 
 test("inside a transaction, where the gate cannot query, a statement after SET holdfast.after is forwarded", async () => {
-  await using gate = await startAskedGate({ isForReaders: true, answer: null });
+  await using gate = await startQueriedGate({ isForReaders: true, answer: null });
   const { postgres } = gate;
   using client = await gate.connect();
   client.socket.write(Buffer.concat([query("begin"), set, query("select 1")]));
@@ -56,7 +56,7 @@ test("inside a transaction, where the gate cannot query, a statement after SET h
 });
 
 test("a client receives its last response before the error that closes its session", async () => {
-  await using gate = await startAskedGate({ isSlowToTell: true });
+  await using gate = await startQueriedGate({ hasSlowWrites: true });
   using client = await gate.connect();
   client.socket.write(query("select 1"));
   await until(() => gate.postgres.queries.length === 1, "it arrives");
@@ -68,7 +68,7 @@ test("a client receives its last response before the error that closes its sessi
 });
 
 test("a drain waits until the client has its last response and the edge has the offer", async () => {
-  await using gate = await startAskedGate({ isSlowToTell: true });
+  await using gate = await startQueriedGate({ hasSlowWrites: true });
   using client = await gate.connect();
   client.socket.write(query("select 1"));
   await until(() => gate.postgres.queries.length === 1, "it arrives");

@@ -10,7 +10,7 @@ import type { SpanMs } from "../../../core/model/time.ts";
 /** Longer than a drain and the stop after it usually take. */
 const keptForMs: SpanMs = 1000;
 
-export class LeftBackends {
+export class AbandonedBackends {
   readonly #kept = new Set<Socket>();
 
   keep(server: Socket): void {

@@ -2,52 +2,52 @@
 import type { Piece } from "../../clients/slab.ts";
 
 /** A session with more than this in flight cannot move. */
-export const keptMaxBytes = 1024 * 1024;
+export const bufferedMaxBytes = 1024 * 1024;
 
-export class Unanswered {
+export class ResendBuffer {
   #pieces: Piece[] = [];
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   /** Sent to the current session after the startup packet. */
-  #saidBytes = 0;
+  #sentBytes = 0;
 
-  say(piece: Piece): void {
-    this.#saidBytes += piece.length;
-    this.#keptBytes += piece.length;
-    if (this.#keptBytes <= keptMaxBytes) this.#pieces.push(piece);
+  add(piece: Piece): void {
+    this.#sentBytes += piece.length;
+    this.#bufferedBytes += piece.length;
+    if (this.#bufferedBytes <= bufferedMaxBytes) this.#pieces.push(piece);
     else this.#pieces = [];
   }
 
   answered(): void {
-    if (this.#keptBytes === 0) return;
+    if (this.#bufferedBytes === 0) return;
     this.#pieces = [];
-    this.#keptBytes = 0;
+    this.#bufferedBytes = 0;
   }
 
   /** The buffer is sent again to a new session, which has already received `sentBytes`. */
-  beginAgain(saidBytes: number): void {
-    this.#saidBytes = saidBytes + this.#keptBytes;
+  restart(sentBytes: number): void {
+    this.#sentBytes = sentBytes + this.#bufferedBytes;
   }
 
   /** Drops the first `passedBytes` of the session. False: the bytes after them are no longer buffered. */
   keepAfter(passedBytes: number): boolean {
-    const from = passedBytes - (this.#saidBytes - this.#keptBytes);
-    if (from < 0 || this.#keptBytes < from || keptMaxBytes < this.#keptBytes) return false;
+    const from = passedBytes - (this.#sentBytes - this.#bufferedBytes);
+    if (from < 0 || this.#bufferedBytes < from || bufferedMaxBytes < this.#bufferedBytes) return false;
     const all = this.#pieces.map((piece) =>
       typeof piece === "string" ? Buffer.from(piece, "latin1") : piece,
     );
     const rest = Buffer.concat(all).subarray(from);
     this.#pieces = rest.length === 0 ? [] : [rest];
-    this.#keptBytes = rest.length;
+    this.#bufferedBytes = rest.length;
     return true;
   }
 
   /** Nothing is in flight, and nothing was sent after the first `passedBytes`. */
-  isAtRestAfter(passedBytes: number): boolean {
-    return this.#keptBytes === 0 && this.#saidBytes === passedBytes;
+  isIdleAfter(passedBytes: number): boolean {
+    return this.#bufferedBytes === 0 && this.#sentBytes === passedBytes;
   }
 
-  get keptBytes(): number {
-    return this.#keptBytes;
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   get pieces(): readonly Piece[] {
