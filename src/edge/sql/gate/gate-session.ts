@@ -1,25 +1,20 @@
 /**
- * One client's session at the gate: spliced to PostgreSQL, each write towards the client judged at the last moment.
+ * Forwards one client's session between its socket and PostgreSQL, as far as the gate's orders and deadlines permit.
  *
- * - SESSION-1. The clock is read synchronously before every write towards the client. A process that was stopped and woken past
- *   its deadline finds the old bytes in its hands and must not pass them on (SAFE-2, SAFE-6).
- * - SESSION-2. Nothing more is handed to the client's socket while the kernel has not taken what came before: at most one chunk
- *   that was judged in time can still go out later.
- * - SESSION-3. Held bytes are kept in order, and reading pauses: what is held is bounded by one chunk and the kernel's buffers.
- * - SESSION-4. The client hears nothing, not even a refusal of TLS, before PostgreSQL itself has taken the connection: an answer
- *   means that a writer is there.
- * - SESSION-5. While clients may only log in (GATE-5), PostgreSQL hears who they are and proofs of it, one message at a time, and they hear
- *   what it asks for that. Whether it let them in is held, like all that follows.
- * - A commit that somebody cancelled while it waited for its standbys is a success to PostgreSQL, and the next failover may
- *   lose it: the session ends before the client hears of it (`commit-proof.ts`).
- * - SESSION-7. A session with nothing unanswered gets an error that says so when it ends (`session-end.ts`), while the lease still permits an answer.
- *   One with a statement under way is reset: its outcome is unknown. A log-in is reset as long as its client has heard nothing of
- *   PostgreSQL, since its edge repeats it then.
- * - SESSION-8. Before a planned change a session is asked what it holds, once it has nothing under way, and its edge learns how another
- *   one can take its place (OFFER-1). Nothing of its client is passed on meanwhile, nor while its edge may be leaving (STATEQUERY-3). If that
- *   stays, so does the session.
- * - SESSION-9. A session that replaces another one does not have its values of `currval` and `lastval`. If a client asks for one that its edge
- *   has not recorded (CONTINUITY-7), it learns that the session ends, and not that there is no value.
+ * - SESSION-1. The clock is read synchronously before every write to the client. A process that was suspended past its deadline still
+ *   has old responses in memory, and must not forward them (SAFE-2, SAFE-6).
+ * - SESSION-2. Nothing is written to the client's socket until the kernel has accepted the previous write. So at most one chunk that was
+ *   checked in time can leave after the deadline.
+ * - SESSION-3. Held bytes stay in order, and reading pauses, so they are bounded by one chunk and the kernel's buffers.
+ * - SESSION-4. The client receives nothing, not even the response to an SSLRequest, until PostgreSQL has accepted the connection. So any
+ *   response shows that a primary is there.
+ * - SESSION-5. While only logins are permitted (GATE-5), the gate forwards the startup packet, authentication requests and password
+ *   messages. The result of the login is held, like everything after it.
+ * - SESSION-7. A session with no request in flight is closed with an error that says so (`session-end.ts`), if the lease still permits a
+ *   response. One with a request in flight is reset, because the outcome is unknown. A login that has had no response is reset too, and
+ *   its edge retries it.
+ * - SESSION-8. Before a switchover, each session's state is queried as soon as it is idle, and offered to its edge (OFFER-1). No client
+ *   message is forwarded during that query, or while the edge may be moving the session (STATEQUERY-3).
  */
 
 import type { Socket } from "node:net";
@@ -29,10 +24,8 @@ import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
 import { connectWithSlab, kept } from "../../clients/slab.ts";
-import { withStaleErrors } from "../handover/stale-statement.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientMessageQueue } from "../protocol/client-messages.ts";
-import { ClientOpening } from "../protocol/client-opening.ts";
 import {
   backendKeyIn,
   isAuthRequest,
@@ -41,9 +34,6 @@ import {
   SessionFollower,
 } from "../protocol/postgres-wire.ts";
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
-import { ServerMessageScanner } from "../protocol/server-messages.ts";
-import { silentPeers } from "../protocol/silent-peers.ts";
-import { encryptionDeclined, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import {
   addressOf,
   type ClientOrigin,
@@ -52,84 +42,60 @@ import {
   withApplicationName,
 } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
-import { backendExited, closeInOrder, lingerMs, noSequence } from "../session-end.ts";
+import { backendExited, closeInOrder, lingerMs } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { CommitProof } from "./commit-proof.ts";
+import { GateClient } from "./gate-client.ts";
 import { finalErrorIn, type GatePhase, isLoggedIn, phaseAfterResponse, takesTurn } from "./gate-phase.ts";
 import { InternalQuery } from "./internal-query.ts";
+import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import { type ReportedSession, StateReporter } from "./state-reporter.ts";
 import { StatementHistory } from "./statement-history.ts";
 
-/** A client that says nothing for so long is no client. PostgreSQL's authentication_timeout is 60 s. */
-const firstPacketMs = 10_000;
-/** For each answer in a log-in, and to take what it was rows last: a program needs no longer. */
+/** How long a drain waits for a client to continue its login, or to accept its last response. */
 const clientRespondsWithinMs: SpanMs = 1000;
 const passwordMessage = "p".charCodeAt(0);
 
-export class GateSession implements ReportedSession {
+export class GateSession implements ReportedSession, RespondingSession {
   readonly isNear: boolean;
-  /** Its TCP connection. */
-  readonly #carrier: Socket;
-  /** What it is written to and read from: the same, or TLS over it. */
-  #client: Socket;
+  readonly #client: GateClient;
   readonly #target: Address;
   #owner: SessionOwner<GateSession>;
   readonly history = new StatementHistory();
   readonly query = new InternalQuery(this);
   readonly #follower = new SessionFollower({ fromClient: this.history });
-  readonly #said = new ServerMessageScanner();
-  /** null: the session has not started, or is on a standby. */
-  #proof: CommitProof | null = null;
+  proof: CommitProof | null = null;
   #database = "";
   #phase: GatePhase = "opening";
-  readonly #firstTimer: NodeJS.Timeout;
-  /** null: not asked for yet. A client that is held costs PostgreSQL nothing, however often it comes back. */
+  /** null: not connected yet. A client that is held costs PostgreSQL no connection. */
   #server: Socket | null = null;
-  readonly #opening: ClientOpening;
   readonly #requests = new ClientMessageQueue(this.#follower);
-  readonly #keptForClient: Buffer[] = [];
-  /** Of those, what was found fit for the client. */
-  #judged: Buffer | null = null;
-  /** The kernel has not taken what it was rows last. */
-  #isClientBlocked = false;
-  /** While it logs in. It is PostgreSQL's turn: for ever. */
+  readonly #responses = new ResponseQueue(this);
+  /** Infinite while it is PostgreSQL's turn in a login. */
   #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
   readonly #since = monotonicNow();
-  /** As its edge tells; without one, as the connection does. */
-  #place: ClientOrigin;
+  /** From the startup packet, or else from the connection. */
+  #origin: ClientOrigin;
   #backendKey: Buffer | null = null;
-  /** What a client was rows of the first of the sessions that this one goes on for; null: it is the first. */
+  /** The cancel key that the client has, if this session replaces another one; else null. */
   #firstKey: string | null = null;
   #reporter: StateReporter | null = null;
-  /** Its cancel request waits until the session that it names is found. */
+  /** This connection carries a cancel request, which waits until its session is found. */
   #isRedirecting = false;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, carrier = client) {
     this.isNear = client.remoteAddress === client.localAddress;
-    this.#place = { address: addressOf(client), region: null };
-    this.#carrier = carrier;
-    this.#client = client;
+    this.#origin = { address: addressOf(client), region: null };
     this.#target = target;
     this.#owner = owner;
-    this.#opening = new ClientOpening(owner.tls !== null);
-    this.#firstTimer = setTimeout(() => this.destroy(), firstPacketMs);
-    client.setKeepAlive(true, 10_000);
-    silentPeers.watch(client);
-    this.#listenTo(client);
-  }
-
-  #listenTo(client: Socket): void {
-    client
-      .on("data", (chunk: Buffer) => this.#fromClient(chunk))
-      .on("end", () => {
-        // Its edge goes on elsewhere.
-        if (this.#reporter?.isReportCurrent && this.#reporter.isToMove)
-          this.#finish(this.#reporter.isLeaving);
-        else this.#flushToServer();
-      })
-      .on("error", () => this.destroy())
-      .on("close", () => this.destroy());
+    this.#client = new GateClient(client, carrier, owner.tls, {
+      received: (chunk) => this.#fromClient(chunk),
+      ended: () => this.#clientEnded(),
+      failed: () => this.destroy(),
+      negotiating: () => this.#owner.awaitsClient(this),
+      unblocked: () => this.#unblocked(),
+    });
   }
 
   get isBusy(): boolean {
@@ -137,89 +103,91 @@ export class GateSession implements ReportedSession {
     return !this.isOver && (this.#mayFinish || isOpen || waitsForCatalog || this.#isWritePending);
   }
 
-  /** Over TLS, it is known only a moment later that words went out. Cut before, a client would miss them. */
+  /** Over TLS a write completes a moment later. If the session were cut before, the client would miss the response. */
   get #isWritePending(): boolean {
-    return this.#isClientBlocked && monotonicNow() < this.#awaitsClientUntil;
+    return this.#client.isBlocked && monotonicNow() < this.#awaitsClientUntil;
   }
 
-  /** It may finish in a drain: what it has begun, or to log in. Who is at the keyboard is not waited for. */
+  /** Whether a drain waits for it: it has a transaction or request in progress, or a login that is not stalled at a password prompt. */
   get #mayFinish(): boolean {
     if (isLoggedIn(this.#phase)) return this.#follower.isBusy;
     const isLoggingIn = this.#phase === "logging-in" && this.#reporter !== null;
     return isLoggingIn && monotonicNow() < this.#awaitsClientUntil;
   }
 
-  /** Hexadecimal, as its client would send them to cancel: of the session itself, and of the one that it goes on for. */
+  /** The backend's cancel key, and in hexadecimal the one that the client has from an earlier session. */
   get keys(): { readonly own: Buffer | null; readonly first: string | null } {
     return { own: this.#backendKey, first: this.#firstKey };
   }
 
-  /** PostgreSQL is about to hear a request to cancel its statement. */
+  /** A cancel request for this session is about to reach PostgreSQL. */
   cancels(): void {
-    this.#proof?.cancelRequested();
+    this.proof?.cancelRequested();
   }
 
-  /** Finds out how its edge can begin it elsewhere (OFFER-1); null: that cannot. */
+  /** null: the client did not connect through an edge that can move it (OFFER-1). */
   get reporter(): StateReporter | null {
     return this.#reporter;
   }
 
   isOn(clients: ReadonlySet<Socket>): boolean {
-    return clients.has(this.#client);
+    return clients.has(this.#client.socket);
   }
 
-  /** EARLY-3. Its member leads. */
+  /** EARLY-3. The member of this early login is primary now. */
   join(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
     this.#reporter?.join(owner);
-    if (this.#keptForClient.length > 0) this.#phase = "awaiting-turn";
+    if (!this.#responses.isEmpty) this.#phase = "awaiting-turn";
     this.release();
   }
 
-  /** Of its edge; null: not known. */
+  /** The host of the client's edge; null: not known. */
   get hostName(): string | null {
-    return this.#place.hostName ?? this.#place.region;
+    return this.#origin.hostName ?? this.#origin.region;
   }
 
   get summary(): SessionInfo {
     const forMs = Math.round(monotonicNow() - this.#since);
     const backendPid = this.#backendKey?.readUInt32BE(0) ?? null;
     const early = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
-    return { ...this.#place, backendPid, busy: this.isBusy, forMs, ...early };
+    return { ...this.#origin, backendPid, busy: this.isBusy, forMs, ...early };
   }
 
-  /** SESSION-7. Nothing goes out any more at `byAt`. */
+  /** SESSION-7. Closes the session, and sends nothing after `byAt`. */
   endBy(byAt: InstantMs, finalError = this.#finalError()): void {
     if (finalError === null || this.isOver) return this.destroy();
-    // SESSION-1: no statement may come between this question and the write.
+    // SESSION-1: nothing may run between this check and the write.
     const withinMs = Math.min(lingerMs, byAt - monotonicNow());
     if (withinMs <= 0) return this.destroy();
-    this.#client.write(finalError);
+    this.#client.socket.write(finalError);
     this.#end();
-    closeInOrder(this.#client, withinMs);
+    closeInOrder(this.#client.socket, withinMs);
     if (this.#server !== null) reset(this.#server);
   }
 
   #finalError(): Buffer | null {
-    if (this.#client.readableEnded || (this.#isClientBlocked && this.#keptForClient.length > 0)) return null;
+    if (this.#client.socket.readableEnded || (this.#client.isBlocked && !this.#responses.isEmpty))
+      return null;
     return finalErrorIn(this.#phase, this.#follower);
   }
 
   /** CONTINUITY-14. For an edge, when PostgreSQL has closed the connection during a request, without an error. */
   #exitNotice(): Buffer | null {
     const { isBetweenResponses, isAtEnd } = this.#follower;
-    const isEdgeWaiting = this.#reporter !== null && this.#phase === "active" && !this.#client.readableEnded;
+    const isEdgeWaiting =
+      this.#reporter !== null && this.#phase === "active" && !this.#client.socket.readableEnded;
     return isEdgeWaiting && isBetweenResponses && !isAtEnd ? backendExited : null;
   }
 
-  // --- what its reporter needs ---
+  // --- for the state reporter, the commit proof and the response queue ---
 
   get passedBytes(): number {
     return this.#requests.passedBytes;
   }
 
   get isQuiet(): boolean {
-    return this.#follower.isQuiet && !this.#isClientBlocked && this.#keptForClient.length === 0;
+    return this.#follower.isQuiet && !this.#client.isBlocked && this.#responses.isEmpty;
   }
 
   get isOver(): boolean {
@@ -230,43 +198,63 @@ export class GateSession implements ReportedSession {
     return this.#owner.catalogOf(this.#database);
   }
 
+  get hasMoved(): boolean {
+    return this.#firstKey !== null;
+  }
+
+  get isActive(): boolean {
+    return this.#phase === "active";
+  }
+
+  canQueryAfter(readyCount: number): boolean {
+    const isEnding = this.#follower.hasTerminated || this.#server?.writableEnded;
+    return !isEnding && this.#follower.isAnsweredBy(readyCount);
+  }
+
+  catalogChanged(): void {
+    this.#owner.catalogChanged(this.#database);
+  }
+
+  disconnectServer(): void {
+    this.#server?.destroy();
+  }
+
   sendToServer(request: Buffer): void {
     this.#server?.write(request);
-    // It may have been paused for what its client had not taken yet.
+    // Reading may have been paused for a slow client.
     this.#server?.resume();
   }
 
   offer(offer: Buffer): boolean {
-    // What PostgreSQL has said meanwhile comes first. It is whole, and its client has all that was said before.
-    const messages = Buffer.concat([...this.#keptForClient, offer]);
-    // SESSION-1: no statement may come between this question and the write.
+    // Notifications that arrived during the state query go first.
+    const messages = Buffer.concat([...this.#responses.unchecked, offer]);
+    // SESSION-1: nothing may run between this check and the write.
     if (this.#owner.sendDeadline() <= monotonicNow()) return false;
-    this.#client.write(messages, this.#onWritten);
-    this.#keptForClient.length = 0;
+    this.#client.send(messages);
+    this.#responses.clear();
     this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
-    this.#isClientBlocked = this.#client.writableLength > 0;
-    // Its end may be behind what is kept.
-    this.#client.resume();
+    // The edge accepts the offer by closing its side, which is seen only while reading.
+    this.#client.socket.resume();
     return true;
   }
 
   queueForClient(messages: Buffer): void {
-    this.#keptForClient.push(messages);
+    this.#responses.add(messages);
   }
 
   close(finalError = this.#finalError()): void {
     this.endBy(this.#owner.sendDeadline(), finalError);
   }
 
-  /** At once, with a reset: what lies in a buffer of ours or of the kernel does not go out any more (SAFE-4). */
+  /** Resets both connections, which discards what is buffered here and in the kernel (SAFE-4). */
   destroy(): void {
     if (this.isOver) return;
     this.#end();
-    reset(this.#carrier);
+    reset(this.#client.carrier);
     if (this.#server !== null) reset(this.#server);
   }
 
-  /** The verdict may have become milder: passes what was kept, as far as it goes. */
+  /** Forwards held bytes as far as that is permitted now. */
   release(): void {
     if (this.isOver) return;
     if (takesTurn(this.#phase) && this.#owner.verdict() === "pass" && !this.#owner.mayEnter(this)) return;
@@ -276,7 +264,7 @@ export class GateSession implements ReportedSession {
 
   #end(): void {
     this.#phase = "closed";
-    clearTimeout(this.#firstTimer);
+    this.#client.stopTimer();
     this.#reporter?.end();
     this.query.close();
     this.#owner.ended(this);
@@ -290,7 +278,7 @@ export class GateSession implements ReportedSession {
     return verdict === "pass" || (verdict === "finish" && this.#mayFinish);
   }
 
-  /** Also what nobody has asked for, such as a notification: one that keeps it back never rests, and cannot be asked. */
+  /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
     return this.#mayPass() || (this.#follower.isQuiet && !this.#isHeld && this.#owner.verdict() === "finish");
   }
@@ -300,25 +288,26 @@ export class GateSession implements ReportedSession {
     return this.#isQueried || this.#reporter?.isLeaving === true;
   }
 
-  /** PostgreSQL owes an answer to a question of ours. */
+  /** The gate is running a query of its own in the session. */
   get #isQueried(): boolean {
-    return this.#proof?.isOpen || this.#reporter?.isOpen === true;
+    return this.proof?.isOpen || this.#reporter?.isOpen === true;
   }
 
-  /** SESSION-3. If its edge has left, its end is behind what is kept, and that is no more than an edge says again. */
+  /** SESSION-3. After an offer, reading continues up to what an edge can resend, in order to see the edge close its side. */
   #pauseClient(): void {
-    if (!this.#reporter?.isLeaving || bufferedMaxBytes < this.#requests.bufferedBytes) this.#client.pause();
+    if (!this.#reporter?.isLeaving || bufferedMaxBytes < this.#requests.bufferedBytes)
+      this.#client.socket.pause();
   }
 
-  /** SESSION-5. Who asks for encryption first is answered by a writer only (SESSION-4). */
+  /** SESSION-5. An encryption request gets a response only from a primary (SESSION-4). */
   #mayLogIn(): boolean {
     if (isLoggedIn(this.#phase) || !this.#owner.mayLogIn()) return false;
-    return this.#phase !== "opening" || this.#opening.packet.kind === "start";
+    return this.#phase !== "opening" || this.#client.opening.packet.kind === "start";
   }
 
-  /** Statements go on during a drain. A cancel request that waited for its end would meet a later one. */
+  /** Statements keep running during a drain. A cancel request that waited for its end would hit a later one. */
   #mayCancel(): boolean {
-    const isCancel = this.#phase === "opening" && this.#opening.packet.kind === "cancel";
+    const isCancel = this.#phase === "opening" && this.#client.opening.packet.kind === "cancel";
     return isCancel && this.#owner.verdict() === "finish";
   }
 
@@ -326,11 +315,11 @@ export class GateSession implements ReportedSession {
     if (this.isOver) return;
     if (this.#phase !== "opening") this.#requests.add(chunk);
     else {
-      this.#opening.take(chunk);
-      const { bytes } = this.#opening;
-      // The length of a start-up packet begins with zeros. Anybody else costs PostgreSQL no connection.
-      if (bytes[0] !== 0 && !this.#beginsWithTls) {
-        if (this.#owner.attend(this.#client, bytes, this.#carrier)) this.#end();
+      this.#client.opening.take(chunk);
+      const { bytes } = this.#client.opening;
+      // Only a PostgreSQL client gets a connection to PostgreSQL. This may be the greeting of an edge.
+      if (!this.#client.speaksPostgres) {
+        if (this.#owner.attend(this.#client.socket, bytes, this.#client.carrier)) this.#end();
         else this.destroy();
         return;
       }
@@ -338,49 +327,51 @@ export class GateSession implements ReportedSession {
     this.#flushToServer();
   }
 
-  get #beginsWithTls(): boolean {
-    return this.#owner.tls !== null && !this.#opening.isSecure && this.#opening.packet.kind === "handshake";
+  #clientEnded(): void {
+    // An edge accepts an offer by closing its side.
+    if (this.#reporter?.isReportCurrent && this.#reporter.isToMove) this.#finish(this.#reporter.isLeaving);
+    else this.#flushToServer();
   }
 
   #flushToServer(): void {
     if (this.isOver) return;
-    if (this.#isRedirecting) return void this.#client.pause();
+    if (this.#isRedirecting) return void this.#client.socket.pause();
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
     const mayPass = this.#mayPass();
     if (this.isOver) return;
     const mayContinue = mayPass || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
-      if (this.#opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
+      if (this.#client.opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
       if (mayContinue && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();
       return;
     }
-    if (this.#phase === "opening" && !this.#readFirst()) return;
-    // One that never rests would never be asked: over TLS, its client may have an answer before we know that it went out.
-    if (this.#isClientBlocked && this.#follower.isQuiet && this.#reporter?.isAwaited) {
-      this.#client.pause();
+    if (this.#phase === "opening" && !this.#forwardFirstPacket()) return;
+    // Over TLS, the next request may arrive before the last write has completed. A busy session would then never be queried.
+    if (this.#client.isBlocked && this.#follower.isQuiet && this.#reporter?.isAwaited) {
+      this.#client.socket.pause();
       return;
     }
     for (let next = this.#requests.next; next !== null; next = this.#requests.next) {
       const isPassword = !this.#follower.hasStarted && next[0] === passwordMessage;
       if ((!mayPass && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
-        this.#client.pause();
+        this.#client.socket.pause();
         return;
       }
       const chunk = this.#requests.take(this.#mustWait);
       if (!isLoggedIn(this.#phase)) this.#awaitsClientUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "active") this.#owner.awaitsServer(this);
       if (this.#server !== null && send(this.#server, chunk)) continue;
-      this.#client.pause();
+      this.#client.socket.pause();
       return;
     }
-    if (this.#client.readableEnded) this.#server?.end();
-    else this.#client.resume();
+    if (this.#client.socket.readableEnded) this.#server?.end();
+    else this.#client.socket.resume();
   }
 
   /** Whether the next message of the client must wait for a response. */
   readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustBeProven;
 
-  /** STATEQUERY-2. Inside a transaction nobody can ask, and before the end of a request PostgreSQL does not answer. */
+  /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
   get #mustCatchUp(): boolean {
     if (!this.#reporter?.isBehind || !this.#follower.isBetweenRequests) return false;
     return !this.#follower.isAnswered || !this.#follower.isInTransaction;
@@ -390,7 +381,7 @@ export class GateSession implements ReportedSession {
   get #mustBeProven(): boolean {
     const follower = this.#follower;
     if (!follower.isBetweenRequests || follower.isAnswered || follower.isCopying) return false;
-    return !takesTurn(this.#phase) && this.#proof?.isStrict === true;
+    return !takesTurn(this.#phase) && this.proof?.isStrict === true;
   }
 
   #connect(): Socket {
@@ -399,8 +390,8 @@ export class GateSession implements ReportedSession {
       .on("connect", () => this.#flushToServer())
       .on("drain", () => this.#flushToServer())
       .on("end", () => {
-        // It answers no question of ours any more. Without a proof the outcome of the last statement is unknown.
-        if (this.#proof?.isOpen) this.destroy();
+        // The gate's own query gets no response now. Without a proof, the outcome of the last statement is unknown.
+        if (this.proof?.isOpen) this.destroy();
         else if (this.#reporter?.isOpen) this.endBy(this.#owner.sendDeadline());
         else this.#flushToClient();
       })
@@ -410,58 +401,24 @@ export class GateSession implements ReportedSession {
   #fromServer(chunk: Buffer): void {
     if (this.isOver) return;
     if (this.query.isPending) return this.query.receive(chunk);
-    this.#keptForClient.push(chunk);
+    this.#responses.add(chunk);
     this.#flushToClient();
     if (!this.#owner.isEarly || !isReady(chunk)) return;
     this.#reporter?.warmUp();
     this.#server?.resume();
   }
 
-  /** Reads what a client says first; true once the start-up packet went through. */
-  #readFirst(): boolean {
-    const step = this.#opening.next();
-    switch (step.kind) {
-      case "incomplete":
-        if (this.#client.readableEnded) this.destroy();
-        else this.#client.resume();
-        return false;
-      case "invalid":
-      case "no-tls":
-        this.destroy();
-        return false;
-      case "refused":
-        this.#client.write(encryptionDeclined);
-        this.#owner.awaitsClient(this);
-        return this.#readFirst();
-      case "tls":
-        if (step.handshake === null) this.#client.write(tlsAccepted);
-        if (this.#owner.tls !== null) this.#beginTls(this.#owner.tls, step.handshake);
-        return false;
-      case "cancel":
-        void this.#cancel(step.packet);
-        return false;
-      case "start": {
-        clearTimeout(this.#firstTimer);
-        this.#phase = "startup-sent";
-        const start = this.#start(step.packet);
-        if (start === null) {
-          this.destroy();
-          return false;
-        }
-        if (this.hostName !== null) this.#owner.edgeConnected(this.hostName);
-        this.#server?.write(withApplicationName(start, this.#place));
-        this.#owner.awaitsServer(this);
-        if (step.rest.length > 0) this.#requests.add(step.rest);
-        return true;
-      }
-      default:
-        return step satisfies never;
-    }
+  /** True: the startup packet was forwarded. */
+  #forwardFirstPacket(): boolean {
+    const first = this.#client.negotiate();
+    if (first === null) return false;
+    this.#phase = "startup-sent";
+    if (first.kind === "cancel") void this.#cancel(first.packet);
+    else this.#start(first.packet, first.rest);
+    return first.kind === "start" && !this.isOver;
   }
 
   async #cancel(packet: Buffer): Promise<void> {
-    clearTimeout(this.#firstTimer);
-    this.#phase = "startup-sent";
     this.#isRedirecting = true;
     const request = await this.#owner.redirected(packet);
     this.#isRedirecting = false;
@@ -471,60 +428,47 @@ export class GateSession implements ReportedSession {
     this.#flushToServer();
   }
 
-  /** What its edge has added is taken out again, as far as it is for us alone. null: it is not let in. */
-  #start(packet: Buffer): Buffer | null {
-    this.#place = originIn(packet) ?? this.#place;
+  /** `rest`: what the client has sent after the startup packet. */
+  #start(packet: Buffer, rest: Buffer): void {
+    this.#origin = originIn(packet) ?? this.#origin;
     const start = startOf(packet);
-    // Others would take the standby for the primary.
-    if (this.#owner.isForReaders && !start.onlyReads) return null;
+    // Any other client would mistake the standby for the primary.
+    if (this.#owner.isForReaders && !start.onlyReads) return this.destroy();
     this.#firstKey = start.firstKey;
     this.#database = start.database;
-    if (!this.#owner.isForReaders) this.#proof = new CommitProof(this, start);
+    if (!this.#owner.isForReaders) this.proof = new CommitProof(this, start);
     if (start.canMove) this.#reporter = new StateReporter(this, this.#owner, start);
-    return start.rest;
-  }
-
-  /** Nothing of its start-up has come yet. */
-  #beginTls(tls: SqlTls, handshake: Buffer | null): void {
-    this.#client = tls.begin(this.#carrier, handshake);
-    this.#listenTo(this.#client);
-    this.#owner.awaitsClient(this);
+    if (this.hostName !== null) this.#owner.edgeConnected(this.hostName);
+    this.#server?.write(withApplicationName(start.rest, this.#origin));
+    this.#owner.awaitsServer(this);
+    if (rest.length > 0) this.#requests.add(rest);
   }
 
   #flushToClient(): void {
     let hasSent = false;
     let hasChanged = false;
-    while (!this.isOver && this.#keptForClient.length > 0) {
-      const first = this.#keptForClient[0] as Buffer;
-      if (this.#judged !== first && !this.#isFit(first)) return;
-      const chunk = this.#keptForClient[0] as Buffer;
-      // SESSION-1: no statement may come between this question and the write.
-      if (this.#isClientBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
-        // STATEQUERY-1, PROOFSQL-1: the answer must come in.
+    while (!this.isOver && !this.#responses.isEmpty) {
+      const chunk = this.#responses.peek();
+      if (chunk === null) return;
+      // SESSION-1: nothing may run between this check and the write.
+      if (this.#client.isBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
+        // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
         if (!this.#isQueried) this.#server?.pause();
-        // It has logged in, or waits for its client: others need not wait for that.
+        // A login that is held must not keep other sessions waiting for their turn.
         if (!isLoggedIn(this.#phase)) this.#owner.entered(this);
         return;
       }
-      send(this.#client, chunk, this.#onWritten);
-      this.#keptForClient.shift();
-      this.#judged = null;
+      this.#client.send(chunk);
+      this.#responses.removeFirst();
       hasSent = true;
-      const before = this.#phase;
-      const isBlocked = this.#client.writableLength > 0;
-      if (isBlocked || before !== "active") this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
+      if (this.#client.isBlocked || this.#phase !== "active")
+        this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
       const wasBusy = this.#mayFinish;
       this.#follower.fromServer(chunk);
-      if (before !== "active") {
-        this.#phase = phaseAfterResponse(before, this.#follower);
-        this.#backendKey ??= backendKeyIn(chunk);
-        if (this.#phase === "active") this.#owner.entered(this);
-        else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
-      }
-      this.#isClientBlocked = isBlocked;
+      if (this.#phase !== "active") this.#advanceLogin(chunk);
       hasChanged ||= wasBusy && !this.#mayFinish;
     }
-    if (this.isOver || this.#isClientBlocked) return;
+    if (this.isOver || this.#client.isBlocked) return;
     if (hasSent) this.#reporter?.responseSent();
     if (hasChanged) this.#owner.changed();
     // STATEQUERY-2, PROOFSQL-2: the next request may have waited for this response.
@@ -533,54 +477,28 @@ export class GateSession implements ReportedSession {
     else this.#server?.resume();
   }
 
-  /** Whether the first of what is kept may go out as it is. */
-  #isFit(chunk: Buffer): boolean {
-    const found = this.#said.scan(chunk);
-    const hasMoved = this.#firstKey !== null;
-    // SESSION-9.
-    const noSequenceAt = hasMoved ? found.noSequenceAt : null;
-    if (found.hasUnconfirmedCommit || noSequenceAt !== null) {
-      if (found.hasUnconfirmedCommit || noSequenceAt === null || noSequenceAt < 0) this.destroy();
-      else this.#endInstead(chunk.subarray(0, noSequenceAt), noSequence);
-      return false;
-    }
-    this.#judged = hasMoved && found.staleAt !== null ? withStaleErrors(chunk, found.staleAt) : chunk;
-    this.#keptForClient[0] = this.#judged;
-    const proof = this.#proof;
-    if (found.hasCancelledStatement) proof?.statementCancelled();
-    if (!found.endsTransaction || this.#phase !== "active") return true;
-    if (this.history.hasChangedCatalog) this.#owner.catalogChanged(this.#database);
-    const isEnding = this.#follower.hasTerminated || this.#server?.writableEnded;
-    if (isEnding || !this.#said.isIdle || !this.#follower.isAnsweredBy(found.readyCount))
-      return proof?.mayForwardWhileBusy() ?? true;
-    this.history.hasChangedCatalog = false;
-    return proof?.mayForward(this.#said.takeWriteTag()) ?? true;
+  #advanceLogin(response: Buffer): void {
+    const before = this.#phase;
+    this.#phase = phaseAfterResponse(before, this.#follower);
+    this.#backendKey ??= backendKeyIn(response);
+    if (this.#phase === "active") this.#owner.entered(this);
+    else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
   }
 
-  /** As if PostgreSQL had said so itself, and ended. */
-  #endInstead(before: Buffer, finalError: Buffer): void {
-    this.#judged = Buffer.concat([before, finalError]);
-    this.#keptForClient.splice(0, Number.POSITIVE_INFINITY, this.#judged);
-    this.#server?.destroy();
-    this.#flushToClient();
-  }
-
-  /** SESSION-2. Called once a write is done, which is in the same turn unless the kernel's buffer is full. */
-  readonly #onWritten = (): void => {
-    if (!this.#isClientBlocked || this.#client.writableLength > 0) return;
-    this.#isClientBlocked = false;
+  /** SESSION-2. The kernel has accepted a write that had blocked. */
+  #unblocked(): void {
     this.#flushToClient();
     this.#reporter?.responseSent();
     this.#flushToServer();
     this.#owner.changed();
-  };
+  }
 
-  /** PostgreSQL has said its last word, and it was passed on; or it ended without one. `hasMoved`: its edge took an offer instead. */
+  /** PostgreSQL has closed the connection, and all its messages were forwarded. `hasMoved`: the edge has accepted an offer instead. */
   #finish(hasMoved = false): void {
     const finalError = this.#finalError() ?? this.#exitNotice();
     if (finalError !== null) return this.close(finalError);
     this.#end();
-    this.#client.destroySoon();
+    this.#client.socket.destroySoon();
     if (hasMoved && this.#server !== null) this.#owner.moved(this.#server);
     else this.#server?.destroy();
   }

@@ -1,0 +1,103 @@
+/**
+ * PostgreSQL's responses on their way to a client. Each chunk is checked once before it may be forwarded.
+ *
+ * - A commit whose wait for standbys was cancelled is never acknowledged: its session is reset (`commit-proof.ts`).
+ * - SESSION-9. A session that replaces another one lacks its values of `currval` and `lastval`. If the client requests one that its edge
+ *   has not recorded (CONTINUITY-7), the session is closed. PostgreSQL's own error would claim that there never was a value.
+ */
+import { withStaleErrors } from "../handover/stale-statement.ts";
+import { type ScanResult, ServerMessageScanner } from "../protocol/server-messages.ts";
+import { noSequence } from "../session-end.ts";
+import type { CommitProof } from "./commit-proof.ts";
+import type { StatementHistory } from "./statement-history.ts";
+
+export interface RespondingSession {
+  readonly history: StatementHistory;
+  /** null: the session has not started, or is on a standby. */
+  readonly proof: CommitProof | null;
+  /** It replaces a session at another member. */
+  readonly hasMoved: boolean;
+  /** Its login is complete, and its requests are the client's own. */
+  readonly isActive: boolean;
+  /** Whether the gate could send a query of its own after so many more ReadyForQuery messages. */
+  canQueryAfter(readyCount: number): boolean;
+  catalogChanged(): void;
+  /** Closes the connection to PostgreSQL. The client still gets the queued responses. */
+  disconnectServer(): void;
+  destroy(): void;
+}
+
+export class ResponseQueue {
+  readonly #session: RespondingSession;
+  readonly #scanner = new ServerMessageScanner();
+  #chunks: Buffer[] = [];
+  #isFirstChecked = false;
+
+  constructor(session: RespondingSession) {
+    this.#session = session;
+  }
+
+  get isEmpty(): boolean {
+    return this.#chunks.length === 0;
+  }
+
+  /** Without a check. Only for the notifications of an idle session. */
+  get unchecked(): readonly Buffer[] {
+    return this.#chunks;
+  }
+
+  add(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+  }
+
+  /** The first chunk. null: there is none, or its check has closed the session or begun a commit proof. */
+  peek(): Buffer | null {
+    const chunk = this.#chunks[0];
+    if (chunk === undefined || this.#isFirstChecked) return chunk ?? null;
+    this.#isFirstChecked = true;
+    return this.#check(chunk) ? (this.#chunks[0] ?? null) : null;
+  }
+
+  removeFirst(): void {
+    this.#chunks.shift();
+    this.#isFirstChecked = false;
+  }
+
+  clear(): void {
+    this.#chunks = [];
+    this.#isFirstChecked = false;
+  }
+
+  #check(chunk: Buffer): boolean {
+    const session = this.#session;
+    const found = this.#scanner.scan(chunk);
+    if (found.hasUnconfirmedCommit) return this.#reject();
+    if (session.hasMoved && found.noSequenceAt !== null) return this.#closeAt(chunk, found.noSequenceAt);
+    if (session.hasMoved && found.staleAt !== null) this.#chunks[0] = withStaleErrors(chunk, found.staleAt);
+    if (found.hasCancelledStatement) session.proof?.statementCancelled();
+    return !found.endsTransaction || !session.isActive || this.#checkTransactionEnd(found);
+  }
+
+  #checkTransactionEnd({ readyCount }: ScanResult): boolean {
+    const session = this.#session;
+    const { history, proof } = session;
+    if (history.hasChangedCatalog) session.catalogChanged();
+    if (!this.#scanner.isIdle || !session.canQueryAfter(readyCount))
+      return proof?.mayForwardWhileBusy() ?? true;
+    history.hasChangedCatalog = false;
+    return proof?.mayForward(this.#scanner.takeWriteTag()) ?? true;
+  }
+
+  /** SESSION-9. Replaces the error at `at` by a fatal one, unless the client already has its beginning. */
+  #closeAt(chunk: Buffer, at: number): boolean {
+    if (at < 0) return this.#reject();
+    this.#chunks = [Buffer.concat([chunk.subarray(0, at), noSequence])];
+    this.#session.disconnectServer();
+    return true;
+  }
+
+  #reject(): false {
+    this.#session.destroy();
+    return false;
+  }
+}
