@@ -1,4 +1,4 @@
-/** Which sessions may go on elsewhere: only those of which all can be made again. */
+/** A session moves only if all of its state can be restored. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -26,7 +26,7 @@ const statement: fc.Arbitrary<StateItem> = fc.record({
 });
 const known = fc.array(fc.oneof(setting, statement), { maxLength: 20 });
 
-test("a session of which something is not known never moves (MOVE-SQL-1)", () => {
+test("a session with unknown state never moves (MOVE-SQL-1)", () => {
   const words = ["setting", "prepared", "unnamed", "sql-prepared", "user"];
   const unknown = fc.string().filter((word) => !words.includes(word));
   fc.assert(
@@ -37,7 +37,7 @@ test("a session of which something is not known never moves (MOVE-SQL-1)", () =>
   );
 });
 
-test("what moves is made again whole: each setting, each statement, role last and encoding first (MOVE-SQL-2)", () => {
+test("all settings and statements are restored, the encoding first and the role last (MOVE-SQL-2)", () => {
   fc.assert(
     fc.property(known, (items) => {
       const decision = decideMove([who, ...items], "app");
@@ -67,7 +67,7 @@ test("what moves is made again whole: each setting, each statement, role last an
 });
 
 const stays: Readonly<Record<string, readonly StateItem[]>> = {
-  "that did not say as whom it acts": [],
+  "whose user is not reported": [],
   "that acts for another": [holding("user", "other")],
   "with a temporary table": [who, holding("temporary", "t")],
   "that listens": [who, holding("channel", "news")],

@@ -11,7 +11,7 @@ const pidOf = async (client: Client): Promise<number> =>
   (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
 
 /** What a session does, and what it must find afterwards: the same answer. */
-const madeAgain: Readonly<Record<string, readonly [does: string, asks: string]>> = {
+const restored: Readonly<Record<string, readonly [does: string, asks: string]>> = {
   "nothing at all": ["select 1", "select current_user::text as it"],
   "SET search_path": ["set search_path = shop, public", "select current_setting('search_path') as it"],
   "an empty search_path": ["set search_path = ''", "select current_setting('search_path') as it"],
@@ -79,14 +79,14 @@ const madeAgain: Readonly<Record<string, readonly [does: string, asks: string]>>
   "a temporary table that is gone": ["create temporary table t (n int); drop table t", "select 1 as it"],
 };
 
-const madeAgainSince17: typeof madeAgain = {
+const restoredSince17: typeof restored = {
   "SET transaction_timeout": [
     "set transaction_timeout = '90s'",
     "select current_setting('transaction_timeout') as it",
   ],
 };
 
-/** What cannot be made again: the session must end. */
+/** What cannot be restored: the session must end. */
 const ends: Readonly<Record<string, string>> = {
   "a temporary table": "create temporary table t (n int)",
   "a temporary view": "create temporary view v as select 1 as n",
@@ -144,7 +144,7 @@ for (const major of [15, 18]) {
         "alter database postgres set bytea_output = 'escape'; alter database postgres set app.house = 'first'",
       );
       const cases = await Promise.all(
-        Object.entries({ ...madeAgain, ...(17 <= major && madeAgainSince17) }).map(
+        Object.entries({ ...restored, ...(17 <= major && restoredSince17) }).map(
           async ([what, [does, asks]]) => {
             const client = await world.connect();
             await client.query(does);
@@ -162,7 +162,7 @@ for (const major of [15, 18]) {
         assert.deepEqual((await client.query(asks)).rows, expected, what);
         assert.notEqual(await pidOf(client), pid, what);
       }
-      // And once more: what was made again is known to the next one as well.
+      // And once more: what was restored is known to the next one as well.
       await world.change();
       for (const { what, client, asks, expected } of cases) {
         assert.deepEqual((await client.query(asks)).rows, expected, what);
