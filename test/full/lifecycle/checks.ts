@@ -135,16 +135,16 @@ function checkStatus(site: Site, status: StatusView, primary: Member): void {
 /** Each reachable destination has everything up to `since`. The step `total-loss` proves that by a restore. */
 function checkArchive(site: Site, { archives = [] }: StatusView, since: number): void {
   const central = site.running.find(({ name }) => name === "central");
-  const reachable = site.expected.destinations.filter((name) => name !== "near" || central);
+  const reachable = site.expected.destinations.filter((name) => name === "far" || central);
   for (const name of reachable) {
     const archive = archives.find(({ place }) => place === name);
     assert.ok(since <= (archive?.completeAt ?? 0), `${name} is stale: ${JSON.stringify(archive)}`);
   }
-  if (!central || !reachable.includes("near")) return;
+  if (!central || reachable.every((name) => name === "far")) return;
   const timelines = globSync(central.pathOf("/srv/archive/shop-db/wal/*"));
   assert.ok(
     timelines.some((path) => since <= statSync(path).mtimeMs),
-    "near receives no WAL",
+    "the directory receives no WAL",
   );
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { exit } from "../../../src/cli/exit.ts";
 import { checkHealthy, checkProtected, checkTls } from "./checks.ts";
 import type { Host } from "./host.ts";
-import { createArchiveDirectory, defineCommands, installPostgres18 } from "./routine-steps.ts";
+import { applyArchive, createArchiveDirectory, defineCommands, installPostgres18 } from "./routine-steps.ts";
 import { joinCommands, type Site, secrets } from "./site.ts";
 import { within } from "./within.ts";
 
@@ -50,6 +50,7 @@ export async function replacedHost(site: Site): Promise<void> {
   await host.run(defineCommands);
   await site.join(host, command);
   await host.run(createArchiveDirectory);
+  await applyArchive(site, ["far", "near-2"]);
   // The daily snapshot of etcd-recovery.md.
   await host.run(`cd ${secrets}
     etcdctl --endpoints https://${host.address}:2379 --cacert etcd-ca.pem --cert etcd-cert.pem --key etcd-key.pem snapshot save /root/store.db`);

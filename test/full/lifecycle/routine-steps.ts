@@ -45,7 +45,8 @@ export async function backups(site: Site): Promise<void> {
   await site.host("central").run("holdfast backup verify");
 }
 
-async function applyArchive(site: Site, destinations: readonly string[]): Promise<void> {
+/** `far` is the bucket, and any other name the directory on `central`. */
+export async function applyArchive(site: Site, destinations: readonly string[]): Promise<void> {
   const s3 = {
     endpoint: "http://10.0.0.1:9000",
     bucket: "archive",
@@ -53,10 +54,8 @@ async function applyArchive(site: Site, destinations: readonly string[]): Promis
     jurisdiction: "home",
     credentialsFile: `${secrets}/archive-s3`,
   };
-  const places = [
-    { name: "far", to: { s3 } },
-    { name: "near", to: { folder: { region: "central", path: "/srv/archive" } } },
-  ].filter(({ name }) => destinations.includes(name));
+  const folder = { region: "central", path: "/srv/archive" };
+  const places = destinations.map((name) => ({ name, to: name === "far" ? { s3 } : { folder } }));
   await site.apply((named) => {
     named("shop-db").setIn(["spec", "archive"], { places, keyFile: `${secrets}/archive.key` });
     named("shop-db").setIn(["spec", "singletons"], [{ run: "scheduler" }]);
