@@ -38,7 +38,12 @@ const ownResponse = (tag: string) =>
 const probed = complete("SAVEPOINT") + ticketRow + complete("SELECT 1");
 const committed = complete("COMMIT") + ready("I");
 const begun = complete("BEGIN") + ready("T");
-const noFindings = wire("V", sized("<held></held>").toString("latin1")) + ready("I");
+/** The response to the recovery check. A row has a kind, a name and a value. */
+function findings(...rows: readonly (readonly string[])[]): string {
+  const encoded = rows.map((row) => row.map((field) => Buffer.from(field).toString("hex")).join());
+  return wire("V", sized(`<held>${encoded.join(" ")}</held>`).toString("latin1")) + ready("I");
+}
+const noFindings = findings();
 const failover: Failover = { forks: [], replayAfterLocks: false, crash: "none" };
 const insert = parse("", "insert into t values (1)") + bind("", "") + execute("") + sync;
 const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
@@ -338,7 +343,7 @@ test("CONTINUITY-2: a ticket from before the first changed row is replaced if an
 function recover(session: Continuity, more: Partial<Failover>, ...responses: readonly string[]) {
   session.interrupt();
   session.resume({ ...failover, ...more }, new Map());
-  for (const response of [noFindings, ...responses]) session.fromServer(response);
+  for (const response of responses) session.fromServer(response);
   session.takeForServer();
   return session.takeEnd();
 }
@@ -352,7 +357,7 @@ function startLocked() {
 
 test("CONTINUITY-10: no COMMIT of a lost transaction reaches PostgreSQL, even in a pipeline", () => {
   const { session } = startLocked();
-  recover(session, {}, ownResponse("BEGIN") + ready("T"));
+  recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
   session.fromClient(query("deallocate s") + query("commit"));
   session.fromServer(failure("42601") + ready("E"));
   session.fromServer(ownResponse("ROLLBACK") + failure("42601") + ready("I"));
@@ -368,17 +373,20 @@ test("CONTINUITY-10: a lost transaction ends with any rollback of all of it", ()
     ["rollback and chain", "T"],
   ] as const) {
     const { session, exchange } = startLocked();
-    recover(session, {}, ownResponse("BEGIN") + ready("T"));
+    recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
     assert.equal(exchange(query(sql), complete("ROLLBACK") + ready(status)), query(sql));
     assert.equal(exchange(query("show x"), ""), query("show x"));
   }
 });
 
 test("CONTINUITY-11: a transaction with a row lock is replayed only with replayAfterLocks", () => {
-  const refused = recover(startLocked().session, {}, ownResponse("BEGIN") + ready("T"));
+  const refused = recover(startLocked().session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
   assert.partialDeepStrictEqual(refused, { kind: "rolled-back", cause: { code: "lock" } });
   const replay = [begun, complete("SELECT 1") + ready("T")];
-  assert.equal(recover(startLocked().session, { replayAfterLocks: true }, ...replay)?.kind, "replayed");
+  assert.equal(
+    recover(startLocked().session, { replayAfterLocks: true }, noFindings, ...replay)?.kind,
+    "replayed",
+  );
 });
 
 test("CONTINUITY-12: a failed probe is undone before the commit, and an error outside its savepoint fails the write", () => {
@@ -415,7 +423,7 @@ test("CONTINUITY-14: a statement runs again only if the other sessions show that
     for (const loss of others) evidence.record(loss, 60_010);
     const { session } = start();
     session.fromClient(request);
-    assert.equal(recover(session, { crash: role() })?.kind, outcome, `${own} beside ${others}`);
+    assert.equal(recover(session, { crash: role() }, noFindings)?.kind, outcome, `${own} beside ${others}`);
   }
 });
 
@@ -426,4 +434,33 @@ test("a ticket reads the timeline once, and again after a switchover", () => {
   assert.deepEqual([readsTimeline(), readsTimeline()], [true, false]);
   session.resume(failover, new Map());
   assert.ok(readsTimeline());
+});
+
+test("CONTINUITY-4: a commit in flight is confirmed, runs again or closes the session, according to its ticket", () => {
+  const forks = [{ parent: 1, timeline: 2, at: 2000 }];
+  for (const [status, outcome] of [
+    ["committed", "committed"],
+    ["aborted", "replayed"],
+    ["in progress", "closed"],
+  ] as const) {
+    const { session, exchange } = start();
+    exchange(insert, inserted + probed + ready("T"));
+    const preparedAgain = outcome === "committed" ? [wire("3") + wire("1") + ready("I")] : [];
+    const end = recover(session, { forks }, findings(["ticket", status, "00000002"]), ...preparedAgain);
+    assert.equal(end?.kind, outcome);
+  }
+});
+
+test("a SELECT in flight runs again only once, and not if the catalog shows a write or a lock", () => {
+  const inFlight = () => {
+    const { session } = start();
+    session.fromClient(query("select f()"));
+    return session;
+  };
+  assert.equal(recover(inFlight(), {}, findings(["write", "f"]))?.kind, "closed");
+  for (const code of ["lock", "advisory-lock"])
+    assert.partialDeepStrictEqual(recover(inFlight(), {}, findings([code, "f"])), { cause: { code } });
+  const twice = inFlight();
+  assert.equal(recover(twice, {}, noFindings)?.kind, "replayed");
+  assert.partialDeepStrictEqual(recover(twice, {}, noFindings), { cause: { code: "second-failover" } });
 });

@@ -1,0 +1,127 @@
+/** Deliberate bugs in SQL session continuity. */
+import type { EdgeMutant } from "./mutant.ts";
+
+const scripted = "edge/sql/continuity/continuity.test.ts";
+
+export const continuityMutants: readonly EdgeMutant[] = [
+  {
+    name: "continuity: a lost block fails only once",
+    file: "continuity/tracker.ts",
+    from: 'first?.kind === "commit" || !this.execution.transaction.isInBlock',
+    to: "true",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a pipelined COMMIT gets past a lost block",
+    file: "continuity/tracker.ts",
+    from: "this.isAborting && this.pending.size > 0",
+    to: "false",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a row lock does not prevent a replay",
+    file: "continuity/replay-rules.ts",
+    from: 'word === "update" || ',
+    to: "",
+    tests: scripted,
+  },
+  {
+    name: "continuity: locks in functions are ignored",
+    file: "continuity/replay-rules.ts",
+    from: ": findings.lock",
+    to: ": null",
+    tests: scripted,
+  },
+  {
+    name: "continuity: advisory locks are ignored",
+    file: "continuity/replay-rules.ts",
+    from: "findings.advisoryLock !== null",
+    to: "false",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a transaction is replayed twice",
+    file: "continuity/replay-rules.ts",
+    from: "transaction.isRetry && !isOnlyBegin",
+    to: "false",
+    tests: scripted,
+  },
+  {
+    name: "continuity: the crash warning is ignored",
+    file: "continuity/crash-evidence.ts",
+    from: "if (incident.hasWarning)",
+    to: "if (false)",
+    tests: scripted,
+  },
+  {
+    name: "continuity: responses of a replay are not compared",
+    file: "continuity/recovery.ts",
+    from: "digest.equals(delivered) ? rest : null",
+    to: "rest",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a committed write runs again",
+    file: "continuity/recovery.ts",
+    from: 'if (verdict === "committed")',
+    to: "if (false)",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a commit with an unknown outcome runs again",
+    file: "continuity/recovery.ts",
+    from: 'verdict === "unknown" || ',
+    to: "",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a SELECT that may write runs again",
+    file: "continuity/recovery.ts",
+    from: "findings.effect !== null",
+    to: "false",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a reused transaction ID counts as committed",
+    file: "continuity/ticket.ts",
+    from: "at < ticket.position",
+    to: "false",
+    tests: "edge/sql/continuity/ticket.test.ts",
+  },
+  {
+    name: "continuity: a ticket without a WAL record lasts",
+    file: "continuity/transaction.ts",
+    from: " && this.#hasChangedRows",
+    to: "",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a write is acknowledged before its commit",
+    file: "continuity/guard.ts",
+    from: 'if (!this.#isStreaming) return "";',
+    to: "",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a failed probe is committed without its undo",
+    file: "continuity/guard.ts",
+    from: "needsUndo ? endings.undoAndCommit : endings.commit",
+    to: "endings.commit",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a cancelled statement runs again",
+    file: "continuity/interruption.ts",
+    from: "if (transaction.isCancelled)",
+    to: "if (false)",
+    tests: scripted,
+  },
+  {
+    name: "continuity: a stalled edge keeps its locks",
+    file: "continuity/guard-queries.ts",
+    from: "[idleTimeout, ",
+    to: "[",
+    tests: "integration/edge/sql/continuity.test.ts",
+    title: "CONTINUITY-13",
+  },
+];
