@@ -53,7 +53,7 @@ async function run(client: WireClient, postgres: WireServer, sql: string, status
 
 const lastError = (client: WireClient) => /E.{4}SFATAL\0VFATAL\0C(\w+)\0M([^\0]*)/s.exec(client.received());
 
-test("the loss of a primary is recognized behind a response, and is told from a terminated session", () => {
+test("the loss of a primary is recognized after a response, and distinguished from a terminated session", () => {
   const response = Buffer.from("Z\0\0\0\x05T");
   const shutdown = (routine: string) => Buffer.from(`E\0\0\0\x30SFATAL\0C57P01\0R${routine}\0\0`);
   assert.equal(lossAt(response), -1);
@@ -63,7 +63,7 @@ test("the loss of a primary is recognized behind a response, and is told from a 
   assert.equal(lossAt(shutdown("ProcessInterrupts")), -1);
 });
 
-test("a planned change tells held and idle sessions that nothing was done, and resets what is under way", async () => {
+test("a switchover sends held and idle sessions an error that nothing ran, and resets busy ones", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -91,7 +91,7 @@ test("a planned change tells held and idle sessions that nothing was done, and r
   assert.equal(lastError(busy), null);
 });
 
-test("a session whose PostgreSQL ends while it is held is told the same, and keeps no statement", async () => {
+test("a held session whose backend exits gets the same error, and its statement is discarded", async () => {
   using state = folder();
   const postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -104,7 +104,7 @@ test("a session whose PostgreSQL ends while it is held is told the same, and kee
   assert.equal(lastError(held)?.[1], "57P03");
 });
 
-test("a client that PostgreSQL does not let in hears why, and nothing more", async () => {
+test("a client that PostgreSQL rejects receives only that error", async () => {
   using state = folder();
   const refusal = fatal('database "nothing" does not exist', "", "3D000").toString("latin1");
   const postgres = createServer((socket) => {
@@ -122,7 +122,7 @@ test("a client that PostgreSQL does not let in hears why, and nothing more", asy
   }
 });
 
-test("once the lease is over a session hears nothing at all, whatever it waits for", async () => {
+test("after the lease has expired, a session receives no more bytes", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -149,7 +149,7 @@ async function point(edge: TestEdge, generation: number, port: number | null): P
   assert.equal(applied.kind, "applied");
 }
 
-test("who waits for a primary in vain is told so, also after a request for encryption", async () => {
+test("a client that finds no primary gets an error, also after an encryption request", async () => {
   using state = folder();
   const config = edgeConfig(state.path, { tcp: { "orders-db": anyPort }, tcpHoldMaxMs: 200 });
   await using edge = await startHere(config);
@@ -177,7 +177,7 @@ test("a session that has only been refused encryption begins at the next primary
   await until(() => client.received().includes("two"), "the second one serves it");
 });
 
-test("what is no client of PostgreSQL is sent away at once, and costs it no connection", async () => {
+test("a client of another protocol is disconnected at once, without a connection to PostgreSQL", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(edgeConfig(state.path, { tcp: { "orders-db": anyPort } }));

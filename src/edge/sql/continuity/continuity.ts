@@ -22,7 +22,7 @@ import { stringAt, uint32At, wire } from "./wire.ts";
 export interface ContinuityOwner {
   readonly budget: JournalBudget;
   readonly sequenceUse: SequenceUse;
-  /** Whether the session could go on at another primary. If not, tickets would be of no use. */
+  /** Whether the session could continue at another primary. If not, no tickets are taken. */
   isProtected(): boolean;
   now(): InstantMs;
 }
@@ -37,7 +37,7 @@ export class Continuity {
   #tracker: Tracker;
   /** CONTINUITY-9. In flight, and not known to the tracker. */
   #read: PlainRead | null = null;
-  /** From the loss of a session until the client is served again. */
+  /** Set from the loss of a session until the client is served again. */
   #lost: Interruption | null = null;
   #recovery: Recovery | null = null;
   /** What the client has sent meanwhile. */
@@ -96,7 +96,7 @@ export class Continuity {
     return this.#tracker.isWaiting;
   }
 
-  /** The client is not to be read for now. */
+  /** The queue is full, so the caller must stop reading from the client. */
   get isFull(): boolean {
     return this.#queued.length + this.#tracker.queue.bytes > queuedMaxBytes;
   }
@@ -144,7 +144,7 @@ export class Continuity {
     const passed = this.#read?.pass(chunk) ?? null;
     if (this.#read?.isComplete) {
       this.#read = null;
-      this.#askIfIdle();
+      this.#requestReportIfDue();
     }
     return passed;
   }
@@ -169,10 +169,10 @@ export class Continuity {
     if (this.#recovery !== null) return this.#advance(this.#recovery, chunk);
     this.#trackRead();
     this.#tracker.fromServer(chunk);
-    this.#askIfIdle();
+    this.#requestReportIfDue();
   }
 
-  #askIfIdle(): void {
+  #requestReportIfDue(): void {
     const tracker = this.#tracker;
     if ((tracker.execution.state.isKnown && !this.#needsFirstReport) || !tracker.isIdle) return;
     const now = this.#owner.now();

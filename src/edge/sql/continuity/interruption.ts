@@ -16,7 +16,7 @@ export type CommitInFlight =
   | { readonly kind: "none" }
   /** `response`: of an autocommit write, without its ReadyForQuery; null: the pending request is a COMMIT. */
   | { readonly kind: "ticket"; readonly ticket: Ticket; readonly response: string | null }
-  /** Of statements with these words, which have not written according to their texts. */
+  /** The commit has no ticket, and the texts of its statements, which have these words, show no write. */
   | { readonly kind: "reads"; readonly words: readonly string[] };
 
 export interface Interruption {
@@ -24,7 +24,7 @@ export interface Interruption {
   readonly transaction: Transaction;
   /** Requests without a complete response. */
   readonly pending: readonly Request[];
-  /** The statements of these that have not completed. */
+  /** The statements of the pending requests that have not completed. */
   readonly coming: readonly Statement[];
   /** The statements of which the client has received a result, or a part of one; null: there were too many. */
   readonly seen: readonly Statement[] | null;
@@ -33,7 +33,7 @@ export interface Interruption {
   /** What the edge has withheld of the response to an autocommit write, without its last CommandComplete. */
   readonly withheld: string;
   readonly commit: CommitInFlight;
-  /** Of all statements of the transaction. */
+  /** The words of all statements of the transaction. */
   readonly words: readonly string[];
   /** False: the session was between transactions. */
   readonly hasWork: boolean;

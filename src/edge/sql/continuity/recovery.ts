@@ -3,7 +3,7 @@
  *
  * - CONTINUITY-6. A transaction is replayed one request at a time, and each response must equal what the client has received. Requests
  *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE 40001.
- * - A recovery commits nothing of the client's and tells the client nothing, so it can begin again at another primary.
+ * - A recovery commits nothing of the client's and sends the client nothing, so it can begin again at another primary.
  */
 import { serializationFailure } from "../session-end.ts";
 import { StateResponse } from "../state-query.ts";
@@ -30,7 +30,7 @@ export type RecoveryEnd =
       readonly toClient: string;
       /** The client's requests that are still to be sent. */
       readonly requests: string;
-      /** Of `rolled-back`. */
+      /** Why it was rolled back. */
       readonly cause?: RollbackCause;
     };
 
@@ -46,20 +46,20 @@ export class Recovery {
   readonly #tracker: Tracker;
   readonly #steps: Waiting<RecoveryEnd>;
   /** While the check is running. */
-  #answer: StateResponse | null = null;
+  #checkResponse: StateResponse | null = null;
   #onResponse: (text: string) => void = () => undefined;
 
-  /** `tracker`: of the new session; what it has for the client must be given to `responded`. `toServer`: past the tracker. */
+  /** `tracker` follows the new session, and its client output must be passed to `responded`. `toServer` bypasses the tracker. */
   constructor(lost: Interruption, tracker: Tracker, failover: Failover, toServer: (text: string) => void) {
     this.#lost = lost;
     this.#tracker = tracker;
     this.#steps = this.#recover(failover, toServer);
   }
 
-  /** To be called at once with nothing, and then with what PostgreSQL sends. null: it goes on. */
+  /** Call it first with an empty string, and then with each chunk from PostgreSQL. null: the recovery continues. */
   advance(chunk: string): RecoveryEnd | null {
-    if (this.#answer === null) this.#tracker.fromServer(chunk);
-    else if (this.#answer.read(Buffer.from(chunk, "latin1")).isWhole) this.#answer = null;
+    if (this.#checkResponse === null) this.#tracker.fromServer(chunk);
+    else if (this.#checkResponse.read(Buffer.from(chunk, "latin1")).isWhole) this.#checkResponse = null;
     return this.#steps.next().value ?? null;
   }
 
@@ -72,7 +72,7 @@ export class Recovery {
     const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
     if (!hasWork && state.words.size === 0) return resumed;
     const findings = yield* this.#check(toServer);
-    if (findings === null) return closed("the next primary did not answer the recovery check");
+    if (findings === null) return closed("the next primary did not respond to the recovery check");
     if (findings.state !== null) return closed(`${findings.state} may keep state in the session`);
     if (!hasWork) return resumed;
     if (findings.external !== null)
@@ -94,11 +94,11 @@ export class Recovery {
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {
-    const answer = new StateResponse();
-    this.#answer = answer;
+    const response = new StateResponse();
+    this.#checkResponse = response;
     toServer(recoveryCheck(this.#lost).toString("latin1"));
-    while (this.#answer !== null) yield;
-    return answer.items === null || answer.hasFailed ? null : findingsIn(answer.items);
+    while (this.#checkResponse !== null) yield;
+    return response.items === null || response.hasFailed ? null : findingsIn(response.items);
   }
 
   /** The transaction has committed. `response`: see `CommitInFlight`. */
@@ -106,7 +106,7 @@ export class Recovery {
     const { transaction, pending } = this.#lost;
     if (transaction.settings.length > 0) {
       const commands = transaction.settings.map(([, command]) => command).join("");
-      if (transaction.hasUndone || (yield* this.#ask(commands + sync)) === null)
+      if (transaction.hasUndone || (yield* this.#exchange(commands + sync)) === null)
         return closed("the settings of its transaction cannot be made again");
     }
     yield* this.#prepareAgain([]);
@@ -118,7 +118,7 @@ export class Recovery {
       };
     if (response !== null) return { kind: "committed", toClient: response + idle, requests: "" };
     // The client's own request commits an empty transaction, so the response has the form that it expects.
-    const toClient = (yield* this.#ask(run("begin"))) && (yield* this.#ask(textOf(pending)));
+    const toClient = (yield* this.#exchange(run("begin"))) && (yield* this.#exchange(textOf(pending)));
     return toClient === null
       ? closed("its COMMIT could not be answered")
       : { kind: "committed", toClient, requests: "" };
@@ -165,10 +165,10 @@ export class Recovery {
     const { execution } = this.#tracker;
     const replayed = execution.state.changedNames;
     // Outside a block only an error keeps the Sync from committing.
-    if (!this.#tracker.isIdle) yield* this.#ask(failingParse + sync);
-    if (execution.transaction.isInBlock) yield* this.#ask(run("rollback"));
+    if (!this.#tracker.isIdle) yield* this.#exchange(failingParse + sync);
+    if (execution.transaction.isInBlock) yield* this.#exchange(run("rollback"));
     yield* this.#prepareAgain(replayed);
-    if (!this.#tracker.isIdle || (needsBlock && (yield* this.#ask(run("begin"))) === null))
+    if (!this.#tracker.isIdle || (needsBlock && (yield* this.#exchange(run("begin"))) === null))
       return closed("its replay could not be rolled back");
     execution.transaction.isRetry = true;
     this.#tracker.abort(serializationFailure.toString("latin1"), isMidResponse);
@@ -180,11 +180,11 @@ export class Recovery {
   *#prepareAgain(alsoNames: readonly string[]): Waiting<void> {
     const { state } = this.#lost;
     const names = new Set([...state.changedNames, ...alsoNames]);
-    yield* this.#ask([...names].map((name) => state.requestToPrepare(name)).join(""));
+    yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""));
   }
 
   /** Returns the response; null: it has an error. */
-  *#ask(requests: string): Waiting<string | null> {
+  *#exchange(requests: string): Waiting<string | null> {
     let response: string | null = "";
     // The rest of a differing response may be long.
     this.#onResponse = () => undefined;

@@ -8,7 +8,7 @@ import { Framer, type Piece, stringAt, wholeMaxBytes } from "./wire.ts";
 export interface ClientMessage {
   readonly type: string;
   readonly text: string;
-  /** Of Query and Parse. */
+  /** The statements in a Query or Parse; empty for other messages. */
   readonly statements: readonly Statement[];
 }
 
@@ -17,7 +17,7 @@ export interface Request {
   readonly text: string;
   /** False: it has COPY data, or a part of a long message, and cannot be sent again. */
   readonly isRepeatable: boolean;
-  /** Of what the client has received of its response. */
+  /** A digest of the response that the client has received so far. */
   readonly delivered: ResponseDigest;
   /** Messages whose response is not complete. */
   open: number;
@@ -41,7 +41,7 @@ export function nameAt(text: string, at: number): string {
   return stringAt(text, at).slice(0, nameMaxBytes);
 }
 
-/** Of a Bind. */
+/** The name of the prepared statement in a Bind message. */
 export function boundStatement(text: string): string {
   return nameAt(text, text.indexOf("\0", 5) + 1);
 }
@@ -60,7 +60,7 @@ export class RequestQueue {
     return this.#ready.length;
   }
 
-  /** Of the complete requests. */
+  /** The size of the complete requests in the queue. */
   get bytes(): number {
     return this.#bytes;
   }

@@ -14,12 +14,12 @@ import { closeStatement, ownName, stringAt, wire } from "./wire.ts";
 
 /** What an edge has learned about the clients of one role and database. */
 export interface SequenceUse {
-  /** `currval`: or both. null: no client has asked for a value. */
+  /** The function that these clients call. `currval` includes `lastval`; null: neither. */
   asks: "lastval" | "currval" | null;
 }
 
 /** Both functions fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
-const tell = (oid: string, call: string): string =>
+const raiseValue = (oid: string, call: string): string =>
   `begin raise info 'holdfast sequence % %', ${oid}, pg_catalog.${call}; exception when others then null; end;`;
 /** `nextval` locks a sequence until the end of the transaction. */
 const usedSequences =
@@ -30,9 +30,9 @@ const block = (body: string): string =>
 
 /** The statements that record the values. */
 export const recording = {
-  lastval: block(tell("0", "lastval()")),
+  lastval: block(raiseValue("0", "lastval()")),
   currval: block(
-    `${tell("0", "lastval()")} for one in ${usedSequences} loop ${tell("one", "currval(one)")} end loop;`,
+    `${raiseValue("0", "lastval()")} for one in ${usedSequences} loop ${raiseValue("one", "currval(one)")} end loop;`,
   ),
 } as const;
 
@@ -101,7 +101,7 @@ export function substitute(
   });
 }
 
-/** Of a Parse or Bind, from the zero byte that ends its second string. */
+/** The rest of a Parse or Bind message, from the zero byte that ends its second string. */
 function afterTwoStrings(message: string): string {
   return message.slice(message.indexOf("\0", message.indexOf("\0", 5) + 1));
 }

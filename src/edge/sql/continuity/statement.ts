@@ -33,9 +33,9 @@ export type StatementKind =
 
 export interface Statement {
   readonly kind: StatementKind;
-  /** Of a `ValueQuery`: its function. */
+  /** The setting or prepared statement that it names, or the function of a `ValueQuery`. */
   readonly name: string;
-  /** Of a setting or a `ValueQuery`: its text. */
+  /** The text of a setting or a `ValueQuery`; otherwise empty. */
   readonly sql: string;
   /** Keywords and identifiers. */
   readonly words: readonly string[];

@@ -47,9 +47,9 @@ export function timelineOf(walFile: string): number {
 export type Verdict = "committed" | "not-committed" | "unknown";
 
 export interface TicketFacts {
-  /** Of `pg_xact_status` at the next primary; `future` if it has not reached the ID. */
+  /** The result of `pg_xact_status` at the next primary; `future` if that server has not reached the ID. */
   readonly status: string;
-  /** Of the next primary. */
+  /** The timeline of the next primary. */
   readonly timeline: number;
   /** The promotions since the ticket was taken, in order; null: not all are known. */
   readonly forks: readonly TimelineFork[] | null;

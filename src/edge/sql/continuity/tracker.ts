@@ -63,7 +63,7 @@ export class Tracker {
   readonly execution: Execution;
   readonly queue = new RequestQueue();
   readonly steps = new Steps();
-  /** Sent, and not completely answered. */
+  /** Requests that were sent and have no complete response. */
   readonly pending = new Set<Request>();
   readonly #output: TrackerOutput;
   readonly #framer = new Framer(
@@ -115,7 +115,7 @@ export class Tracker {
     return this.#isInStep;
   }
 
-  /** Whether another session could go on from here, as far as the protocol is concerned. */
+  /** Whether the protocol's state allows another session to continue from here. */
   get isResumable(): boolean {
     return this.#isInStep && !this.#hasFailed && !this.#framer.isInMessage && !this.queue.isInMessage;
   }
@@ -131,7 +131,7 @@ export class Tracker {
     return this.#isInStep && this.steps.first === undefined && !isInBlock && journal?.length === 0;
   }
 
-  /** CONTINUITY-9. It is idle, and nothing that has happened affects the next request. */
+  /** CONTINUITY-9. The session is idle, and no earlier message affects the next request. */
   get isAtRest(): boolean {
     const isClean =
       this.#abortError === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
@@ -159,7 +159,7 @@ export class Tracker {
     this.#sendQueued();
   }
 
-  /** Only while it is idle. */
+  /** Requests a state report from the gate. The session must be idle. */
   requestReport(): void {
     this.#send(reportMessages, "own", null);
   }
@@ -285,7 +285,7 @@ export class Tracker {
     const isCarried =
       sequences?.isCarried && sequences.values.size > 0 && transaction.sequences === "unchanged";
     if (!isCarried || !request.isRepeatable || statements.length === 0 || !statements.every(keepsValues))
-      return this.#sendAsItIs(request);
+      return this.#sendUnchanged(request);
     for (const { message, before, text } of substitute(request.messages, state, sequences)) {
       this.#send(before, "own", request);
       this.#output.toServer(text);
@@ -293,7 +293,7 @@ export class Tracker {
     }
   }
 
-  #sendAsItIs(request: Request): void {
+  #sendUnchanged(request: Request): void {
     if (this.#isInStep && request.isRepeatable && request.messages.some(isNamedParse))
       return this.#send(request.messages, "client", request);
     this.#output.toServer(request.text);
@@ -305,7 +305,7 @@ export class Tracker {
     // The block has no savepoints, so only a rollback of all of it can succeed.
     const isRollback = first?.kind === "rollback" || first === opaqueRollback;
     const mayPass = !this.#mustFailNext && (first === undefined || isRollback);
-    if (mayPass || request.messages[0]?.type === "X") return this.#sendAsItIs(request);
+    if (mayPass || request.messages[0]?.type === "X") return this.#sendUnchanged(request);
     this.#mustFailNext = false;
     if (first?.kind === "commit" || !this.execution.transaction.isInBlock) this.#abortError = null;
     // A COMMIT that fails ends the transaction.
@@ -313,7 +313,7 @@ export class Tracker {
     this.#send(own([failingParse]), { error }, request);
     // PostgreSQL skips the request up to a Sync, which Query and FunctionCall do not have.
     const last = request.messages.at(-1)?.type;
-    if (last !== "Q" && last !== "F") this.#sendAsItIs(request);
+    if (last !== "Q" && last !== "F") this.#sendUnchanged(request);
     else {
       this.#dropsTail = true;
       this.#send([syncMessage], "client", request);

@@ -44,7 +44,7 @@ export class Transaction {
   probes = 0;
   /** The probe before its COMMIT was sent, and is not repeated if it fails. */
   isProbedForCommit = false;
-  /** Since PostgreSQL last said that the transaction has not written: the strongest kind of statement, and the first index in `statements`. */
+  /** The strongest kind of statement since the last ticket query, and the index in `statements` of the first one after that query. */
   unchecked: "read" | "call" | "write" = "read";
   uncheckedFrom = 0;
   /** null: there were too many. */
@@ -91,7 +91,7 @@ export class Transaction {
     this.#journalBytes = 0;
   }
 
-  /** PostgreSQL has begun to execute it. */
+  /** Records a statement that PostgreSQL has begun to execute. */
   ran(statement: Statement): void {
     const { kind } = statement;
     if (this.statements?.length === statementsMax) this.statements = null;

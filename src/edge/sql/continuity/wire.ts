@@ -31,7 +31,7 @@ export const bind = (portal: string, name: string): string => wire("B", `${porta
 export const execute = (portal: string): string => wire("E", `${portal}\0\0\0\0\0`);
 export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
 
-/** Of the edge's own statement and portal. The unnamed ones belong to the client. */
+/** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
 export const ownName = "holdfast.own";
 
 /** Runs statements of the edge. The first messages remove what an earlier error has left. A portal outlasts its prepared statement. */

@@ -114,7 +114,7 @@ async function startLeaving(gate: Gate) {
   return one;
 }
 
-test("what was on its way to a gate is said again once that has ended without a word", async () => {
+test("a request in transit is sent again after the old gate has closed without a response", async () => {
   using gate = await startGate();
   await using one = await startLeaving(gate);
   await until(() => gate.sessions.length === 2, "it goes elsewhere");
@@ -126,7 +126,7 @@ test("what was on its way to a gate is said again once that has ended without a 
   await until(() => one.client.received().includes("INSERT"), "it is answered");
 });
 
-test("what a gate has executed after its offer is not executed again", async () => {
+test("a request that a gate has executed after its offer is not executed again", async () => {
   using gate = await startGate();
   await using one = await startLeaving(gate);
   await until(() => gate.sessions.length === 2, "it goes elsewhere");
@@ -136,7 +136,7 @@ test("what a gate has executed after its offer is not executed again", async () 
   assert.deepEqual(gate.sessions[1]?.queries, []);
 });
 
-test("what was on its way is said to the next primary, though the last one is gone without an end", async () => {
+test("a request in transit goes to the next primary even if the old gate never closes", async () => {
   using gate = await startGate();
   using next = await startGate();
   await using one = await startLeaving(gate);
@@ -144,7 +144,7 @@ test("what was on its way is said to the next primary, though the last one is go
   await until(() => next.sessions[0]?.queries.length === 1, "it is said there");
 });
 
-test("half an offer of a gate that is gone does not swallow the answers of the next", async () => {
+test("a partial offer from a lost gate does not consume the responses of the next gate", async () => {
   using gate = await startGate();
   using next = await startGate();
   await using one = await startSession(gate);
@@ -160,7 +160,7 @@ test("half an offer of a gate that is gone does not swallow the answers of the n
   await until(() => one.client.received().includes("SELECT"), "it is answered");
 });
 
-test("nobody begins another session for a client that has left", async () => {
+test("the edge opens no new session for a client that has disconnected", async () => {
   using gate = await startGate();
   await using one = await startSession(gate);
   one.client.socket.end();
@@ -170,7 +170,7 @@ test("nobody begins another session for a client that has left", async () => {
   assert.equal(gate.sessions.length, 1);
 });
 
-test("a session that logs in just when every process has come to speak TLS goes over to it later", async () => {
+test("a session that logs in while TLS is being enabled moves to TLS later", async () => {
   const authority = await makeAuthority("t");
   const identity = { topology: "t", region: "north", role: "edge", name: "edge-north" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] }, Date.now());
@@ -184,7 +184,7 @@ test("a session that logs in just when every process has come to speak TLS goes 
   await until(() => gate.sessions[1]?.start.startsWith("HOLDFAST-TLS") === true, "it goes over");
 });
 
-test("a crash of the copy that a client reads from is no sign that the primary is lost", async () => {
+test("the crash of a read replica is not reported as a loss of the primary", async () => {
   using gate = await startGate();
   using primary = await startGate();
   let lost = 0;

@@ -64,7 +64,7 @@ test("sessions go to the writer of the table, and end at once when another takes
   assert.equal(one.sockets.size, 0);
 });
 
-test("a client that no rule of PostgreSQL admits hears what to check", async () => {
+test("a client that pg_hba.conf rejects gets advice in the error", async () => {
   using state = folder();
   await using postgres = await startPostgres({ hba: "host postgres test samehost trust" });
   await using edge = await startHere(tcpConfig(state.path));
@@ -76,7 +76,7 @@ test("a client that no rule of PostgreSQL admits hears what to check", async () 
   });
 });
 
-test("an edge for SQL clients alone needs no service and no address for people", async () => {
+test("an edge for SQL only needs no service and no HTTP listener", async () => {
   using state = folder();
   await using writer = await startWireServer("one");
   await using edge = await startHere({ ...tcpConfig(state.path), http: null });
@@ -98,7 +98,7 @@ test("a session ends when its writer is given a new epoch", async () => {
   await until(() => client.isClosed, "the session of the old epoch ended");
 });
 
-test("a session that a member has taken after a planned change in place outlives the table that tells of it", async () => {
+test("a session that began after an in-place change survives the routing table that announces the change", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -111,7 +111,7 @@ test("a session that a member has taken after a planned change in place outlives
   assert.deepEqual([client.isClosed, one.sockets.size], [false, 2]);
 });
 
-test("a client that finds no writer waits, and its first words reach the one that comes", async () => {
+test("a client waits while there is no primary, and its startup packet reaches the next one", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -126,7 +126,7 @@ test("a client that finds no writer waits, and its first words reach the one tha
 });
 
 for (const processes of [1, 2])
-  test(`who waits may log in to a writer beside an edge of ${processes} before a table names it, and is in when one does`, async () => {
+  test(`with ${processes} edge processes, a waiting client starts its login at a local new primary before a routing table names it`, async () => {
     using state = folder();
     await using one = await startWireServer("one", { asksPassword: true });
     await using other = await startWireServer("other");
@@ -179,7 +179,7 @@ for (const processes of [1, 2])
     await until(() => next.received().includes("other"), "the writer of the table answers");
   });
 
-test("a request to cancel reaches the writer, though who sent it has nothing more to say", async () => {
+test("a cancel request reaches the primary although its client has already closed its side", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -225,7 +225,7 @@ test("an edge that stops sends an error to idle clients, and none to one whose s
   assert.doesNotMatch(busy.received(), /C57P03/);
 });
 
-test("a client that waits for a writer in vain is ended in time", async () => {
+test("a client that finds no primary is disconnected at its deadline", async () => {
   using state = folder();
   await using edge = await startHere(tcpConfig(state.path, 150));
   await point(edge, 1, storeAt(1, 1));
@@ -233,7 +233,7 @@ test("a client that waits for a writer in vain is ended in time", async () => {
   await until(() => client.isClosed, "it is ended", 1500);
 });
 
-test("what a writer said before it ended reaches a client that reads late, to the last byte", async () => {
+test("a slow client receives every byte that the primary sent before it closed", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -310,7 +310,7 @@ test("through edge and gate, real PostgreSQL serves, drains without an error, an
   }
 });
 
-test("an unsafe write waits while the writer has been seen failing, and goes when its gate answers", async () => {
+test("a non-idempotent request waits while the primary is suspected, and proceeds when its gate responds", async () => {
   using state = folder();
   await using postgres = await startWireServer("one");
   let isFailing = true;
@@ -340,7 +340,7 @@ test("an unsafe write waits while the writer has been seen failing, and goes whe
   assert.equal(seen.filter((method) => method === "POST").length, 1);
 });
 
-test("a writer that its clients leave is not asked whether it is there; one that ends their sessions is", async () => {
+test("the primary is probed when it closes sessions, but not when clients do", async () => {
   using state = folder();
   await using postgres = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -358,7 +358,7 @@ test("a writer that its clients leave is not asked whether it is there; one that
   assert.deepEqual((await edge.state()).writersFailing, []);
 });
 
-test("writes are held as soon as a writer that is gone has ended its sessions", async () => {
+test("writes are held as soon as a lost primary has closed its sessions", async () => {
   using state = folder();
   const postgres = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -369,7 +369,7 @@ test("writes are held as soon as a writer that is gone has ended its sessions", 
   await until(async () => ((await edge.state()).writersFailing as string[]).length === 1, "it is known");
 });
 
-test("real sessions in the middle of transactions are drained again and again, with no error and no row too many", async () => {
+test("repeated drains during transactions cause no error and no duplicate row", async () => {
   using state = folder();
   await using postgres = await startPostgres();
   const gateConfig = { member: "pg-west", dataStore: null, listen: anyPort };
