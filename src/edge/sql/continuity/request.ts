@@ -1,9 +1,11 @@
 /** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
+
+import { wholeMaxBytes } from "../protocol/message-cutter.ts";
 import { TextCache } from "../text/cache.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 import { ResponseDigest } from "./response-digest.ts";
 import { classify, opaque, type Statement } from "./statement.ts";
-import { Framer, type Piece, stringAt, wholeMaxBytes } from "./wire.ts";
+import { Framer, type Piece, stringAt } from "./wire.ts";
 
 export interface ClientMessage {
   readonly type: string;

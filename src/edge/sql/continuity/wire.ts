@@ -3,6 +3,9 @@
  *
  * Source: PostgreSQL 18, "Message Formats".
  */
+import type { PreparedStatement } from "../../../core/sql/move.ts";
+import { wholeMaxBytes } from "../protocol/message-cutter.ts";
+import { nameMaxBytes } from "../text/tokens.ts";
 
 export function wire(type: string, body = ""): string {
   const length = body.length + 4;
@@ -47,9 +50,6 @@ export function ownStatement(...statements: readonly string[]): readonly string[
   ];
   return [close, closePortal, ...statements.flatMap(run)];
 }
-
-/** A message that is longer is passed on in pieces. */
-export const wholeMaxBytes = 256 * 1024;
 
 /** `head`: the first `wholeMaxBytes` or more of a long message. `tail`: a later piece of it. */
 export type Piece = "whole" | "head" | "tail";
@@ -119,4 +119,18 @@ export class Framer {
 
 function endOf(text: string, at: number): number {
   return text.length < at + 5 ? Number.POSITIVE_INFINITY : at + 1 + Math.max(4, uint32At(text, at + 1));
+}
+
+/** The fields in the body of a Parse. */
+export function parseIn(body: string): PreparedStatement {
+  const name = stringAt(body, 0);
+  const text = stringAt(body, name.length + 1);
+  return { name: name.slice(0, nameMaxBytes), text, types: typesAt(body, name.length + text.length + 2) };
+}
+
+/** A count and type OIDs, with which Parse and ParameterDescription end. */
+export function typesAt(body: string, from: number): readonly number[] {
+  const types: number[] = [];
+  for (let at = from + 2; at + 4 <= body.length; at += 4) types.push(uint32At(body, at));
+  return types;
 }

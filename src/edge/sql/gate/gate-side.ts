@@ -160,7 +160,7 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   /**
-   * EARLY-1. Announces the next primary to one session after another, because each login takes CPU time that both members may need.
+   * Announces the next primary (EARLY-1) to one session after another, because each login takes CPU time that both members may need.
    * Resolves with the number of sessions.
    */
   async prepareMoves(next: NextPrimary): Promise<number> {

@@ -5,8 +5,9 @@
  * - SESSION-9. A session that replaces another one lacks its values of `currval` and `lastval`. If the client requests one that its edge
  *   has not recorded (CONTINUITY-7), the session is closed. PostgreSQL's own error would claim that there never was a value.
  */
-import { withStaleErrors } from "../handover/stale-statement.ts";
+
 import { type ScanResult, ServerMessageScanner } from "../protocol/server-messages.ts";
+import { withStaleErrors } from "../protocol/stale-statement.ts";
 import { noSequence } from "../session-end.ts";
 import type { CommitProof } from "./commit-proof.ts";
 import type { StatementHistory } from "./statement-history.ts";

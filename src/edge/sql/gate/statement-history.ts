@@ -6,15 +6,8 @@
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { reportRequest } from "../continuity/tracker.ts";
-import { ownName } from "../continuity/wire.ts";
-import {
-  code,
-  cstringAt,
-  isOwnNameAt,
-  type MessageTap,
-  parseIn,
-  typeSet,
-} from "../protocol/message-cutter.ts";
+import { ownName, parseIn } from "../continuity/wire.ts";
+import { code, cstringAt, isOwnNameAt, type MessageTap, typeSet } from "../protocol/message-cutter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { detached } from "../text/cache.ts";
 import {

@@ -2,12 +2,11 @@
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
 import type { Restore } from "../continuity/session-state.ts";
-import { ownName } from "../continuity/wire.ts";
-import { typesAt } from "../protocol/message-cutter.ts";
+import { ownName, typesAt } from "../continuity/wire.ts";
+import { placeholderFor } from "../protocol/stale-statement.ts";
 import { effectsOf } from "../text/effects.ts";
 import { isPlainName } from "../text/tokens.ts";
 import type { Expectation, Expectations } from "./prepared-statements.ts";
-import { placeholderFor } from "./stale-statement.ts";
 
 /** Without `expected`, nothing is known about the prepared statements but their texts. */
 export type ExpectedState = Restore & { readonly expected?: Expectations };

@@ -1,8 +1,8 @@
 /** Finds the boundaries of PostgreSQL's messages in a stream. A message is a type byte, a length of four bytes that counts itself, and a body. */
-import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
-import { ownName, stringAt, uint32At, wholeMaxBytes } from "../continuity/wire.ts";
-import { nameMaxBytes } from "../text/tokens.ts";
+
+/** A longer message is forwarded in pieces, and its SQL is not analyzed. */
+export const wholeMaxBytes = 256 * 1024;
 
 export const code = (letter: string): number => letter.charCodeAt(0);
 
@@ -133,18 +133,4 @@ export function cstringAt(bytes: Buffer, from: number, to: number): string {
 export function isOwnNameAt(bytes: Buffer, from: number): boolean {
   for (let at = 0; at < ownName.length; at++) if (bytes[from + at] !== ownName.charCodeAt(at)) return false;
   return bytes[from + ownName.length] === 0;
-}
-
-/** The fields in the body of a Parse. */
-export function parseIn(body: string): PreparedStatement {
-  const name = stringAt(body, 0);
-  const text = stringAt(body, name.length + 1);
-  return { name: name.slice(0, nameMaxBytes), text, types: typesAt(body, name.length + text.length + 2) };
-}
-
-/** A count and type OIDs, with which Parse and ParameterDescription end. */
-export function typesAt(body: string, from: number): readonly number[] {
-  const types: number[] = [];
-  for (let at = from + 2; at + 4 <= body.length; at += 4) types.push(uint32At(body, at));
-  return types;
 }

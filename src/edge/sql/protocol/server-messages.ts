@@ -2,8 +2,9 @@
  * Scans PostgreSQL's responses for messages that the gate must not forward as they are, and for signs of a commit. Errors and notices are
  * recognized by SQLSTATE and routine, because their texts follow `lc_messages`.
  */
-import { staleMark } from "../handover/stale-statement.ts";
+
 import { code, MessageCutter, type MessageTap, typeSet } from "./message-cutter.ts";
+import { staleMark } from "./stale-statement.ts";
 
 /** What one chunk contains. A position is where an error begins in the chunk, and is negative if it began in an earlier one. */
 export interface ScanResult {
