@@ -6,7 +6,8 @@
  *     one before it is six times the longest.
  * FIT-2. A delay counts at once, but for those of an agent's first ten seconds. It is forgotten when the hour in which it happened is three
  *     days old.
- * FIT-3. Without a whole hour of measurements the lease is as long as that of `balanced`, and it is never longer.
+ * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never longer. For the rest of the
+ *     first hour it is at least `shortestEarlyMs`.
  * FIT-4. It is never shorter than `shortestFittedMs`, however punctual the host was: a first long stall shows itself by nothing.
  */
 import { describeSpan } from "../model/primitives/describe.ts";
@@ -34,6 +35,9 @@ export interface Fit {
 }
 
 const hourMs: SpanMs = 3_600_000;
+const warmUpMs: SpanMs = 600_000;
+/** A promotion between distant regions adds about 1.3 s, so writes can resume within 4 s. */
+const shortestEarlyMs: SpanMs = 2600;
 const hoursKept = 72;
 /** More: a shorter delay lengthens the lease. */
 const margin = 4;
@@ -56,10 +60,10 @@ export function withDelay(delays: Delays, at: InstantMs, delayMs: SpanMs): Delay
   return delays.longestMs < delayMs ? { ...delays, longestMs: delayMs } : delays;
 }
 
-export function fit({ hours, longestMs }: Delays): Fit {
+export function fit({ hours, longestMs, since }: Delays, at: InstantMs): Fit {
   const { fast, balanced, fitted } = leaseProfiles;
-  if (hours.length === 0)
-    return { leaseMs: fitted.leaseMs, because: "delays are measured for an hour first" };
+  if (hours.length === 0 && at < since + warmUpMs)
+    return { leaseMs: fitted.leaseMs, because: "delays are measured for ten minutes first" };
   const worstMs = Math.max(longestMs, ...hours);
   const latelyMs = Math.max(longestMs, hours.at(-1) ?? 0);
   const shortest = fast.freezeMs - fast.renewMs;
@@ -68,6 +72,11 @@ export function fit({ hours, longestMs }: Delays): Fit {
   const neededMs = Math.max(margin * worstMs, marginLately * latelyMs);
   const share = Math.max(0, neededMs - shortest) / (longest - shortest);
   const { leaseMs } = fittedTo(fast.leaseMs + share * (fitted.leaseMs - fast.leaseMs));
+  if (hours.length === 0)
+    return {
+      leaseMs: Math.max(shortestEarlyMs, Math.ceil(leaseMs)),
+      because: `no renewal was late by more than ${describeSpan(Math.ceil(longestMs))} so far in the first hour`,
+    };
   const isLately = margin * worstMs < marginLately * latelyMs;
   const ran = isLately ? Math.min(hours.length, 2) : hours.length;
   return {

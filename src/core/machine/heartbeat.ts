@@ -175,7 +175,7 @@ function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
     topology: turn.state.topology.digest,
     holding,
     ...(Object.keys(asks).length > 0 && { asks }),
-    ...(turn.state.delays && { fit: fit(turn.state.delays).because }),
+    ...(turn.state.delays && { fit: fit(turn.state.delays, turn.at).because }),
   };
 }
 

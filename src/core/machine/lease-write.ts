@@ -53,7 +53,7 @@ function lengthFor(turn: Transition, { lease, tenure }: DataStoreDraft, phase: L
   const before = lease?.record;
   if (delays === undefined) return namedMs(before, phase, topology.profile, turn.at - startedAt);
   const since = Math.max(startedAt, tenure ? confirmedAt(tenure) : startedAt);
-  return namedFittedMs(before, phase, topology.profile, fit(delays).leaseMs, turn.at - since);
+  return namedFittedMs(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
 }
 
 /** VOTER-2, VOTER-3. */

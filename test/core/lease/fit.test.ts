@@ -2,15 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type Delays, delaysFrom, fit, keptFrom, withDelay } from "../../../src/core/lease/fit.ts";
+import { type Delays, delaysFrom, fit as fitAt, keptFrom, withDelay } from "../../../src/core/lease/fit.ts";
 import { holderDeadlines, inForce, namedFittedMs } from "../../../src/core/lease/lease.ts";
 import { fittedTo, leaseProfiles, shortestFittedMs } from "../../../src/core/model/profile.ts";
 
 const { balanced, fitted } = leaseProfiles;
 const hour = 3_600_000;
+const fit = (delays: Delays) => fitAt(delays, delays.since);
 const after = (...hours: number[]): Delays => ({ hours, longestMs: 0, since: 0 });
 
-test("FIT-3: without a whole hour of measurements the lease is that of balanced", () => {
+test("FIT-3: the lease shortens after ten punctual minutes, and again after an hour", () => {
+  const leaseAt = (at: number, delayMs: number) =>
+    fitAt(withDelay(delaysFrom(undefined, 0), 1, delayMs), at).leaseMs;
+  assert.deepEqual([leaseAt(599_999, 200), leaseAt(600_000, 200), leaseAt(600_000, 420)], [5000, 2600, 5000]);
   assert.equal(fit(delaysFrom(undefined, 5)).leaseMs, balanced.leaseMs);
   assert.equal(fit(withDelay(delaysFrom(undefined, 0), hour, 1)).leaseMs, shortestFittedMs);
 });
