@@ -46,7 +46,7 @@ if (diskRate > 0 && !canThrottle) refuse("this system has no blkio controller: p
 const fifthMb = Math.ceil(dataMb / 5);
 const pagesPerMb = 128;
 const dataStore = "orders-db";
-const stepWithinMs = 900_000;
+const stepWithinMs = 1_800_000;
 
 function configure(written: string, file: string): string {
   const documents = parseAllDocuments(written);
@@ -57,12 +57,13 @@ function configure(written: string, file: string): string {
     places: [{ name: "shared", to: { folder: { region: regionNames[0], path } } }],
   });
   store?.setIn(["spec", "settings"], {
-    shared_buffers: `${Math.ceil(1.25 * fifthMb)}MB`,
+    shared_buffers: `${Math.ceil(1.4 * fifthMb)}MB`,
     max_wal_size: `${fifthMb}MB`,
     // The default, at the default size.
     wal_keep_size: `${Math.ceil(dataMb / 40)}MB`,
     wal_level: "logical",
   });
+  store?.setIn(["spec", "hba"], ["host orders cdc samehost scram-sha-256"]);
   const text = documents.join("");
   writeFileSync(file, text);
   return text;
@@ -199,7 +200,8 @@ async function switchover() {
     "-o",
     "publication_names=feed",
   ];
-  const consumer = spawn("pg_recvlogical", ["-d", edgeUrl(primary), ...options], { stdio: "ignore" });
+  const url = Object.assign(new URL(edgeUrl(primary)), { username: "cdc", password: "cdc" });
+  const consumer = spawn("pg_recvlogical", ["-d", url.href, ...options], { stdio: "ignore" });
   const hasSlot = async (condition: string, member: Member) =>
     (await sql(
       `select count(*) from pg_replication_slots where slot_name = 'feed' and ${condition}`,
@@ -208,7 +210,8 @@ async function switchover() {
   try {
     await waitFor(async () => (await hasSlot("active", primary)) && hasSlot("not temporary", standby));
     await sql("checkpoint");
-    for (let page = 0; page < fifthMb * pagesPerMb; page += 8192)
+    // The background writer cleans some of them.
+    for (let page = 0; page < 1.15 * fifthMb * pagesPerMb; page += 8192)
       await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
     await untilReplayed();
     const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
@@ -234,7 +237,8 @@ try {
   await waitFor(() => agentLog(primary).includes("restored on trial"));
   await sql(`create table ticks (id int primary key); grant all on ticks to app; create table bulk (pad text);
     create table filler (n int, pad text) with (fillfactor = 10, autovacuum_enabled = off);
-    create extension pg_buffercache; create publication feed for table ticks; alter role app replication`);
+    create extension pg_buffercache; create publication feed for table ticks;
+    create role cdc login replication password 'cdc'; grant connect on database orders to cdc`);
   for (let loadedMb = 0; loadedMb < dataMb; loadedMb += 128)
     await sql(`insert into filler select 0, repeat('x', 400) from generate_series(1, ${128 * pagesPerMb})`);
   await sql("checkpoint");
