@@ -61,9 +61,13 @@ function isLossy(link: LinkHealth): boolean {
 }
 
 /** The round trip, plus `badLinkMs` if the link is bad. null: it can carry no second path. */
-export function linkCostMs({ roundTripsMs, unanswered, penalty }: LinkHealth): SpanMs | null {
+export function linkCostMs(link: LinkHealth): SpanMs | null {
+  const { roundTripsMs, unanswered, penalty } = link;
   if (roundTripsMs.length === 0 || unreliableAfterProbes <= unanswered) return null;
-  return Math.round(Math.min(...roundTripsMs)) + (penalty === 0 ? 0 : badLinkMs);
+  // Far stricter than `isLossy`: all links of an overloaded edge look nearly lossy, and a detour would only add load.
+  const limitMs = lateAfterMs(link);
+  const isClean = penalty === 0 && roundTripsMs.filter((ms) => limitMs < ms).length <= windowProbes / 20;
+  return Math.round(Math.min(...roundTripsMs)) + (isClean ? 0 : badLinkMs);
 }
 
 export interface PeerEdge {

@@ -54,6 +54,8 @@ test("a lossy second path is better than a cut link, but not than a lossy one", 
   const reaches = { west: linkCostMs(lossy)! };
   assert.deepEqual(pathsWith(silentFor(30), reaches).detours, { west: [east] });
   assert.deepEqual(pathsWith(lossy, reaches).detours, {});
+  const nearlyLossy = probed(good, 100, (at) => (at % 7 ? 70 : 240));
+  assert.deepEqual(pathsWith(lossy, { west: linkCostMs(nearlyLossy)! }).detours, {});
 });
 
 test("a second path stays within the sovereignty of data stores, services and requests (SAFE-14)", () => {
