@@ -12,6 +12,7 @@ import { type Runs, startRuns } from "../features/plans/controller.ts";
 import { briefOf } from "../features/plans/decisions/run-view.ts";
 import { startDailyChecks } from "../features/plans/diagnostics.ts";
 import { createMeasurements } from "../features/plans/measurements.ts";
+import { createStandbyWatch } from "../features/plans/standby-demand.ts";
 import { whyNoDrain } from "../features/traffic-orders/drains.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { Guard } from "./api/access.ts";
@@ -57,12 +58,13 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   });
   const { expand } = plans;
   const losses = createLossWatch(topology, parts.clock);
+  const standbys = createStandbyWatch(topology, parts.clock, view);
   const shared = { region, boot, state, view, ordering, measurements, expand, digest: parts.digest };
   const runs: Runs | null = parts.plans
     ? startRuns(runtime, {
         ...shared,
         ...parts.plans,
-        due: () => losses(state()),
+        due: () => [...losses(state()), ...standbys()],
         whyNoDrain: (name, order) => whyNoDrain(state(), name, order),
       })
     : null;

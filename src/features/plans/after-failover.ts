@@ -18,6 +18,8 @@ export interface DuePlan {
   readonly incident: string;
   /** One that has begun since then is for this loss. */
   readonly since: WallMs;
+  /** Absent: the failover `incident`. */
+  readonly why?: string;
 }
 
 /** An agent that has heard nothing for so long may have missed a planned change among several, and leaves it to the others. */
@@ -76,7 +78,7 @@ export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueO
   /** Losses after which a plan has begun. An incident may stay known for longer than the runs are kept. */
   const settled = new Set<string>();
   return async () => {
-    for (const { plan, incident, since } of due()) {
+    for (const { plan, incident, since, why = `the failover ${incident}` } of due()) {
       const loss = `${plan} ${incident}`;
       if (settled.has(loss)) continue;
       const runs = all().filter((run) => run.plan === plan);
@@ -85,7 +87,7 @@ export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueO
         settled.add(loss);
         continue;
       }
-      const body = { plan, now: "unplanned", by: "holdfast", why: `the failover ${incident}` } as const;
+      const body = { plan, now: "unplanned", by: "holdfast", why } as const;
       const outcome = await start(loss, body, clock.timeout(storeTimeoutMs));
       if (outcome.kind !== "taken") continue;
       settled.add(loss);

@@ -1,0 +1,71 @@
+/** When traffic needs a standby region, its plan becomes due once. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import type { Topology } from "../../../src/core/model/topology.ts";
+import { createStandbyWatch } from "../../../src/features/plans/standby-demand.ts";
+
+interface Situation {
+  readonly seconds?: number;
+  readonly down?: readonly string[];
+  readonly drain?: { readonly service: string | null; readonly version?: string };
+  readonly primary?: string;
+  readonly fails?: boolean;
+}
+
+/** The plans that become due, for a service in the active region west and the standby north. */
+function play(situations: readonly Situation[], mode = "auto"): readonly string[] {
+  const allow = ["west", "north"];
+  const topology = {
+    mode,
+    regions: [
+      { name: "west", role: "active" },
+      { name: "north", role: "standby", standby: { mode: "warm", plan: "scale" } },
+    ],
+    services: [
+      { name: "web", allow, dataStores: ["db"], endpoints: allow.map((region) => ({ region, weight: 1 })) },
+    ],
+    dataStores: [],
+    edges: [],
+    plans: [{ name: "scale", about: "", steps: [] }],
+  } as unknown as Topology;
+  let now = 0;
+  let view: unknown;
+  const watch = createStandbyWatch(topology, { now: () => now, wall: () => now }, () => view as StatusView);
+  const due = new Map<string, string>();
+  for (const { seconds = 20, down = [], drain, primary = "west", fails } of situations) {
+    view = {
+      routing: {},
+      regions: [{ name: "west", drains: drain && [drain] }],
+      services: [{ name: "web", down: down.map((region) => ({ region })) }],
+      dataStores: [{ name: "db", primary: { region: primary } }],
+      traffic: { failing: fails ? [{ service: "web" }] : [] },
+    };
+    for (const end = now + 1000 * seconds; now < end; now += 1000)
+      for (const { incident, plan } of watch()) due.set(incident, plan);
+  }
+  return [...due.values()];
+}
+
+test("a lost, drained or failing active region starts the standby, and so does a primary there", () => {
+  const needs = [
+    { down: ["west"] },
+    { drain: { service: "web" } },
+    { down: ["north"], fails: true },
+    { primary: "north" },
+  ];
+  for (const need of needs) assert.deepEqual(play([{}, need]), ["scale"]);
+  assert.deepEqual(play([{}, { down: ["west"] }, {}, { down: ["west"] }]), ["scale", "scale"]);
+});
+
+test("a short restart, a canary, another service, a new agent and mode advise start nothing", () => {
+  const calm = [
+    { down: ["west"], seconds: 2 },
+    { drain: { service: "web", version: "2" } },
+    { drain: { service: "blog" } },
+    { down: ["north"] },
+  ];
+  for (const situation of calm) assert.deepEqual(play([{}, situation, {}]), []);
+  assert.deepEqual(play([{ down: ["west"] }]), []);
+  assert.deepEqual(play([{}, { down: ["west"] }], "advise"), []);
+});
