@@ -144,7 +144,7 @@ export const postMortems: readonly Round[] = [
   }),
 ];
 
-/** The tenth post-mortem. It needs a deployment of its own, because only one region is evacuated at a time. */
+/** The tenth post-mortem. It needs a deployment of its own, because a service leaves only one region in each hold-down. */
 export const cutLink: readonly Round[] = [
   alone("cloudflare-2020", 25, async ({ lab, forMs }) => {
     const region = primaryRegionOf(lab).name;

@@ -312,7 +312,8 @@ export function startAgent(options: AgentOptions): Agent {
   for (const [name, unit] of parts.members) addMember(name, unit);
   const probing = startProbing({
     services: topology.services,
-    everyMs: Math.max(500, paceMs),
+    everyMs: 500,
+    calmEveryMs: 1000,
     prober: parts.prober,
     clock: parts.clock,
     tell: controller.tell,

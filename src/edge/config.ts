@@ -63,7 +63,7 @@ const tcpTls = z.strictObject({
 const http2 = z.strictObject({
   tls: z.boolean().default(true),
   cleartext: z.boolean().default(false),
-  streamsMax: z.number().int().positive().default(100),
+  streamsMax: z.number().int().positive().default(1000),
   resetBurst: z.number().int().positive().default(200),
   resetsPerSecond: z.number().int().positive().default(33),
 });

@@ -18,8 +18,8 @@ export interface DependencySample extends Sample {
 }
 
 export interface Prober {
-  /** Sends GET `url`; the sample is ok if the status is 200 to 299 in time. With `group`: if any of its instances is healthy. */
-  http(url: string, timeoutMs: SpanMs, group?: RegionalGroup): Promise<Sample>;
+  /** Sends GET `url`; the sample is ok if the status is 200 to 399 in time. With `group`: if any instance is healthy, at `path` or its own. */
+  http(url: string, timeoutMs: SpanMs, group?: RegionalGroup, path?: string): Promise<Sample>;
   /** Runs all steps in order through the edge at `base`. With `group`: at a healthy one of its instances. */
   journey(
     base: string,

@@ -8,8 +8,11 @@ import { isIP } from "node:net";
 import type { EdgeName, RegionName, ServiceName } from "../../core/model/id.ts";
 import type { Target } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
+import { type HttpRoute, type Routed, routesInOrder } from "../../core/model/traffic/routes.ts";
 import { answerWithinMs } from "../../core/model/traffic/rules.ts";
+import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { localHost } from "../../host/network/nat.ts";
 
 export interface HaproxyLayout {
@@ -23,8 +26,8 @@ export interface HaproxyLayout {
   readonly services: readonly ServiceLayout[];
 }
 
-export interface ServiceLayout {
-  readonly name: ServiceName;
+export interface ServiceLayout extends Routed {
+  readonly checks?: Pick<CheckRules, "path" | "timeoutMs">;
   /** Every target that a table of this topology may name, each with its own slot. */
   readonly targets: readonly Target[];
   /** How long a silent server is asked, and how long an answer may take to begin. */
@@ -100,7 +103,7 @@ frontend http
   bind ${localHost(layout.bind.host)}:${layout.bind.port}
   option forwardfor
   unique-id-format %[uuid()]
-  http-request set-var(txn.service) ${serviceExpression(layout)}
+  ${serviceRules(layout).join("\n  ")}
   http-request set-var(txn.mode) var(txn.service),map(${map},off)
   http-request set-var(txn.id) req.hdr(x-request-id)
   http-request set-var(txn.id) unique-id unless { var(txn.id) -m reg ^[A-Za-z0-9._~:/+=-]{8,128}$ }
@@ -134,10 +137,10 @@ const fall = 3;
 const fastEveryMs = 50;
 const everyMinMs = 500;
 
-/** So that a silent server is down after `tryTimeoutMs`. Where checks are rarer it takes longer: a healthy one gets no less time. */
-function checkWithinMs({ tryTimeoutMs }: ServiceLayout): number {
+/** A server that is marked down loses its requests, so that must not happen before `tryTimeoutMs` either. */
+function checkWithinMs({ tryTimeoutMs, checks }: ServiceLayout): number {
   const leftMs = tryTimeoutMs - everyMinMs - (fall - 1) * fastEveryMs;
-  return Math.max(250, Math.floor(leftMs / fall));
+  return Math.floor(Math.max(checks?.timeoutMs ?? healthTimeoutMs, leftMs / fall));
 }
 
 function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
@@ -147,7 +150,7 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   const cut = " on-marked-down shutdown-sessions";
   // HAProxy skips a rule whose server is down. After three draws, the first instance of the region that is up gets the request.
   const draw = `  use-server %[rand(${drawsMax}),regsub(^,lot/${service.name}/),map(${mapPathOf(layout)},none)] if TRUE\n`;
-  const health = service.targets[0]?.healthPath ?? "/";
+  const health = (service.checks?.path ?? service.targets[0]?.healthPath ?? "/").replace(/[#'"\\]/g, "\\$&");
   const first = `str(first/${service.name}),map(${mapPathOf(layout)},none)`;
   return `backend ${backendOf(service.name)}
   timeout server ${Math.ceil(answerWithinMs(service))}ms
@@ -158,6 +161,9 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   default-server check inter ${checkEveryMs(layout)}ms fastinter ${fastEveryMs}ms fall ${fall} rise 2${hasInstances ? "" : cut} disabled
   retry-on conn-failure empty-response 502 504
   http-request set-var(txn.first) ${first}
+  # A check that fails everywhere is ignored, and requests go to the table's first target.
+  http-request set-var(txn.first) str(fallback/${service.name}),map(${mapPathOf(layout)},none) if { nbsrv eq 0 }
+  force-persist if { nbsrv eq 0 }
 ${hasInstances ? draw.repeat(3) : ""}${slots.map((slot) => `  use-server ${slot.server} if { var(txn.first) -m str ${groupOf(slot)} }`).join("\n")}
 ${[...new Set(slots.map(regionRule))].join("\n")}
 ${slots.map((slot) => `  server ${slot.server} ${placeText(slot)}${hasInstances && !slot.source ? cut : ""}`).join("\n")}
@@ -207,15 +213,36 @@ function placeText({ target, source }: Slot): string {
 }
 
 /**
- * The same rule as in `core/traffic/service`: a single service gets everything; otherwise the first label of the host decides,
- * or else that of the path. The map has an entry for each service. Rules in the configuration would not do: a line holds 64
- * words, and a thousand rules would be checked one after another.
+ * The same rules as in `core/traffic/service`. Names are looked up in the map, because a thousand rules would be checked one after
+ * another; only routes have a rule each.
  */
-function serviceExpression(layout: HaproxyLayout): string {
+function serviceRules(layout: HaproxyLayout): readonly string[] {
+  const set = "http-request set-var(txn.service)";
   const [only, ...others] = layout.services;
-  if (only && others.length === 0) return `str(service/${only.name})`;
-  return `req.hdr(host),field(1,:),field(1,.),lower,regsub(^,service/)
-  http-request set-var(txn.service) path,field(2,/),regsub(^,service/) unless { var(txn.service),map(${mapPathOf(layout)}) -m found }`;
+  if (only && !only.routes && others.length === 0) return [`${set} str(service/${only.name})`];
+  const isOpen = "!{ var(txn.service) -m found }";
+  const byName = (name: string) =>
+    `${set} ${name},regsub(^,service/) if ${isOpen} { ${name},regsub(^,service/),map(${mapPathOf(layout)}) -m found } !{ ${name},regsub(^,routed/),map(${mapPathOf(layout)}) -m found }`;
+  const routes = routesInOrder(layout.services);
+  const byRoutes = (isExact: boolean) =>
+    routes
+      .filter(({ host = "*" }) => host.startsWith("*") !== isExact)
+      .map((route) => `${set} str(service/${route.service}) if ${isOpen}${conditionOf(route)}`);
+  return [
+    "http-request set-var(txn.host) req.hdr(host),field(1,:),lower,rtrim(.)",
+    ...byRoutes(true),
+    byName("var(txn.host)"),
+    ...byRoutes(false),
+    byName("var(txn.host),field(1,.)"),
+    byName("path,field(2,/)"),
+    `${set} str(service/) if ${isOpen}`,
+  ];
+}
+
+function conditionOf({ host, prefix }: HttpRoute): string {
+  const ofPath = prefix === "" ? "" : ` { path,concat(/) -m beg ${prefix}/ }`;
+  if (host === undefined) return ofPath;
+  return ` { var(txn.host) -m ${host.startsWith("*") ? `end ${host.slice(1)}` : `str ${host}`} }${ofPath}`;
 }
 
 function problem(code: string): string {

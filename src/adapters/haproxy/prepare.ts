@@ -13,9 +13,11 @@ export function layoutFor(topology: Topology, router: ForeignRouter): HaproxyLay
     region: router.region,
     bind: router.http,
     folder: router.stateDir,
-    services: topology.services.map(({ name, endpoints, allow, rules }) => ({
+    services: topology.services.map(({ name, endpoints, allow, rules, routes, traffic }) => ({
       name,
       targets: endpoints.filter(({ region }) => allow.includes(region)),
+      ...(routes && { routes }),
+      ...(traffic?.checks && { checks: traffic.checks }),
       tryTimeoutMs: rules.tryTimeoutMs,
       ...(rules.answerTimeoutMs !== undefined && { answerTimeoutMs: rules.answerTimeoutMs }),
     })),

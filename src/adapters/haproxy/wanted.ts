@@ -41,6 +41,7 @@ export function wantedBy(
     ["digest", table.digest],
   ]);
   for (const { name } of layout.services) entries.set(`service/${name}`, "off");
+  for (const { name, routes } of layout.services) if (routes) entries.set(`routed/${name}`, "yes");
   for (const [name, service] of Object.entries(table.services)) {
     const own = all.filter(({ backend }) => backend === backendOf(name));
     if (own.length === 0) return `this HAProxy is not configured for the service ${name}`;
@@ -61,6 +62,7 @@ export function wantedBy(
     // With `none` HAProxy chooses by weight.
     const takesAll = first !== undefined && first.keeps === undefined;
     entries.set(`first/${name}`, takesAll ? groupOf(slotsFor(first)[0] as Slot) : "none");
+    entries.set(`fallback/${name}`, first ? groupOf(slotsFor(first)[0] as Slot) : "none");
     const lots = takesAll ? lotsOf(assigned.get(first) ?? new Map()) : [];
     for (const [lot, server] of lots.entries()) entries.set(`lot/${name}/${lot}`, server);
   }

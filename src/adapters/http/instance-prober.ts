@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { connect, type IncomingHttpHeaders } from "node:http2";
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
+import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import { groupKey, type Instance, type RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import { healthMethod, healthRequest, whyNotServing } from "../../host/instances/grpc-health.ts";
@@ -35,13 +36,13 @@ export class InstanceProber {
   }
 
   /** Empty: an instance is healthy. Normally it costs one request, to the instance that passed last. Never rejects. */
-  async problemOf(group: RegionalGroup, timeoutMs: SpanMs): Promise<string> {
+  async problemOf(group: RegionalGroup, timeoutMs: SpanMs, path?: string): Promise<string> {
     const probe = new AbortController();
     this.#probes.add(probe);
     const timer = setTimeout(() => probe.abort(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     const aborted = once(probe.signal, "abort").then(() => (probe.signal.reason as Error).message);
     try {
-      return await Promise.race([this.#search(group, timeoutMs, probe.signal), aborted]);
+      return await Promise.race([this.#search(group, timeoutMs, probe.signal, path), aborted]);
     } finally {
       clearTimeout(timer);
       probe.abort();
@@ -61,14 +62,20 @@ export class InstanceProber {
     await this.#discovery.close();
   }
 
-  async #search(group: RegionalGroup, timeoutMs: SpanMs, signal: AbortSignal): Promise<string> {
+  async #search(
+    group: RegionalGroup,
+    timeoutMs: SpanMs,
+    signal: AbortSignal,
+    path?: string,
+  ): Promise<string> {
     const { instances, problem, isUnlisted } = await this.#discovery.findSoon(group, timeoutMs);
     // The routing table is published last in a rollout. Until then only the region's own agent can judge the instances.
     if (isUnlisted) return "";
     if (!instances?.length) return `no instance is known: ${problem || "it has no DNS records"}`;
     const key = groupKey(group);
     let failure = "";
-    const check = async (instance: Instance): Promise<void> => {
+    const check = async (found: Instance): Promise<void> => {
+      const instance = { ...found, healthPath: path ?? found.healthPath };
       const why = await this.#check(group, instance, signal).catch((error) =>
         sayWhyOfService(error, timeoutMs),
       );
@@ -122,7 +129,7 @@ function passesWithin(check: Promise<void>, withinMs: SpanMs): Promise<boolean> 
 }
 
 function whyUnhealthy(status = 0): string {
-  return 200 <= status && status <= 299 ? "" : `status ${status}, expected 200 to 299`;
+  return isHealthyStatus(status) ? "" : `status ${status}, expected 200 to 399`;
 }
 
 function checkHttp2(

@@ -7,6 +7,7 @@ import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { JourneyStep } from "../../core/model/topology.ts";
+import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { dialInstance, hostFieldOf } from "../../host/instances/instance-dialer.ts";
 import { sayWhyOfService, trustFor } from "../../host/network/certificate-authorities.ts";
@@ -24,7 +25,6 @@ const bodyBytesMax = 1024 * 1024;
 
 /** What frameworks answer although the service is well. */
 function likelyMend(status: number, url: string): string {
-  if (300 <= status && status < 400) return " (health checks follow no redirect: exempt this path from it)";
   if (status === 404) return " (name the service's health path in healthPath of its endpoints)";
   if (status === 401) return " (health checks do not log in: exempt this path)";
   if (status === 400 || status === 403 || status === 421)
@@ -50,13 +50,15 @@ export class HttpProber implements Prober {
     this.#instances = new InstanceProber(vantage);
   }
 
-  async http(url: string, timeoutMs: SpanMs, group?: RegionalGroup): Promise<Sample> {
+  async http(url: string, timeoutMs: SpanMs, group?: RegionalGroup, path?: string): Promise<Sample> {
     const began = performance.now();
-    const problem = await (group ? this.#instances.problemOf(group, timeoutMs) : this.#look(url, timeoutMs));
+    const problem = await (group
+      ? this.#instances.problemOf(group, timeoutMs, path)
+      : this.#look(url, timeoutMs));
     return { ok: problem === "", tookMs: performance.now() - began, problem };
   }
 
-  /** Empty: the whole answer arrived in time, with a status of 200 to 299. Never rejects. */
+  /** Empty: the whole answer arrived in time, with a status of 200 to 399. Never rejects. */
   #look(url: string, timeoutMs: SpanMs): Promise<string> {
     return new Promise((resolve) => {
       let looking: ClientRequest | null = null;
@@ -72,8 +74,8 @@ export class HttpProber implements Prober {
         const get = url.startsWith("https:") ? getByTls : getPlain;
         looking = get(url, { agent: false, ...trustFor(url) }, (answer) => {
           const { statusCode = 0 } = answer;
-          if (statusCode < 200 || 299 < statusCode)
-            return end(`status ${statusCode}, expected 200 to 299${likelyMend(statusCode, url)}`);
+          if (!isHealthyStatus(statusCode))
+            return end(`status ${statusCode}, expected 200 to 399${likelyMend(statusCode, url)}`);
           let left = bodyBytesMax;
           answer.on("data", (part: Buffer) => {
             left -= part.length;

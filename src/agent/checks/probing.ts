@@ -1,8 +1,8 @@
 /**
  * Probes the health of all services from one vantage point, and passes changes to the machine.
  *
- * - Targets with the same address and path count as one place, which is probed once for all of them.
- * - Up to a hundred places are probed every `everyMs`. With more, unchanged places are probed less often, so that thousands of services cost
+ * - Targets with the same address, path and timeout count as one place, which is probed once for all of them.
+ * - Up to a hundred places are probed every `calmEveryMs`. With more, unchanged places are probed less often, so that thousands of services cost
  *   no more than a hundred. A place that has just changed keeps the short interval.
  * - Changes seldom come alone. After one, other places of the region are probed at once, and more of them after each further change. So the
  *   loss of a region is visible after a few rounds, with any number of services.
@@ -11,6 +11,7 @@ import type { AgentEventBody } from "../../core/machine/event.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service } from "../../core/model/topology.ts";
+import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { groupKey } from "../../core/model/traffic/instances.ts";
 import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -18,8 +19,9 @@ import type { Prober } from "../../ports/prober.ts";
 
 export interface ProbingOptions {
   readonly services: readonly Service[];
-  /** Pause between two probes of a place, if there are few places. */
+  /** Pause between two probes of a place whose health is changing, and of any other if there are few. Absent: the same. */
   readonly everyMs: SpanMs;
+  readonly calmEveryMs?: SpanMs;
   readonly prober: Pick<Prober, "http">;
   readonly clock: Pick<Clock, "now" | "after">;
   readonly tell: (event: AgentEventBody) => void;
@@ -51,6 +53,9 @@ interface Place {
   readonly url: string;
   /** Absent: `url` is its only instance. */
   readonly group: Endpoint | undefined;
+  /** Of `checks`. Absent: the health path of each instance. */
+  readonly path: string | undefined;
+  readonly timeoutMs: SpanMs;
   readonly region: RegionName;
   /** `service/region` */
   readonly targets: readonly string[];
@@ -63,10 +68,10 @@ interface Place {
 
 /** Resolves when the signal has aborted and all probes have ended. */
 export async function startProbing(options: ProbingOptions): Promise<void> {
-  const { everyMs, prober, clock, tell, problems, signal } = options;
+  const { everyMs, calmEveryMs = everyMs, prober, clock, tell, problems, signal } = options;
   const startedAt = clock.now();
   const places = placesOf(options.services);
-  const settledMs = Math.max(everyMs, (places.length / looksPerSecond) * 1000);
+  const settledMs = Math.max(calmEveryMs, (places.length / looksPerSecond) * 1000);
   const firstTourMs = (places.length / burstPerSecond) * 1000;
   const scanEveryMs = places.length <= togetherMax ? 0 : stepMs;
   const underWay = new Set<Promise<void>>();
@@ -110,8 +115,8 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
   const look = async (place: Place, beganAt: InstantMs): Promise<void> => {
     const before = place.window;
     place.isUnderWay = true;
-    const timeoutMs = Math.max(500, everyMs) * (place.group?.relays ? relayedFactor : 1);
-    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs, place.group);
+    const timeoutMs = place.timeoutMs * (place.group?.relays ? relayedFactor : 1);
+    const { ok, tookMs, problem } = await prober.http(place.url, timeoutMs, place.group, place.path);
     place.isUnderWay = false;
     if (signal.aborted) return;
     if (!ok && timeoutMs + lateMs < tookMs) {
@@ -173,16 +178,22 @@ function isTurn({ failures }: Window, ok: boolean): boolean {
 }
 
 function placesOf(services: readonly Service[]): Place[] {
-  const found = new Map<string, Pick<Place, "url" | "region" | "group"> & { targets: string[] }>();
-  for (const { name, endpoints } of services)
+  const found = new Map<
+    string,
+    Pick<Place, "url" | "region" | "group" | "path" | "timeoutMs"> & { targets: string[] }
+  >();
+  for (const { name, endpoints, traffic } of services)
     for (const endpoint of endpoints) {
       const { region, protocol, healthService } = endpoint;
-      const url = `${endpoint.url}${endpoint.healthPath}`;
+      const path = traffic?.checks?.path ?? undefined;
+      const timeoutMs = traffic?.checks?.timeoutMs ?? healthTimeoutMs;
+      const url = `${endpoint.url}${path ?? endpoint.healthPath}`;
       const group = endpoint.instances && endpoint;
-      const place = group ? `${protocol} ${healthService} ${groupKey(group)}` : url;
+      const address = group ? `${protocol} ${healthService} ${path} ${groupKey(group)}` : url;
+      const place = `${timeoutMs} ${address}`;
       const known = found.get(place);
       if (known) known.targets.push(`${name}/${region}`);
-      else found.set(place, { url, region, group, targets: [`${name}/${region}`] });
+      else found.set(place, { url, region, group, path, timeoutMs, targets: [`${name}/${region}`] });
     }
   const groups = Math.ceil(found.size / togetherMax);
   return [...found.values()].map((place, index) => ({

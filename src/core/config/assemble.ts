@@ -24,6 +24,7 @@ import { assembleFollowPrimary } from "./fields/follow-primary.ts";
 import { assemblePlace, writtenHost } from "./fields/hosts.ts";
 import { assembleNotifier } from "./fields/notification.ts";
 import { assemblePostgres } from "./fields/postgres.ts";
+import { assembleRoute, withRoutedHost } from "./fields/routes.ts";
 import { assembleTraffic } from "./fields/traffic.ts";
 import type { KindName, SpecOf } from "./language.ts";
 import { assembleGuardrail } from "./plans/guardrail-kind.ts";
@@ -193,6 +194,7 @@ function service(
   const allow = regions.filter((candidate) =>
     mayServe(candidate, spec.sovereignty.regions, spec.sovereignty.jurisdictions),
   );
+  const routes = spec.routes?.map(assembleRoute);
   const traffic = assembleTraffic(spec, spec.sovereignty.requests, (limit) =>
     allow.filter((candidate) => mayServe(candidate, limit.regions, limit.jurisdictions)).map(nameOf),
   );
@@ -203,12 +205,13 @@ function service(
     dataStores: spec.dataStores.filter(isLed),
     allow: allow.map(nameOf),
     demandRps: spec.demand.requestsPerSecond,
+    ...(routes && { routes }),
     ...assembleEndpoints(spec, edges),
     journeys: spec.journeys.map(({ name, every, timeout, steps }) => ({
       name,
       everyMs: every,
       timeoutMs: timerSpan(timeout),
-      steps,
+      steps: steps.map((step) => withRoutedHost(step, routes)),
     })),
     ...(spec.dependsOn && {
       dependencies: spec.dependsOn.map(({ name, url, path, every, timeout }) => ({

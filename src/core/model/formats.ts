@@ -38,6 +38,7 @@ export const formats = {
   "follow-primary": "0.5.0",
   "member-targets": "0.5.0",
   "promotion-wal": "0.5.0",
+  routes: "0.5.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -48,6 +49,7 @@ const ofTables: ReadonlySet<string> = new Set<FormatName>([
   "versions",
   "faults",
   "instances",
+  "routes",
   "hosts",
   "member-targets",
   "singletons",

@@ -6,6 +6,7 @@ import type { WallMs } from "./time.ts";
 import type { Address } from "./topology.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
 import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
+import type { HttpRoute } from "./traffic/routes.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
@@ -89,6 +90,8 @@ export interface ServiceRoute {
   readonly prefer?: Preference;
   /** This and the following fields are absent unless the topology configures them. */
   readonly grpc?: GrpcMethods;
+  /** Absent: requests select the service by its name. */
+  readonly routes?: readonly HttpRoute[];
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
   readonly relayed?: readonly Target[];
   readonly classes?: readonly TrafficClass[];

@@ -11,6 +11,7 @@ import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
 import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
+import type { HttpRoute } from "./traffic/routes.ts";
 import type { ServiceRules } from "./traffic/rules.ts";
 import type { TrafficRules } from "./traffic/traffic.ts";
 
@@ -334,6 +335,8 @@ export interface Service {
   readonly versions?: readonly Endpoint[];
   /** Present only for a gRPC service. */
   readonly grpc?: GrpcMethods;
+  /** Absent: requests select the service by its name. */
+  readonly routes?: readonly HttpRoute[];
   readonly journeys: readonly Journey[];
   readonly dependencies?: readonly Dependency[];
   readonly rules: ServiceRules;

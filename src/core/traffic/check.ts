@@ -1,11 +1,12 @@
-/** Active health checks of an upstream: several equal answers in a row change its health. */
+/** Active health checks of an upstream: several equal results in a row change its health. */
 
 import type { SpanMs } from "../model/time.ts";
+import { healthTimeoutMs } from "../model/traffic/health.ts";
 import type { CheckRules } from "../model/traffic/traffic.ts";
 
 export interface Checked {
   readonly isHealthy: boolean;
-  /** Answers in a row that speak against `isHealthy`. */
+  /** Results in a row that speak against `isHealthy`. */
   readonly against: number;
 }
 
@@ -20,9 +21,9 @@ export const instanceChecks: CheckRules = {
   path: null,
   everyMs: 1000,
   jitter: 0.2,
-  timeoutMs: 2000,
+  timeoutMs: healthTimeoutMs,
   healthyAfter: 1,
-  unhealthyAfter: 2,
+  unhealthyAfter: 3,
 };
 
 export function afterCheck(before: Checked, passed: boolean, rules: CheckRules): Checked {

@@ -280,6 +280,7 @@ function serviceRoute(
     allow: service.allow,
     rules: withLongerHold(service, facts),
     ...(service.traffic && { traffic: service.traffic }),
+    ...(service.routes && { routes: service.routes }),
     ...(service.grpc && { grpc: service.grpc }),
     ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),
     ...degradationOf(places, service, level),

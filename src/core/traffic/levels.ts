@@ -52,10 +52,10 @@ export interface ArrangeRules extends SpillRules {
   readonly regions: BalanceRules["regions"];
 }
 
-/** The default: the first region with a healthy upstream takes all requests. */
+/** The default: the first region takes all requests while half of its upstreams are healthy, so that restarting one of two moves none. */
 export const plainArrangement: ArrangeRules = {
   regions: "local-first",
-  overprovisioning: Number.MAX_VALUE,
+  overprovisioning: 2,
   panicBelow: 0,
 };
 

@@ -95,7 +95,7 @@ function fieldName(name: string): string {
 }
 
 /** `EU.Example.com.:8080` -> `eu.example.com`. */
-function hostName(host: string): string {
+export function hostName(host: string): string {
   return host.toLowerCase().replace(/:\d*$/, "").replace(/\.$/, "");
 }
 

@@ -61,6 +61,7 @@ import {
 import { RequestAccounting } from "./request-accounting.ts";
 import { rememberedUpstream, rememberUpstream } from "./route-cookie.ts";
 import { checkSilence } from "./silent-region.ts";
+import { silenceLimitMs, watchWebSocket } from "./streams.ts";
 import { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import { complainOf } from "./unreadable.ts";
@@ -381,6 +382,7 @@ export class Exchange implements AttemptListener {
     this.#request.call?.body.release();
     this.#answered(attempt, head);
     one?.streams();
+    one?.watch(() => silenceLimitMs(this.#scope));
     this.#responder.onTaken = () => attempt.resume();
     this.#responder.begin(head.status, head.headers, head.contentLength !== null);
   }
@@ -406,6 +408,7 @@ export class Exchange implements AttemptListener {
       const { region, url } = at;
       const ends = { client: this.#responder, headers: head.headers, upstream, first };
       this.#world.webSockets.open(ends, { plan: this.#plan, region, url });
+      watchWebSocket(this.#scope, at, upstream.socket);
     }
   }
 

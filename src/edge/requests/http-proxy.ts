@@ -159,7 +159,8 @@ const unknownService: Problem = {
   status: 404,
   code: "HOLDFAST_UNKNOWN_SERVICE",
   title: "No such service",
-  detail: "Neither the first label of the host nor the first segment of the path names a service.",
+  detail:
+    "No route matches, and neither the first label of the host nor the first segment of the path names a service.",
   retryAfterS: 0,
 };
 

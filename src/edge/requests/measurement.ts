@@ -1,5 +1,6 @@
 /** Measures the first try of one exchange for traffic failover, and sends it to another region if it is chosen for a comparison. */
 import type { Priority } from "../../core/model/traffic/degradation.ts";
+import { hangsAfterMs } from "../../core/traffic/failover/compare.ts";
 import type { OpenSample } from "../../core/traffic/failover/sampler.ts";
 import type { RequestOrigin } from "../../core/traffic/failover/suspicion.ts";
 import { kindOf } from "../../core/traffic/pace.ts";
@@ -14,6 +15,8 @@ export class Measurement {
   readonly #of: ExchangeScope;
   /** The region of the try that is measured; null: there is none, or it has ended. */
   #region: string | null = null;
+  /** Its upstream, also while a canary keeps regions from being compared. */
+  #upstream: Upstream | null = null;
   #since = 0;
   #key: number | null = null;
   #sample: OpenSample | null = null;
@@ -28,11 +31,14 @@ export class Measurement {
   /** Returns the upstream for the first try. `key`: of the affinity. `isBound`: the request has a reason to go to `chosen`. */
   begin(chosen: Upstream, picker: TargetPicker, key: number | null, isBound: boolean): Upstream {
     const { plan, request } = this.#of;
-    // A canary is judged by its plan, and the client sets the pace of an upload.
-    if (plan.versions !== null || isStream(request)) return chosen;
+    // The client sets the pace of an upload.
+    if (isStream(request)) return chosen;
     this.#since = monotonicNow();
-    this.#region = chosen.region;
+    this.#upstream = chosen;
     this.#key = key;
+    // A canary is judged by its plan.
+    if (plan.versions !== null) return chosen;
+    this.#region = chosen.region;
     if (!plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#since)) return chosen;
     // A WebSocket would stay in the other region.
     if (isBound || request.upstream.webSocketKey) return chosen;
@@ -42,7 +48,8 @@ export class Measurement {
     const placement = { region: chosen.region, alternative: other?.region ?? null, isByChance };
     this.#sample = plan.sampler.place(this.#origin(), placement, this.#since);
     this.#region = this.#sample?.region ?? chosen.region;
-    return other?.region === this.#region ? other : chosen;
+    this.#upstream = other?.region === this.#region ? other : chosen;
+    return this.#upstream;
   }
 
   /** The try has had no response for a while. */
@@ -53,7 +60,8 @@ export class Measurement {
   }
 
   responded(status: number): void {
-    this.#end(500 <= status ? "failed" : 400 <= status ? "rejected" : "ok");
+    if (500 <= status) this.#end("failed");
+    else this.#end(400 <= status ? "rejected" : "ok", status === 429);
   }
 
   /** `isDatabases`: the try failed because the primary did. The circuit breaker deals with targets that take no connection. */
@@ -61,26 +69,40 @@ export class Measurement {
     // What is lost on the way to another region may be the fault of the link.
     const isRegions = end.kind === "answered" || this.#region === this.#of.plan.sampler.ownRegion;
     if (isDatabases) this.#end("open");
-    else this.#end(isRegions && end.kind !== "not-sent" ? "failed" : "rejected");
+    else if (isRegions && end.kind !== "not-sent") this.#end("failed");
+    else this.#end("rejected", end.kind !== "not-sent");
   }
 
   /** The exchange is over, perhaps before the try had a result. */
   over(): void {
+    if (this.#upstream === null) return;
     // A client may give up before the edge first looks at a slow try.
     this.late();
-    this.#end("open");
+    const { world, plan } = this.#of;
+    const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
+    this.#end("open", hasHung && !world.outages.touched(plan.route.dataStores, this.#since));
   }
 
-  #end(outcome: OpenSample["outcome"]): void {
+  /** `isUnserved`: see `ResponseTotals`. */
+  #end(outcome: OpenSample["outcome"], isUnserved = false): void {
     const region = this.#region;
-    if (region === null) return;
-    this.#region = null;
+    const upstream = this.#upstream;
+    if (upstream === null) return;
+    this.#region = this.#upstream = null;
     const now = monotonicNow();
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
-    if (outcome === "open") return;
-    const end = { tookMs, isFailed: outcome === "failed", wasOverdue: this.#wasOverdue };
-    this.#of.plan.sampler.tried(region, end, this.#origin, now);
+    if (outcome === "open" && !isUnserved) return;
+    const { plan } = this.#of;
+    const isFailed = outcome === "failed";
+    plan.outliers?.count(upstream, isFailed || isUnserved, this.#key, now);
+    if (region !== null)
+      plan.sampler.tried(
+        region,
+        { tookMs, isFailed, isUnserved, wasOverdue: this.#wasOverdue },
+        this.#origin,
+        now,
+      );
   }
 
   #tookMs(now: number): number {
@@ -95,6 +117,6 @@ export class Measurement {
 
 /** The upstream that would get the requests if the region of `chosen` were drained, if it can take one now. */
 function otherThan(chosen: Upstream, picker: TargetPicker, priority: Priority): Upstream | null {
-  const next = picker.ordered.find(({ region }) => region !== chosen.region);
-  return next !== undefined && !next.isEjected && next.hasRoom(priority) ? next : null;
+  const next = picker.chooseOutside(chosen.region);
+  return next !== null && !next.isEjected && next.hasRoom(priority) ? next : null;
 }

@@ -16,6 +16,7 @@ import { type ExchangeScope, isPlainRead, isStream } from "./exchange-world.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
 import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
+import { silenceLimitMs } from "./streams.ts";
 import { Try } from "./try.ts";
 
 /** EXCHANGE-8. One may have met a service that was just ending, and a second one another. */
@@ -187,6 +188,8 @@ export class Tries {
     if (!attempt.wasSent)
       return hasHadItsTime ? attempt.silence : Math.min(tryTimeoutMs - one.elapsedMs, leftMs);
     if (one.isWrite && !hasHadItsTime) world.writers.suspect(dataStores);
+    // A gRPC stream may wait for its first message without any limit.
+    if (one.request.isCall) one.watch(() => silenceLimitMs(this.#of));
     const patience = one.look({
       mayRepeat: this.#mayRepeat,
       failover: this.#failoverOf(one),

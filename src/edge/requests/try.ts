@@ -12,6 +12,7 @@ import {
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Attempt, type AttemptListener } from "../upstreams/attempt.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
+import type { WatchedStream } from "../upstreams/stream-watch.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import type { UpstreamChannel, UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { HoldQueue } from "./hold-queue.ts";
@@ -50,6 +51,9 @@ export class Try extends Attempt {
   #movedAt = this.since;
   #lookedAt = this.since;
   #silentMs: SpanMs = 0;
+  #watched: WatchedStream | null = null;
+  /** For STREAM-1: a chunk has arrived, or the client has yet to take the last one. */
+  #flow: "quiet" | "moved" | "paused" = "quiet";
 
   constructor(
     plan: ServicePlan,
@@ -99,6 +103,29 @@ export class Try extends Attempt {
   streams(): void {
     this.#isAnswered = true;
     this.#stepAside();
+  }
+
+  /** Ends the try if its instance falls silent (STREAM-1). */
+  watch(limitMs: () => SpanMs): void {
+    if (this.#watched !== null || !this.#isCounted) return;
+    const isActive = () => {
+      const flow = this.#flow;
+      if (flow === "moved") this.#flow = "quiet";
+      return flow !== "quiet";
+    };
+    this.#watched = { isActive, limitMs, close: () => this.cut() };
+    this.at.streams.add(this.#watched);
+  }
+
+  override chunk(bytes: Buffer): boolean {
+    const isTaken = super.chunk(bytes);
+    this.#flow = isTaken ? "moved" : "paused";
+    return isTaken;
+  }
+
+  override resume(): void {
+    this.#flow = "moved";
+    super.resume();
   }
 
   /** From now on the try takes no place that another request could use. */
@@ -200,6 +227,7 @@ export class Try extends Attempt {
     this.#isCounted = false;
     this.#leavePaces();
     this.at.inFlight--;
+    if (this.#watched !== null) this.at.streams.delete(this.#watched);
     if (this.#isAside) this.#stepBack();
     if (!this.#isOverdue) {
       if (this.#isRepeat) this.#plan.repeating--;

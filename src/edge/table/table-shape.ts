@@ -50,6 +50,7 @@ const serviceRoute = z.object({
   targets: z.array(target),
   prefer: z.object({ regions: z.array(z.string()), writesOnly: z.boolean().optional() }).optional(),
   relayed: z.array(target).optional(),
+  routes: z.array(z.object({ host: z.string().optional(), prefix: z.string() })).optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),
   allow: z.array(z.string()),
   rules: z.object({

@@ -118,6 +118,13 @@ export class Attempt implements ResponseReceiver {
     this.#connection?.abandon();
   }
 
+  /** Ends the attempt as if its connection had broken. */
+  cut(): void {
+    if (this.#phase === "over") return;
+    this.failed();
+    this.#connection?.abandon();
+  }
+
   resume(): void {
     this.#connection?.resume();
   }

@@ -1,4 +1,5 @@
 /** Health checks of one upstream, over connections of their own, so that a full pool does not look like a failure. */
+import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { nextCheckIn } from "../../core/traffic/check.ts";
 import { whyNotServing } from "../../host/instances/grpc-health.ts";
@@ -6,6 +7,9 @@ import { valuesOf } from "../clients/fields.ts";
 import { Attempt, type AttemptListener } from "./attempt.ts";
 import { healthRequestOf } from "./health-request.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
+
+/** `failed`: the upstream responded. `silent`: it took the request, and did not respond in time. */
+export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
 
 /** Most checks at once in this process. Others wait for their next turn. */
 const atOnceMax = 64;
@@ -24,7 +28,12 @@ export class HealthCheck {
   }
 
   /** Checks at the interval of `rules` until the next call; null: stops. `isDue`: the first check is made at once. */
-  repeat(rules: CheckRules | null, healthPath: string, tell: (passed: boolean) => void, isDue = false): void {
+  repeat(
+    rules: CheckRules | null,
+    healthPath: string,
+    tell: (result: CheckResult) => void,
+    isDue = false,
+  ): void {
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = null;
     if (rules === null || this.#isClosed) return;
@@ -36,8 +45,8 @@ export class HealthCheck {
     this.#timer = timer;
   }
 
-  async ask(path: string, timeoutMs: number): Promise<boolean> {
-    if (this.#isClosed) return false;
+  async ask(path: string, timeoutMs: number): Promise<CheckResult> {
+    if (this.#isClosed) return "unreachable";
     // One connection for the periodic check, one for the probe of the circuit breaker, one for `/.holdfast/servez`.
     this.#pool ??= new UpstreamPool(this.#address, { connections: 3, pending: 0, countsStreaming: true });
     const target = { region: this.#region, pool: this.#pool };
@@ -59,16 +68,16 @@ export class HealthCheck {
   async #turn(
     rules: CheckRules,
     healthPath: string,
-    tell: (passed: boolean) => void,
+    tell: (result: CheckResult) => void,
     timer: NodeJS.Timeout,
   ): Promise<void> {
     if (atOnce < atOnceMax) {
       atOnce++;
-      const passed = await this.ask(rules.path ?? healthPath, rules.timeoutMs);
+      const result = await this.ask(rules.path ?? healthPath, rules.timeoutMs);
       atOnce--;
       // The rules have changed or the check was closed, so this result no longer counts.
       if (this.#timer !== timer || this.#isClosed) return;
-      tell(passed);
+      tell(result);
     }
     if (this.#timer === timer) this.repeat(rules, healthPath, tell);
   }
@@ -77,17 +86,17 @@ export class HealthCheck {
 function grpcListenerOf(
   service: string,
   timeoutMs: number,
-  tell: (isHealthy: boolean) => void,
+  tell: (result: CheckResult) => void,
 ): AttemptListener {
   let body: Buffer = Buffer.alloc(0);
   let timer: NodeJS.Timeout | undefined;
   const judge = (fields: readonly string[] = []): void => {
     clearTimeout(timer);
-    tell(whyNotServing(service, valuesOf(fields, "grpc-status")[0], body) === "");
+    tell(whyNotServing(service, valuesOf(fields, "grpc-status")[0], body) === "" ? "passed" : "failed");
   };
   return {
     refuses: () => false,
-    ended: () => judge(),
+    ended: (attempt) => tell(attempt.wasSent ? "silent" : "unreachable"),
     whole: (_attempt, { headers }) => judge(headers),
     // An attempt has no time limit once its response streams.
     head: (attempt) => {
@@ -105,11 +114,11 @@ function grpcListenerOf(
   };
 }
 
-function listenerOf(tell: (isHealthy: boolean) => void): AttemptListener {
-  const judge = (status: number): void => tell(200 <= status && status <= 299);
+function listenerOf(tell: (result: CheckResult) => void): AttemptListener {
+  const judge = (status: number): void => tell(isHealthyStatus(status) ? "passed" : "failed");
   return {
     refuses: () => false,
-    ended: () => tell(false),
+    ended: (attempt) => tell(attempt.wasSent ? "silent" : "unreachable"),
     whole: (_attempt, { status }) => judge(status),
     head: (attempt, { status }) => {
       attempt.abandon();
@@ -117,6 +126,6 @@ function listenerOf(tell: (isHealthy: boolean) => void): AttemptListener {
     },
     chunk: () => true,
     finished: () => undefined,
-    broken: () => tell(false),
+    broken: () => tell("failed"),
   };
 }

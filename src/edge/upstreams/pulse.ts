@@ -24,6 +24,8 @@ export class Pulse {
   /** When it last answered, and when it last took a connection. */
   #heardAt: InstantMs = Number.NEGATIVE_INFINITY;
   #reachedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When it last completed an HTTP/2 handshake, which needs no free worker. */
+  #greetedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** Two of its answers, at least a moment apart. */
   #notedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #notedBefore: InstantMs = Number.NEGATIVE_INFINITY;
@@ -47,6 +49,11 @@ export class Pulse {
   /** Whether it has answered since `then`, and has had a moment for others after it. */
   hasLived(then: InstantMs): boolean {
     return then <= this.#notedBefore || (then <= this.#notedAt && this.#notedAt + momentMs <= monotonicNow());
+  }
+
+  /** Whether its process has run since `then`. A frozen one still accepts connections. */
+  hasRunSince(then: InstantMs): boolean {
+    return then <= Math.max(this.#heardAt, this.#greetedAt);
   }
 
   since(then: InstantMs): Waited["target"] {
@@ -74,7 +81,10 @@ export class Pulse {
         ? request
         : { ...request, headers: [...request.headers, "connection", "close"] },
       connected: reached,
-      sent: reached,
+      sent: () => {
+        reached();
+        if (address.protocol) this.#greetedAt = this.#reachedAt;
+      },
       head: () => {
         this.heard();
         this.close();

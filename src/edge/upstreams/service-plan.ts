@@ -1,5 +1,6 @@
 /** The services of the current routing table with their upstreams, their rules, and their load. */
 
+import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -8,9 +9,10 @@ import { RetryLedger } from "../../core/traffic/budget.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
+import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingWorld, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
-import { serviceFor } from "../../core/traffic/service.ts";
+import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -55,6 +57,9 @@ export class ServicePlan {
   #longer: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
   readonly #sampling: SamplingWorld;
   #sampler: TrafficSampler | null = null;
+  /** null: the service never had an endpoint with several instances. */
+  outliers: Outliers<Upstream> | null = null;
+  #upstreams: readonly Upstream[] | null = null;
 
   constructor(name: string, route: ServiceRoute, world: LaneWorld, sampling: SamplingWorld) {
     this.#sampling = sampling;
@@ -114,6 +119,30 @@ export class ServicePlan {
     this.#limited = null;
   }
 
+  get upstreams(): readonly Upstream[] {
+    this.#upstreams ??= this.route.targets.flatMap(
+      (target) => this.#world.upstreams.get(keyOf(target)) ?? [],
+    );
+    return this.#upstreams;
+  }
+
+  /** To be called once the upstreams of a new route exist. The setting `outliers` replaces the comparison of instances. */
+  followUpstreams(): void {
+    this.#upstreams = null;
+    const instances = this.route.traffic?.outliers
+      ? []
+      : this.route.targets.filter((target) => "priority" in target);
+    if (instances.length === 0 && this.outliers === null) return;
+    this.outliers ??= new Outliers((upstream, isEjected) => {
+      upstream.markOutlier(isEjected);
+      if (isEjected) this.#sampler?.instanceEjected();
+    });
+    const endpoints = [...groupBy(instances, ({ region, isTrial }) => `${region} ${isTrial}`).values()];
+    this.outliers.follow(
+      endpoints.map((some) => some.flatMap((one) => this.#world.upstreams.get(keyOf(one)) ?? [])),
+    );
+  }
+
   /** Called when an upstream was ejected or is back. */
   rearrange(): void {
     this.picker.rearrange();
@@ -162,6 +191,10 @@ export class ServicePlans {
   onInstances: (() => void) | null = null;
   #world: LaneWorld | null = null;
   #only: ServicePlan | null = null;
+  /** null: it is compiled for the next request. */
+  #finder: ServiceFinder | null = null;
+  /** Upstreams that have left the table with requests in flight. */
+  readonly #retired = new Map<string, Upstream>();
 
   /** `drainMs`: time for requests in flight to finish in a drained region, or at an upstream that has left the table. */
   constructor(
@@ -202,7 +235,10 @@ export class ServicePlans {
   find(host: string, path: string): ServicePlan | null {
     if (this.#only) return this.#only;
     if (!this.#world) return null;
-    const name = serviceFor(this.#world.table, host, path);
+    this.#finder ??= compileServiceFinder(
+      [...this.all].map(({ name, route }) => ({ name, routes: route.routes })),
+    );
+    const name = this.#finder(host, path);
     return name === null ? null : (this.#plans.get(name) ?? null);
   }
 
@@ -222,6 +258,7 @@ export class ServicePlans {
     for (const [name, route] of Object.entries(table.services)) {
       const plan = this.#plans.get(name);
       if (plan?.declared === route) continue;
+      if (!plan || plan.declared.routes !== route.routes) this.#finder = null;
       const followed = plan ?? this.#add(name, route, this.#world);
       followed.declared = route;
       this.#reroute(followed, plan?.route ?? null, this.#instances.expand(name, route), touched);
@@ -229,10 +266,13 @@ export class ServicePlans {
     for (const [name, plan] of this.#plans) {
       if (Object.hasOwn(table.services, name)) continue;
       this.#plans.delete(name);
+      this.#finder = null;
+      plan.outliers?.follow([]);
       this.#instances.forget(name);
       for (const target of plan.route.targets) this.#leave(keyOf(target), plan, touched);
     }
-    this.#only = this.#plans.size === 1 ? ([...this.#plans.values()][0] as ServicePlan) : null;
+    const [first] = this.all;
+    this.#only = this.#plans.size === 1 && first && !first.route.routes ? first : null;
     for (const key of touched) this.#settle(key, table);
     this.#instances.dropUnused();
   }
@@ -266,6 +306,7 @@ export class ServicePlans {
     plan.follow(route);
     if (before?.targets === route.targets) {
       if (before.traffic !== route.traffic) for (const target of route.targets) touched.add(keyOf(target));
+      plan.followUpstreams();
       return;
     }
     for (const target of before?.targets ?? []) this.#leave(keyOf(target), plan, touched);
@@ -278,9 +319,12 @@ export class ServicePlans {
       const isBeside = ({ region, isTrial }: Target) =>
         region === target.region && isTrial === target.isTrial;
       if (!known && place.upstream.isInstance && before?.targets.some(isBeside)) place.upstream.awaitCheck();
+      // No agent has checked a new version.
+      if (!known && before && target.version !== undefined) place.upstream.awaitCheck();
       place.plans.add(plan);
       touched.add(key);
     }
+    plan.followUpstreams();
   }
 
   #leave(key: string, plan: ServicePlan, touched: Set<string>): void {
@@ -308,6 +352,8 @@ export class ServicePlans {
     // Requests in flight there must end now (SAFE-14). Those that are safe to repeat go to the current targets.
     if (state === "fenced" || state === "forbidden") place.upstream.destroy();
     else place.upstream.retire(this.#drainMs + pauseMs);
+    for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);
+    if (place.upstream.isInUse) this.#retired.set(key, place.upstream);
   }
 
   async close(): Promise<void> {
@@ -320,6 +366,10 @@ export class ServicePlans {
     const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
       for (const plan of plans) plan.rearrange();
     });
+    upstream.peers = () => plans.values().next().value?.upstreams ?? [];
+    const retired = this.#retired.get(key);
+    if (retired && mayServe(this.#world?.table.regions[target.region])) upstream.adopt(retired);
+    this.#retired.delete(key);
     const place = { upstream, plans };
     this.#upstreams.set(key, upstream);
     this.#places.set(key, place);

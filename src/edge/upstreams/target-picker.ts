@@ -11,7 +11,14 @@ import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { boundEjections } from "../../core/traffic/breaker.ts";
 import { orderTargets, preferredRegions } from "../../core/traffic/choose.ts";
 import { type InstanceTarget, withoutBackups } from "../../core/traffic/endpoints/instances.ts";
-import { type Arrangement, arrange, draw, drawCheaper, ownerOf } from "../../core/traffic/levels.ts";
+import {
+  type Arrangement,
+  arrange,
+  type Candidate,
+  draw,
+  drawCheaper,
+  ownerOf,
+} from "../../core/traffic/levels.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { PlanRules } from "./plan-rules.ts";
@@ -49,6 +56,9 @@ export class TargetPicker {
   #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
   /** Healthy instance -> all healthy instances of its endpoint. */
   #siblings: ReadonlyMap<Upstream, readonly Upstream[]> = new Map();
+  #candidates: readonly Candidate<Upstream>[] = [];
+  /** Region -> the arrangement without it, for comparisons. */
+  readonly #outside = new Map<string, Arrangement<Upstream>>();
   readonly #costNow = (upstream: Upstream): number => upstream.costAt(monotonicNow());
   /** For tests: how often the order was computed. */
   arranged = 0;
@@ -103,6 +113,26 @@ export class TargetPicker {
     return drawn.some(({ region }) => region !== drawn[0]?.region);
   }
 
+  /** Where the balancer would send a request if `region` were drained; null: nowhere. */
+  chooseOutside(region: string): Upstream | null {
+    this.#now();
+    const known = this.#outside.get(region);
+    const arrangement =
+      known ??
+      arrange(
+        this.#candidates.filter(({ target }) => target.region !== region),
+        this.#rules.arrange,
+      );
+    if (!known) this.#outside.set(region, arrangement);
+    return this.#draw(arrangement);
+  }
+
+  #draw(arrangement: Arrangement<Upstream>): Upstream | null {
+    return this.#rules.byLatency
+      ? drawCheaper(arrangement, chance, this.#costNow)
+      : draw(arrangement, chance);
+  }
+
   /** A healthy upstream with room in `region` that is not in `tried`, or null. */
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
     const fits = (each: Upstream) =>
@@ -119,9 +149,7 @@ export class TargetPicker {
       if (owner !== null) return owner;
     }
     if (tried.length > 0) return this.#firstOf(arrangement.ordered, fits);
-    return this.#rules.byLatency
-      ? drawCheaper(arrangement, chance, this.#costNow)
-      : draw(arrangement, chance);
+    return this.#draw(arrangement);
   }
 
   /** Like `choose`, but only upstreams with room: the next ones if the first is full. */
@@ -188,10 +216,9 @@ export class TargetPicker {
       }),
     );
     const limit = this.#limit;
-    this.#arrangement = arrange(
-      limit === null ? arranged : arranged.filter(({ target }) => limit.has(target.region)),
-      this.#rules.arrange,
-    );
+    this.#candidates = limit === null ? arranged : arranged.filter(({ target }) => limit.has(target.region));
+    this.#arrangement = arrange(this.#candidates, this.#rules.arrange);
+    this.#outside.clear();
     const isRamping = candidates.some(({ ramp }) => ramp < 1);
     this.#until = isRamping ? now + rampStepMs : Number.POSITIVE_INFINITY;
     this.#era = era;

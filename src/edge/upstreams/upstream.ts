@@ -1,7 +1,12 @@
-/** One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and health checks. */
+/**
+ * One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and health checks.
+ *
+ * HEALTH-1. A health check that fails at every upstream of a service ejects none that takes requests. Real responses decide then.
+ */
 
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
+import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import {
   afterFailure,
   afterProbeFailure,
@@ -27,11 +32,13 @@ import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { plainRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { AttemptTarget } from "./attempt.ts";
-import { HealthCheck } from "./health-check.ts";
+import { type CheckResult, HealthCheck } from "./health-check.ts";
 import { Pulse } from "./pulse.ts";
+import { StreamWatch } from "./stream-watch.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
-const probeTimeoutMs = 1000;
+/** HEALTH-1: the result of an upstream without periodic checks is renewed after this time, when another one fails. */
+const resultKeptMs = 2000;
 /** Kinds of requests whose pace is known. Most services have some dozens. */
 const pacesMax = 500;
 
@@ -43,6 +50,19 @@ export class Upstream implements AttemptTarget {
   readonly isInstance: boolean;
   readonly pool: UpstreamPool;
   readonly pulse: Pulse;
+  readonly streams: StreamWatch;
+  /** The upstreams of its service, itself included. */
+  peers: () => readonly Upstream[] = () => [];
+  /** Whether it is checked without `checks`, because agents do not check it by itself. */
+  readonly #needsChecks: boolean;
+  #result: CheckResult = "passed";
+  #resultAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** Whether its last response to a client was a success, and came while its check was failing. */
+  #servesAnyway = false;
+  /** The services that have ejected it as an outlier. */
+  #outlierCount = 0;
+  /** Retired upstreams of the same address that still carry streams. */
+  #predecessors: readonly Upstream[] = [];
   /** Of all requests, and of each kind. */
   readonly pace = new Pace();
   readonly #paces = new Map<string, Pace>();
@@ -62,12 +82,13 @@ export class Upstream implements AttemptTarget {
   #probing: NodeJS.Timeout | null = null;
   #hardEnd: NodeJS.Timeout | null = null;
   #retired = false;
-  #asking: Promise<boolean> | null = null;
+  #asking: Promise<CheckResult> | null = null;
 
   /** `onTurned` is called when the upstream is ejected and when it is back. */
   constructor(target: InstanceTarget & UpstreamAddress, limits: ConcurrencyRules, onTurned: () => void) {
     this.url = target.url;
     this.isInstance = target.priority !== undefined;
+    this.#needsChecks = this.isInstance || target.version !== undefined;
     this.#limits = limits;
     const limit = Math.max(limits.least, Math.min(limits.most, firstLimit.limit));
     this.#limit = { ...firstLimit, limit };
@@ -76,6 +97,7 @@ export class Upstream implements AttemptTarget {
     this.#healthPath = target.healthPath;
     this.#onTurned = onTurned;
     this.pulse = new Pulse(target, target.healthPath);
+    this.streams = new StreamWatch(this.pulse);
     this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.pulse.heard());
     this.#check = new HealthCheck(target, target.region);
   }
@@ -83,16 +105,18 @@ export class Upstream implements AttemptTarget {
   /** Applies the merged rules of the services that use the upstream. */
   follow(asked: UpstreamRules): void {
     const before = this.#rules;
-    const rules = this.isInstance && asked.checks === null ? { ...asked, checks: instanceChecks } : asked;
+    const rules = this.#needsChecks && asked.checks === null ? { ...asked, checks: instanceChecks } : asked;
     if (before === rules) return;
     this.#rules = rules;
     this.pool.bounds = rules.bulkhead;
     if (JSON.stringify(before.checks) === JSON.stringify(rules.checks)) return;
     if (rules.checks === null) this.#turnChecked(unchecked);
-    const tell = (passed: boolean) => {
+    const tell = (result: CheckResult) => {
+      this.#note(result);
+      const passed = result === "passed" || (result !== "unreachable" && this.#isOverruled());
       if (this.#rules.checks) this.#turnChecked(afterCheck(this.#checked, passed, this.#rules.checks));
     };
-    this.#check.repeat(rules.checks, this.#healthPath, tell, this.isInstance);
+    this.#check.repeat(rules.checks, this.#healthPath, tell, this.#needsChecks);
   }
 
   /** See `unproven`. */
@@ -101,7 +125,7 @@ export class Upstream implements AttemptTarget {
   }
 
   get isEjected(): boolean {
-    return isOpen(this.#breaker) || !this.#checked.isHealthy;
+    return isOpen(this.#breaker) || this.isUnhealthy;
   }
 
   /**
@@ -113,7 +137,24 @@ export class Upstream implements AttemptTarget {
   }
 
   get isUnhealthy(): boolean {
-    return !this.#checked.isHealthy;
+    return !this.#checked.isHealthy || 0 < this.#outlierCount;
+  }
+
+  markOutlier(isOutlier: boolean): void {
+    const was = this.isEjected;
+    this.#outlierCount += isOutlier ? 1 : -1;
+    this.#tellTurned(was);
+  }
+
+  get isInUse(): boolean {
+    return 0 < this.inFlight || this.#predecessors.some(({ inFlight }) => 0 < inFlight);
+  }
+
+  /** Takes over the streams of the upstream that had its address before, so that they are not cut at that one's hard end. */
+  adopt(retired: Upstream): void {
+    retired.returned();
+    this.#predecessors = [retired, ...retired.#predecessors].filter(({ inFlight }) => 0 < inFlight);
+    retired.#predecessors = [];
   }
 
   get limit(): number {
@@ -161,16 +202,47 @@ export class Upstream implements AttemptTarget {
 
   /** Lets requests in flight finish until the hard end, because the region is drained. */
   drain(hardEndMs: number): void {
-    this.#hardEnd ??= setTimeout(() => this.pool.cut(), hardEndMs).unref();
+    this.#hardEnd ??= setTimeout(() => {
+      for (const { pool } of [this, ...this.#predecessors]) pool.cut();
+    }, hardEndMs).unref();
   }
 
-  /** Requests the health path once. The result ejects nothing. */
-  passesCheck(withinMs: number): Promise<boolean> {
+  /** Requests the health path once, within `leastMs` or the service's longer timeout. The result ejects nothing. */
+  async passesCheck(leastMs: number): Promise<boolean> {
+    const result = await this.#ask(leastMs);
+    return result === "passed" || (result === "failed" && this.#servesAnyway && this.#doPeersFail());
+  }
+
+  #ask(leastMs = 0): Promise<CheckResult> {
+    const { path, timeoutMs = healthTimeoutMs } = this.#rules.checks ?? {};
     // Services that share the upstream may ask at once, and there is one connection for it.
-    this.#asking ??= this.#check.ask(this.#rules.checks?.path ?? this.#healthPath, withinMs).finally(() => {
-      this.#asking = null;
-    });
+    this.#asking ??= this.#check
+      .ask(path ?? this.#healthPath, Math.max(leastMs, timeoutMs))
+      .then((result) => {
+        this.#asking = null;
+        this.#note(result);
+        return result;
+      });
     return this.#asking;
+  }
+
+  #note(result: CheckResult): void {
+    if (this.#result === "passed") this.#servesAnyway = false;
+    if (result === "passed" || result === "failed") this.streams.heard();
+    this.#result = result;
+    this.#resultAt = monotonicNow();
+  }
+
+  /** HEALTH-1. The only upstream of a service gets its requests anyway. */
+  #isOverruled(): boolean {
+    return 1 < this.peers().length && this.#doPeersFail();
+  }
+
+  #doPeersFail(): boolean {
+    const peers = this.peers();
+    for (const peer of peers)
+      if (peer.#rules.checks === null && peer.#resultAt + resultKeptMs < monotonicNow()) void peer.#ask();
+    return peers.every((peer) => peer.#result !== "passed");
   }
 
   costAt(now: InstantMs): number {
@@ -188,6 +260,7 @@ export class Upstream implements AttemptTarget {
 
   /** Updates the circuit breaker from a response that went to the client. */
   answered(status: number): void {
+    if (status < 400 || 500 <= status) this.#servesAnyway = status < 400;
     const isGateway = status === 502 || status === 504;
     const { counts } = this.#rules;
     if (counts !== null && (isGateway || (counts === "all-5xx" && 500 <= status))) this.failed();
@@ -213,7 +286,7 @@ export class Upstream implements AttemptTarget {
   destroy(): void {
     this.#stopAsking();
     if (this.#hardEnd) clearTimeout(this.#hardEnd);
-    this.pool.destroy();
+    for (const { pool } of [this, ...this.#predecessors]) pool.destroy();
   }
 
   #stopAsking(): void {
@@ -256,7 +329,8 @@ export class Upstream implements AttemptTarget {
   async #probe(): Promise<void> {
     if (this.#retired) return;
     if (!mayProbe(this.#breaker, monotonicNow())) return this.#probeLater();
-    const healthy = await this.#check.ask(this.#rules.checks?.path ?? this.#healthPath, probeTimeoutMs);
+    const result = await this.#ask();
+    const healthy = result === "passed" || (result === "failed" && this.#isOverruled());
     if (this.#retired) return;
     const now = monotonicNow();
     if (healthy) return this.#turn(afterSuccess(this.#breaker, now));

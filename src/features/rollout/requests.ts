@@ -8,8 +8,10 @@ import type { RegionName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { hasRoutes } from "../../core/model/traffic/routes.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { followsPrimary } from "../../core/traffic/distance/placement.ts";
+import { serviceLosingRequests } from "../../core/traffic/service.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Seal } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -70,6 +72,15 @@ export function beginRollout(
   if (isTooNew(listsHosts, "hosts"))
     return conflict(
       'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew(hasRoutes, "routes"))
+    return conflict(
+      'routes need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  const loser = serviceLosingRequests(topology.services, next.services);
+  if (loser !== null)
+    return conflict(
+      `${loser} gets every request because it is the only service, and would lose them to status 404. Add its host names to its spec, or keep all requests with "routes: [{ path: / }]"`,
     );
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);

@@ -8,13 +8,14 @@ import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Service } from "../../core/model/topology.ts";
-import { type DrainOrder, type DrainRecord, drainName, isStanding } from "../../core/model/traffic/drain.ts";
+import { type DrainOrder, type DrainRecord, drainName } from "../../core/model/traffic/drain.ts";
 import type { AutomaticDrain } from "../../core/model/traffic/traffic-failover.ts";
 import { needs } from "../../core/traffic/drain.ts";
 import type { BrakeFacts } from "../../core/traffic/failover/evacuation.ts";
+import { brakesFromHistory } from "../../core/traffic/failover/history.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 import type { TrafficParts } from "./parts.ts";
-import { dayMs, type TrafficRecords, writeWithinMs } from "./records.ts";
+import { type TrafficRecords, writeWithinMs } from "./records.ts";
 
 export type DrainState = Pick<AgentState, "topology" | "routing" | "drains" | "agents">;
 
@@ -82,21 +83,6 @@ export function brakeFactsOf(
   { all: moves, heardAt }: ReturnType<TrafficRecords["moves"]>,
   clock: TrafficParts["clock"],
 ): Omit<BrakeFacts, "isSurge"> {
-  const wall = clock.wall();
-  const records = Object.values(state.drains ?? {}).map(({ record }) => record);
-  const isRecent = (at: number) => wall - at < holdDownMs;
-  const others = records.filter((record) => record.region !== region && record.order.automatic);
-  const evacuated = others.find(({ order }) => isStanding(order));
-  const last = moves.at(-1);
-  const isMoving = last && last.region !== region && clock.now() - heardAt < drainFollowsMs;
-  const other = evacuated ?? others.find(({ order }) => isRecent(order.at)) ?? (isMoving ? last : undefined);
-  const manual = records.filter(
-    (record) =>
-      record.region === region &&
-      (record.service ?? service.name) === service.name &&
-      !record.order.automatic,
-  );
-  const wasOverruled = manual.some(({ order, before }) => before[0]?.automatic && isRecent(order.at));
   const drain = { region, service: service.name, percent: 100, number: 0 };
   const decision = decideDrain(state, drain);
   const { regions = {}, services = {} } = state.routing.signed?.table ?? {};
@@ -108,9 +94,17 @@ export function brakeFactsOf(
   return {
     isNeeded: needs(service, region, facts),
     shortage: decision.kind === "refuse" ? decision.because : "",
-    otherRegion: other ? { name: other.region, isEvacuated: other === evacuated } : null,
-    movesToday: moves.filter((move) => move.service === service.name && wall - move.at < dayMs).length,
-    operatorOrder: manual.some(({ order }) => isStanding(order)) ? "stands" : wasOverruled ? "ended" : "none",
+    percentMax: decision.kind === "refuse" ? decision.percentMax : 100,
+    ...brakesFromHistory({
+      service: service.name,
+      region,
+      serving: service.endpoints.map((endpoint) => endpoint.region).filter(isListed),
+      holdDownMs,
+      drains: Object.values(state.drains ?? {}).map(({ record }) => record),
+      moves,
+      isLastMoveNew: clock.now() - heardAt < drainFollowsMs,
+      wall: clock.wall(),
+    }),
     doAgentsReadDrains: everyAgentReads(state, "drains"),
   };
 }

@@ -114,7 +114,9 @@ export function createDependencyChecks(
         return passing;
       }
       const target = { ...gatePace, what: `the primary of ${store}`, url: `tcp://${formatAddress(gate)}` };
-      return checkOne(key, target, { failed: Number(isUnreached) }, others);
+      const result = checkOne(key, target, { failed: Number(isUnreached) }, others);
+      // The agent dials the gate directly, but edges may reach it through a third region.
+      return isUnreached || result.finding === null ? result : { ...result, finding: null };
     },
     states: () =>
       Object.fromEntries(

@@ -76,6 +76,11 @@ export class Measurements {
     return this.#byEdges.get(region)?.get(service) ?? this.#all.get(service) ?? null;
   }
 
+  /** At all edges that this agent reads. */
+  atAllEdges(service: ServiceName): ServiceTraffic | null {
+    return this.#all.get(service) ?? null;
+  }
+
   /** Data stores whose primary does not respond to the edges of this region. */
   get unreached(): ReadonlySet<StoreName> {
     return new Set(

@@ -4,6 +4,7 @@ import { z } from "zod";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
+import { dayMs } from "../../core/traffic/failover/history.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -18,6 +19,16 @@ const reportShape = z.object({
   failing: z.array(z.object({ ...about, responses: z.number(), failed: z.number(), meanMs: z.number() })),
   /** `service/dependency`, or `/store` for a primary -> `failing`, or `passing` while another region reports it as failing. */
   dependencies: z.record(z.string(), z.string()),
+  /** See `ShiftResults`. Absent: no traffic is shifted. */
+  results: z
+    .array(
+      z.object({
+        service: z.string(),
+        split: z.string(),
+        regions: z.array(z.object({ region: z.string(), total: z.number(), bad: z.number() })).readonly(),
+      }),
+    )
+    .optional(),
 });
 
 const movesShape = z.looseObject({
@@ -43,7 +54,6 @@ export interface TrafficRecords {
   addMove(move: Move): Promise<boolean>;
 }
 
-export const dayMs = 86_400_000;
 export const writeWithinMs = 2000;
 const numbersEveryMs = 10_000;
 /** Some 400 kB. A region that fails more services than this has its oldest moves forgotten early. */
@@ -88,10 +98,11 @@ export function createTrafficRecords(region: RegionName, runtime: Runtime): Traf
   };
 }
 
-function gistOf({ held, failing, dependencies }: TrafficReport): string {
+function gistOf({ held, failing, dependencies, results }: TrafficReport): string {
   return JSON.stringify([
     held.map(({ service, region, brake }) => [service, region, brake]),
     failing.map(({ service }) => service),
     dependencies,
+    results,
   ]);
 }

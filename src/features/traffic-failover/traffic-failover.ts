@@ -1,13 +1,12 @@
-/** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0054). */
+/** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0062). */
 
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
-import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
+import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
 import { httpEndpointOf } from "../../core/model/journey.ts";
 import { livingOf } from "../../core/model/life.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
-import type { InstantMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
 import { drainName, isStanding } from "../../core/model/traffic/drain.ts";
 import { type HeldEvacuation, rulesOf, type TrafficView } from "../../core/model/traffic/traffic-failover.ts";
@@ -15,10 +14,10 @@ import { orderTargets } from "../../core/traffic/choose.ts";
 import {
   conditionIn,
   decideEvacuation,
-  decideReturn,
   type RegionFacts,
   settleMs,
 } from "../../core/traffic/failover/evacuation.ts";
+import { ServiceShifts, type Shift } from "../../core/traffic/failover/service-shifts.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { brakeFactsOf, type DrainState, writeDrain } from "./automatic-drains.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";
@@ -44,6 +43,8 @@ export interface TrafficFailover {
 export const trafficEveryMs = 1000;
 /** Of each kind in a report. */
 const reportedMax = 100;
+/** Fewer failures in a partly evacuated region raise no alert. */
+const strandedMin = 5;
 
 export function createTrafficFailover(runtime: Runtime, options: Options): TrafficFailover {
   const { topology, region: host, parts, state } = options;
@@ -54,8 +55,8 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
   const hasEntrance = httpEndpointOf(topology, host) !== null;
-  /** Drain -> its order, and when this process first saw it (ORDER-2). */
-  const seen = new Map<string, { readonly revision: number; readonly at: InstantMs }>();
+  /** Of the services whose traffic is shifted. */
+  const shifted = new Map<ServiceName, ServiceShifts>();
   const regionsUsing = regionsUsingStores(topology);
   let held: readonly HeldEvacuation[] = [];
 
@@ -69,17 +70,37 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return records.reportOf(latest ?? region);
   };
 
-  const automaticOrder = (service: Service, region: RegionName) => {
-    const found = state().drains?.[drainName({ region, service: service.name })];
-    const { automatic } = found?.record.order ?? {};
-    return found && automatic && isStanding(found.record.order) ? { ...found, automatic } : null;
+  const shiftOf = (service: Service, region: RegionName): Shift | null => {
+    const order = state().drains?.[drainName({ region, service: service.name })]?.record.order;
+    if (!order?.automatic || !isStanding(order)) return null;
+    return { region, number: order.number, percent: order.percent, automatic: order.automatic };
+  };
+
+  const brakesOf = (service: Service, region: RegionName) =>
+    brakeFactsOf(
+      state(),
+      { service, region, holdDownMs: rulesOf(service).holdDownMs },
+      records.moves(),
+      clock,
+    );
+
+  const primaryDistanceMs = ({ dataStores }: Service, region: RegionName) => {
+    const primaries = dataStores.map((name) => state().routing.signed?.table.stores[name]?.writer?.region);
+    const links = (parts.links?.() ?? []).filter(({ from, to }) => {
+      const there = regionOfHost(topology, from);
+      return regionOfHost(topology, to) === region && there !== region && primaries.includes(there);
+    });
+    return Math.max(0, ...links.map(({ roundTripMs }) => roundTripMs ?? 0));
   };
 
   /** In the order in which this region's edges try them. */
   const targetsOf = ({ name, allow }: Service) => {
     const table = state().routing.signed?.table;
     const targets = table?.services[name]?.targets ?? [];
-    return table ? orderTargets({ table, targets, allow, ownRegion: self, isEjected: () => false }) : [];
+    const preferred = table?.services[name]?.prefer?.regions;
+    return table
+      ? orderTargets({ table, targets, allow, preferred, ownRegion: self, isEjected: () => false })
+      : [];
   };
 
   const probe = (service: Service, probed: Probed): CheckResult => {
@@ -93,7 +114,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       hasFailed: hasEntrance
         ? probed.journeys.some((one) => one.service === service.name && one.failed > 0)
         : null,
-      isEvacuated: automaticOrder(service, self)?.automatic.owner === host,
+      isEvacuated: shiftOf(service, self)?.automatic.owner === host,
       withinMs: measurements.databaseCalmMs(service) - settleMs,
     });
     const living = others.filter(({ region }) => probed.living.includes(region));
@@ -119,10 +140,10 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   };
 
   const considerLeaving = async (service: Service, facts: RegionFacts): Promise<HeldEvacuation | null> => {
-    const { region, rules, traffic } = facts;
+    const { region, traffic } = facts;
     const known = state();
     const decision = decideEvacuation(facts, () => ({
-      ...brakeFactsOf(known, { service, region, holdDownMs: rules.holdDownMs }, records.moves(), clock),
+      ...brakesOf(service, region),
       isSurge: measurements.isSurge(service.name),
     }));
     if (decision.kind === "stay") return null;
@@ -132,47 +153,74 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       return { ...about, cause, evidence, brake: decision.brake, because: decision.because };
     // EVACUATE-2: of two agents that decide at once, one adds its move.
     if (!(await records.addMove({ ...about, at: clock.wall() }))) return null;
-    const automatic = { owner: host, cause, relapses: 0, ...conditionIn(traffic, region) };
-    await writeDrain(parts, known, { ...about, percent: 100, why: evidence, automatic });
+    const automatic = { owner: host, cause, relapses: decision.relapses, ...conditionIn(traffic, region) };
+    await writeDrain(parts, known, { ...about, percent: decision.percent, why: evidence, automatic });
     return null;
   };
 
-  const considerReturn = async (service: Service, facts: RegionFacts, doProbesPass: boolean) => {
-    const { region } = facts;
-    const order = automaticOrder(service, region);
-    if (order?.automatic.owner !== host) return;
-    const { revision, automatic } = order;
-    const name = drainName(order.record);
-    if (seen.get(name)?.revision !== revision) seen.set(name, { revision, at: clock.now() });
-    const stoodMs = clock.now() - (seen.get(name)?.at ?? 0);
-    const { percent } = order.record.order;
-    const decision = decideReturn({ ...facts, order: automatic, percent, stoodMs, doProbesPass });
-    if (decision.kind === "wait") return;
-    const step =
-      decision.kind === "step"
-        ? { percent: decision.percent, automatic }
-        : { percent: 100, automatic: { ...automatic, relapses: automatic.relapses + 1 } };
-    await writeDrain(parts, state(), { service: service.name, region, why: decision.because, ...step });
+  /** Returns a hold if users still fail in the region, because the others cannot take all its traffic. */
+  const considerStep = async (
+    service: Service,
+    facts: RegionFacts,
+    doProbesPass: boolean,
+  ): Promise<HeldEvacuation | null> => {
+    const { region, rules } = facts;
+    const [shift, shifts] = [shiftOf(service, region), shifted.get(service.name)];
+    if (shift?.automatic.owner !== host || !shifts) return null;
+    const percentMax = () => {
+      const { isNeeded, operatorOrder, percentMax: most } = brakesOf(service, region);
+      return topology.mode === "auto" && !isNeeded && operatorOrder === "none" ? most : 0;
+    };
+    const about = { service: service.name, region };
+    const step = shifts.decide(shift, { ...facts, doProbesPass, percentMax }, clock.now());
+    if (step) await writeDrain(parts, state(), { ...about, ...step });
+    const stranded = shift.percent < 100 ? shifts.stranded(region) : null;
+    if (!stranded || stranded.bad < Math.max(strandedMin, rules.errorRate * stranded.total)) return null;
+    const evidence = `${Math.round(stranded.bad)} of ${Math.round(stranded.total)} requests failed there`;
+    const because = `the other regions can take only ${shift.percent} % of it`;
+    return { ...about, cause: shift.automatic.cause, evidence, brake: "capacity", because };
+  };
+
+  const measureShifts = (service: Service, { livingHosts }: Probed) => {
+    const shifts = service.endpoints.flatMap(({ region }) => shiftOf(service, region) ?? []);
+    if (shifts.length === 0) return void shifted.delete(service.name);
+    const known = shifted.get(service.name) ?? new ServiceShifts(service.name);
+    shifted.set(service.name, known);
+    const traffic = () => measurements.atAllEdges(service.name);
+    const others = () =>
+      livingHosts.flatMap((name) => (name === host ? [] : (records.reportOf(name).results ?? [])));
+    known.measure(
+      { shifts, traffic, others, databaseCalmMs: measurements.databaseCalmMs(service) },
+      clock.now(),
+    );
   };
 
   const consider = async (service: Service, probed: Probed): Promise<readonly HeldEvacuation[]> => {
     const rules = rulesOf(service);
     const checks = rules.enabled && topology.mode !== "observe" ? probe(service, probed) : passing;
-    const found: HeldEvacuation[] = [];
+    const found: (HeldEvacuation | null)[] = [];
+    measureShifts(service, probed);
     for (const { region } of service.endpoints) {
       const { finding: probes, doPass } = region === self ? checks : passing;
       const traffic = measurements.of(service.name, region);
-      const isEvacuated = automaticOrder(service, region) !== null;
+      const isEvacuated = shiftOf(service, region) !== null;
       if (signal.aborted || (!isEvacuated && probes === null && !traffic?.samples.length)) continue;
-      const databaseCalmMs = measurements.databaseCalmMs(service);
-      const facts = { region, rules, mode: topology.mode, traffic, probes, databaseCalmMs };
-      const isUp = (probed.sees[`${service.name}/${region}`] ?? "up") === "up";
-      if (isEvacuated) await considerReturn(service, facts, doPass && isUp);
+      const facts = {
+        region,
+        rules,
+        mode: topology.mode,
+        traffic,
+        probes,
+        databaseCalmMs: measurements.databaseCalmMs(service),
+        primaryDistanceMs: primaryDistanceMs(service, region),
+      };
+      const isUp = countsAsUp(service, region, probed);
+      if (isEvacuated) found.push(await considerStep(service, facts, doPass && isUp));
       // A region that fails its health check loses its traffic by that, and gets it back without a hold-down.
       else if (isUp && targetsOf(service).some((target) => target.region === region))
-        found.push(...[await considerLeaving(service, facts)].filter((one) => one !== null));
+        found.push(await considerLeaving(service, facts));
     }
-    return found;
+    return found.filter((one) => one !== null);
   };
 
   const look = async () => {
@@ -187,13 +235,28 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     const { journeys = [], dependencies: last = [], regions } = view;
     const sees = hostViews(view).find(({ name }) => name === host)?.sees ?? {};
     const living = livingOf(regions);
-    const probed = { journeys, dependencies: last, living, sees, primaries: checkPrimaries(living) };
+    const livingHosts = livingOf(hostViews(view));
+    const probed = {
+      journeys,
+      dependencies: last,
+      living,
+      livingHosts,
+      sees,
+      primaries: checkPrimaries(living),
+    };
     const found: HeldEvacuation[] = [];
     for (const service of topology.services) found.push(...(await consider(service, probed)));
     held = found.slice(0, reportedMax);
     const failing = measurements.failing.slice(0, reportedMax);
+    const results = [...shifted.values()].flatMap((one) => one.results ?? []).slice(0, reportedMax);
     if (!signal.aborted)
-      await records.publish({ schema: 1, held: [...held], failing, dependencies: dependencies.states() });
+      await records.publish({
+        schema: 1,
+        held: [...held],
+        failing,
+        dependencies: dependencies.states(),
+        ...(0 < results.length && { results }),
+      });
   };
 
   return {
@@ -210,6 +273,12 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   };
 }
 
+/** A health check that fails in every region says nothing about any of them, so real responses decide. */
+function countsAsUp({ name, endpoints }: Service, region: RegionName, { sees }: Probed): boolean {
+  const sightOf = (where: RegionName) => sees[`${name}/${where}`] ?? "up";
+  return sightOf(region) === "up" || endpoints.every((endpoint) => sightOf(endpoint.region) === "down");
+}
+
 /** Data store -> the regions with an endpoint of a service that uses it. */
 function regionsUsingStores({ services }: Topology): ReadonlyMap<StoreName, ReadonlySet<RegionName>> {
   const regions = new Map<StoreName, Set<RegionName>>();
@@ -224,6 +293,7 @@ interface Probed {
   readonly journeys: readonly JourneyView[];
   readonly dependencies: readonly DependencyView[];
   readonly living: readonly RegionName[];
+  readonly livingHosts: readonly HostName[];
   readonly sees: Readonly<Record<string, string>>;
   readonly primaries: ReadonlyMap<StoreName, CheckResult>;
 }

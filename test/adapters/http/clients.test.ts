@@ -88,7 +88,7 @@ test("a deadline is kept, too, where not even a connection is made", { timeout: 
   }
 });
 
-test("a probe is good exactly when the whole answer comes in time with 200 to 299, each on a new connection", async (t) => {
+test("a probe is good exactly when the whole answer comes in time with 200 to 399, each on a new connection", async (t) => {
   const prober = new HttpProber();
   t.after(() => prober.close());
   const { base, connections } = await serve(t, (request, response) => {
@@ -99,7 +99,8 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 29
     else if (status === 205) response.socket?.destroy();
     else response.end("body");
   });
-  for (const status of [200, 201, 299]) assert.equal((await prober.http(`${base}/${status}`, 2000)).ok, true);
+  for (const status of [200, 201, 302, 399])
+    assert.equal((await prober.http(`${base}/${status}`, 2000)).ok, true);
   assert.equal(connections(), 3);
   const check = async (url: string, timeoutMs: number, problem: RegExp) => {
     const sample = await prober.http(url, timeoutMs);
@@ -107,8 +108,8 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 29
     assert.match(sample.problem, problem);
     return sample;
   };
-  await check(`${base}/503`, 2000, /status 503, expected 200 to 299/);
-  await check(`${base}/302`, 2000, /status 302.*follow no redirect/);
+  await check(`${base}/503`, 2000, /status 503, expected 200 to 399/);
+
   await check(`${base}/404`, 2000, /status 404.*healthPath/);
   await check(`${base}/400`, 2000, new RegExp(`status 400.*let it accept ${new URL(base).host}`));
   await check(`${base}/205`, 2000, /closed|reset/);

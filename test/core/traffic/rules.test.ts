@@ -19,7 +19,7 @@ import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { decideHold } from "../../../src/core/traffic/hold.ts";
 import { admitByMode, holdForWriter } from "../../../src/core/traffic/mode.ts";
 import { afterTry, isIdempotent, type RetryHint, type TryEnd } from "../../../src/core/traffic/repeat.ts";
-import { serviceFor } from "../../../src/core/traffic/service.ts";
+import { compileServiceFinder } from "../../../src/core/traffic/service.ts";
 import { compile } from "./tables.ts";
 
 const table = compile();
@@ -184,5 +184,9 @@ test("with one service it gets all, with several the host decides, then the path
     [two, "example.com", "/other", null],
     [two, "__proto__", "/constructor", null],
   ] as const;
-  for (const [of, host, path, expected] of rows) assert.equal(serviceFor(of, host, path), expected);
+  for (const [of, host, path, expected] of rows)
+    assert.equal(
+      compileServiceFinder(Object.keys(of.services).map((name) => ({ name })))(host, path),
+      expected,
+    );
 });

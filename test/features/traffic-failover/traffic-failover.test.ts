@@ -251,7 +251,7 @@ for (const [brake, fields, mode] of [
     "sovereignty: { requests: { limits: [{ when: { path: { prefix: /w } }, regions: [west] }] } }",
     "auto",
   ],
-  ["capacity", "demand: { requestsPerSecond: 250 }", "auto"],
+  ["capacity", "demand: { requestsPerSecond: 350 }", "auto"],
   ["approval", "", "approve"],
   ["advice", "", "advise"],
 ] as const)
@@ -264,6 +264,31 @@ for (const [brake, fields, mode] of [
       [[], [brake], ["page region-worse/web/west"]],
     );
   });
+
+test("traffic leaves as far as the declared capacity of the other regions reaches", async () => {
+  await using world = await deployment("demand: { requestsPerSecond: 250 }");
+  world.faults.traffic.set("west", failingIn("west", "central"));
+  await world.run(16);
+  assert.deepEqual([world.drains(), world.brakes()], [["west 80"], ["capacity"]]);
+});
+
+test("traffic goes back when the users of another region's edges begin to fail", async () => {
+  await using world = await deployment();
+  world.faults.traffic.set("west", failingIn("west", "central"));
+  await world.run(1);
+  const atCentral = (failed: number) => {
+    const totals = { responses: 100, failed, sumMs: 500 };
+    return {
+      ...failingIn("west", "central"),
+      clients: totals,
+      regions: [{ region: "central", ...totals }],
+      samples: [],
+    };
+  };
+  world.faults.traffic.set("west", atCentral(0)).set("central", atCentral(40));
+  await world.run(15);
+  assert.deepEqual(world.drains(), ["west 60"]);
+});
 
 const journey = "journeys: [{ name: browse, steps: [{ path: / }] }]";
 

@@ -1,6 +1,7 @@
 /** The fields of a `Service`: what it promises, where it runs, and what edges do with its requests. */
 import { byDefault, choice, duration, list, map, object, optional, required } from "../decoding/shape.ts";
 import { endpointFields, httpPath } from "./endpoints.ts";
+import { routesField } from "./routes.ts";
 import { requestLimits, trafficFields } from "./traffic.ts";
 
 const name = { kind: "name" } as const;
@@ -165,6 +166,7 @@ export const serviceKind = object({
     "{}",
     "Load that the service brings.",
   ),
+  routes: routesField,
   ...endpointFields,
   journeys: byDefault(
     list(

@@ -32,7 +32,7 @@ const printable = {
 } as const;
 const path = (example: string) =>
   ({ kind: "text", pattern: "^/[\\x21-\\x7e]*$", fits: "a path that begins with /", example }) as const;
-const host = {
+export const host = {
   kind: "text",
   pattern: "^(\\*\\.)?[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$",
   fits: "a host name in lower case, or *. and one",
@@ -164,11 +164,14 @@ export const trafficFields = {
         "Largest share of the service's upstreams that may be ejected at once; one always may.",
       ),
     }),
-    "When failed requests eject an upstream. Absent: after 3 in a row without a response, any number of upstreams.",
+    "When failed requests eject an upstream. Absent: after 3 in a row without a response, any number of upstreams; and up to half of the instances of a region that fail more requests than the others.",
   ),
   checks: optional(
     object({
-      path: optional(path("/readyz"), "Path that the edge requests. Absent: the endpoint's `healthPath`."),
+      path: optional(
+        path("/readyz"),
+        "Path that edges, agents and HAProxy request. Absent: the endpoint's `healthPath`.",
+      ),
       every: byDefault(duration("2s", 100), "2s", "How often each edge checks each upstream."),
       jitter: byDefault(
         share("20%"),
@@ -178,7 +181,7 @@ export const trafficFields = {
       timeout: byDefault(
         duration("1s", 10),
         "1s",
-        "Time limit for one response. A status from 200 to 299 passes.",
+        "Time limit for one response, for edges, agents and HAProxy. A status from 200 to 399 passes.",
       ),
       healthyAfter: byDefault(
         integer(1, 100, 2),
@@ -191,7 +194,7 @@ export const trafficFields = {
         "Failed checks in a row after which an upstream gets no more requests.",
       ),
     }),
-    "Health checks by the edges themselves, in addition to what requests show. Absent: edges check ejected upstreams only.",
+    "Health checks by the edges themselves, in addition to what requests show. Absent: edges check instances, new versions and ejected upstreams.",
   ),
   bulkhead: optional(
     object({
@@ -240,7 +243,7 @@ export const trafficFields = {
       holdDown: byDefault(
         duration("2m", 5000),
         "2m",
-        "How long traffic stays away before it begins to return, and how long after a move no other region is evacuated.",
+        "How long traffic stays away before it begins to return, and how long after a move the service leaves no other region.",
       ),
       movesPerDay: byDefault(integer(1, 100, 4), "4", "Most evacuations of the service in 24 hours."),
     }),

@@ -18,6 +18,7 @@ import { hostBreaches } from "./host-rules.ts";
 import { takenTwice } from "./listeners.ts";
 import { isThere, mayServe } from "./may-serve.ts";
 import { postgresBreaches } from "./postgres-rules.ts";
+import { routeBreaches } from "./route-rules.ts";
 import { standbyBreaches } from "./standby-rules.ts";
 import { survivalBreaches } from "./survival-rules.ts";
 import { requestLimitBreaches } from "./traffic-rules.ts";
@@ -40,6 +41,7 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
     ...withoutAgent(drafts),
     ...services(drafts),
     ...endpointBreaches(drafts),
+    ...routeBreaches(drafts),
     ...degradations(drafts),
     ...servingBreaches(drafts),
     ...dnsBreaches(drafts),

@@ -11,6 +11,15 @@ export function shareOf({ total, bad }: Share): number {
   return total === 0 ? 0 : bad / total;
 }
 
+export function sumShares(shares: readonly Share[]): Share {
+  const sum = { total: 0, bad: 0 };
+  for (const { total, bad } of shares) {
+    sum.total += total;
+    sum.bad += bad;
+  }
+  return sum;
+}
+
 /**
  * The log-likelihood ratio of "the groups differ" to "they are the same" (half the statistic of a G-test); 0 unless `here` is worse. Equal
  * groups reach 7 about once in 10,000 tests, and 10 once in 250,000. A small `elsewhere` proves little, however good it looks.
@@ -22,6 +31,6 @@ export function evidenceOfWorse(here: Share, elsewhere: Share): number {
 }
 
 function logLikelihood({ total, bad }: Share): number {
-  const term = (count: number) => (count === 0 ? 0 : count * Math.log(count / total));
+  const term = (count: number) => (count <= 0 ? 0 : count * Math.log(count / total));
   return term(bad) + term(total - bad);
 }

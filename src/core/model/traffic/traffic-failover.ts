@@ -1,8 +1,9 @@
-/** The types of traffic failover: its thresholds, what edges measure, and what agents conclude (ADR 0054). */
+/** The types of traffic failover: its thresholds, what edges measure, and what agents conclude (ADR 0062). */
 
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
 import { groupBy } from "../primitives/group-by.ts";
 import type { SpanMs } from "../time.ts";
+import { type Share, sumShares } from "./significance.ts";
 
 export interface TrafficFailoverRules {
   readonly enabled: boolean;
@@ -11,7 +12,7 @@ export interface TrafficFailoverRules {
   /** A region is worse if it takes this many times as long as another region, and longer than `slowAboveMs`. */
   readonly slowdown: number;
   readonly slowAboveMs: SpanMs;
-  /** How long traffic stays away at least, and how long after a move no other region is evacuated. */
+  /** How long traffic stays away at least, and how long after a move no other region of the service is evacuated. */
   readonly holdDownMs: SpanMs;
   /** Evacuations of the service in 24 hours. */
   readonly movesPerDay: number;
@@ -56,6 +57,8 @@ export interface RequestSample {
 export interface ResponseTotals {
   readonly responses: number;
   readonly failed: number;
+  /** Further tries that served no user, perhaps without a fault of the region: timeouts on the way, and status 429. Absent: none. */
+  readonly unserved?: number;
   readonly sumMs: SpanMs;
 }
 
@@ -70,11 +73,21 @@ export interface ServiceTraffic {
   readonly succeededMsAgo: SpanMs | null;
   /** First tries, by the region that got them. */
   readonly regions: readonly (ResponseTotals & { readonly region: RegionName })[];
+  /** Failed first tries in calm times. Absent: the edge is too old to report them. */
+  readonly usual?: Share;
   /** The edge's own region, while it is much slower than usual. */
   readonly slowed: readonly RegionName[];
   readonly samples: readonly RequestSample[];
   /** Data stores of the service whose primary does not respond to the edge. Absent: none. */
   readonly unreached?: readonly StoreName[];
+}
+
+/** The first tries of one `totalsOverMs` at the edges of one agent, while traffic of the service is shifted. */
+export interface ShiftResults {
+  readonly service: ServiceName;
+  /** Names the orders that were in force, so that the results of different steps are not added up. */
+  readonly split: string;
+  readonly regions: readonly (Share & { readonly region: RegionName })[];
 }
 
 export type EvacuationCause = "errors" | "latency" | "journey" | "dependency";
@@ -145,6 +158,7 @@ export function sumTotals(all: readonly ResponseTotals[]): ResponseTotals {
   return {
     responses: all.reduce((sum, { responses }) => sum + responses, 0),
     failed: all.reduce((sum, { failed }) => sum + failed, 0),
+    unserved: all.reduce((sum, { unserved = 0 }) => sum + unserved, 0),
     sumMs: all.reduce((sum, { sumMs }) => sum + sumMs, 0),
   };
 }
@@ -163,6 +177,7 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
       clients: sumTotals(reports.map(({ clients }) => clients)),
       succeededMsAgo: successes.length === 0 ? null : Math.min(...successes),
       regions: [...regions].map(([region, totals]) => ({ region, ...sumTotals(totals) })),
+      usual: sumShares(reports.flatMap(({ usual }) => usual ?? [])),
       slowed: [...new Set(reports.flatMap(({ slowed }) => slowed))],
       samples: reports.flatMap(({ samples }) => samples),
       ...(0 < unreached.length && { unreached }),

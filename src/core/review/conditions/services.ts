@@ -13,6 +13,17 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
   return view.services.flatMap((service) => {
     const { name, isDown, down = [], level, levelName, order: ordered } = service;
     if (isDown && isPaused(view, name)) return [];
+    const results = isDown ? view.traffic?.clients.find((one) => one.service === name) : undefined;
+    if (results && results.failed < results.responses / 2)
+      return [
+        diagnostic(
+          "service-down",
+          name,
+          "error",
+          `${name} ${failsEverywhere(1)}, but responds to its users, so traffic follows their responses`,
+          `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its path responds nowhere"}`,
+        ),
+      ];
     if (isDown)
       return [
         diagnostic(

@@ -65,7 +65,7 @@ function ofEvacuations({ regions }: StatusView): readonly Diagnostic[] {
       const action =
         percent === 100
           ? `traffic of ${service} has left ${name}`
-          : `traffic of ${service} is returning to ${name}, which gets ${100 - percent} %`;
+          : `${percent} % of the traffic of ${service} has left ${name}`;
       const advice = `it returns by itself once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
       return [diagnostic("evacuated", `${service}/${name}`, "warning", `${action}: ${why}`, advice)];
     }),

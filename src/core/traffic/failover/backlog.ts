@@ -6,7 +6,7 @@ import type { RegionName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { RequestSample } from "../../model/traffic/traffic-failover.ts";
-import { hangsAfterMs } from "./compare.ts";
+import { hangsAfterMs, samplesKeptMs } from "./compare.ts";
 
 const periodMs: SpanMs = 4000;
 /** Fewer periods are a short freeze, or the cold start of the other region. */
@@ -21,7 +21,7 @@ export function mayHaveBacklog(
   region: RegionName,
   slowdown: number,
 ): boolean {
-  const randomized = samples.filter(({ isRandomized }) => isRandomized);
+  const randomized = samples.filter(({ isRandomized, ageMs }) => isRandomized && ageMs <= samplesKeptMs);
   const periods = [...groupBy(randomized, ({ ageMs }) => Math.floor(ageMs / periodMs))]
     .sort(([a], [b]) => a - b)
     .map(([, some]) => ({

@@ -5,7 +5,7 @@
  * - COMPARE-1. A region is worse only by more than chance, and by more than the service's threshold. Equally bad regions do not differ.
  * - COMPARE-2. The difference must have lasted for `lastsMs`, and must still be there.
  * - COMPARE-3. A region that rejects or fails the requests instead, or lets them hang, is not better.
- * - COMPARE-4. If the other clients, or the other routes, are served well, one client or one route is the cause and not the region.
+ * - COMPARE-4. If many other clients, or the other routes, are served well, the result names one client or one route as the source.
  * - COMPARE-5. Requests that fail in every region do not hide a difference among the others.
  */
 
@@ -40,9 +40,10 @@ export const toLeave: Strictness = { evidence: 10, lastsMs: 4000 };
 /** To roll back a return. A mistake costs only another hold-down. */
 export const toRollBack: Strictness = { evidence: 7, lastsMs: 0 };
 
-/** The short window finds a new fault in much traffic, the long one a fault in little. */
+/** Edges keep samples for this time, and those of a quiet service for longer. */
 export const samplesKeptMs: SpanMs = 60_000;
-const windowsMs: readonly SpanMs[] = [10_000, samplesKeptMs];
+/** The newest samples find a new fault, and all samples a small one. The newest are those of this time, and at least this many. */
+const newest = { ms: 10_000 as SpanMs, count: 40 };
 /** The share of slow requests must exceed that of the other regions by this much. */
 const slowExcess = 0.25;
 /** Of the latency elsewhere. The upper quartile needs fewer requests, and the median is not moved by a long tail. */
@@ -52,7 +53,7 @@ export const hangsAfterMs: SpanMs = 1000;
 const nearlyAll = 0.99;
 /** COMPARE-2: one of this many newest requests must be bad. */
 const newestCount = 30;
-/** COMPARE-4: fewer other requests do not show that the region serves them well. */
+/** COMPARE-4: fewer other requests do not show that the region serves them well, and fewer other clients may all be monitors. */
 const othersMin = 10;
 
 /** `isBad` null: the sample does not show it yet. */
@@ -75,8 +76,7 @@ export interface ComparisonArguments {
 
 export function compareRegion(request: ComparisonArguments): RegionComparison {
   const { samples, region, rules, comparesLatency } = request;
-  const results = windowsMs.flatMap((windowMs) => {
-    const recent = samples.filter(({ ageMs }) => ageMs <= windowMs);
+  const results = windowsOf(samples).flatMap((recent) => {
     const randomized = withoutHopeless(recent.filter(({ isRandomized }) => isRandomized));
     const here = randomized.filter((sample) => sample.region === region);
     const elsewhere = randomized.filter((sample) => sample.region !== region);
@@ -92,6 +92,14 @@ export function compareRegion(request: ComparisonArguments): RegionComparison {
     results.find(({ kind }) => kind === "worse") ??
     results.find(({ kind }) => kind === "unclear") ?? { kind: "same", compared }
   );
+}
+
+function windowsOf(samples: readonly RequestSample[]): readonly (readonly RequestSample[])[] {
+  if (samples.length <= newest.count) return [samples];
+  const recent = samples.filter(({ ageMs }) => ageMs <= newest.ms);
+  if (recent.length === samples.length) return [samples];
+  if (newest.count <= recent.length) return [recent, samples];
+  return [[...samples].sort((a, b) => b.ageMs - a.ageMs).slice(-newest.count), samples];
 }
 
 function errorsOf({ errorRate }: TrafficFailoverRules): Measure {
@@ -154,12 +162,26 @@ function compareBy(
     return { kind: "unclear" };
   const others = [...new Set(elsewhere.map((sample) => sample.region))].sort().join(" and ");
   const evidence = `${ours.bad} of ${ours.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${theirs.total} in ${others}`;
-  const source = isOnlySource(all, "client", measure)
-    ? "one-client"
-    : isOnlySource(all, "route", measure)
-      ? "one-route"
-      : "region";
-  return { kind: "worse", cause: measure.cause, evidence, source };
+  return { kind: "worse", cause: measure.cause, evidence, source: sourceOf(all, measure) };
+}
+
+function sourceOf(all: readonly RequestSample[], measure: Measure) {
+  if (isOnlySource(all, "client", measure)) return "one-client";
+  return isOnlySource(all, "route", measure) ? "one-route" : "region";
+}
+
+/** Whether the requests that a comparison sends away from `region` are lost more often than those that stay. */
+export function isWorseElsewhere(
+  samples: readonly RequestSample[],
+  region: RegionName,
+  evidence: number,
+): boolean {
+  const lost = (isHere: boolean) =>
+    count(
+      samples.filter((one) => one.isRandomized && (one.region === region) === isHere),
+      isLost,
+    );
+  return evidence <= evidenceOfWorse(lost(false), lost(true));
 }
 
 /** An edge records a timeout in another region as `rejected`, since the link may be at fault. */
@@ -169,26 +191,32 @@ function isLost({ outcome, tookMs }: RequestSample): boolean | null {
 }
 
 function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): Share {
-  const known = samples.map(isBad).filter((result) => result !== null);
-  return { total: known.length, bad: known.filter(Boolean).length };
+  const share = { total: 0, bad: 0 };
+  for (const sample of samples) {
+    const result = isBad(sample);
+    if (result !== null) share.total++;
+    if (result) share.bad++;
+  }
+  return share;
 }
 
 /** COMPARE-4 */
 function isOnlySource(all: readonly RequestSample[], key: "client" | "route", measure: Measure): boolean {
   const groups = [...groupBy(all.filter(measure.isBadHere), (sample) => sample[key]).values()];
   const top = groups.sort((a, b) => b.length - a.length)[0]?.[0]?.[key];
-  const others = count(
-    all.filter((sample) => sample[key] !== top),
-    measure.isBadHere,
-  );
+  const rest = all.filter((sample) => sample[key] !== top);
+  if (key === "client" && new Set(rest.map(({ client }) => client)).size < othersMin) return false;
+  const others = count(rest, measure.isBadHere);
   return othersMin <= others.total && shareOf(others) < measure.excess / 2;
 }
 
 /** COMPARE-5. Both sides count together, so that leaving a route out favours neither. */
 function withoutHopeless(samples: readonly RequestSample[]): readonly RequestSample[] {
-  return [...groupBy(samples, ({ route }) => route).values()].flatMap((route) => {
-    const ended = route.filter(({ outcome }) => outcome !== "open");
-    const isEverywhere = 1 < new Set(ended.map(({ region }) => region)).size;
-    return isEverywhere && ended.every(({ outcome }) => outcome === "failed") ? [] : route;
-  });
+  const served = new Set<number>();
+  for (const { route, outcome } of samples) if (outcome === "ok" || outcome === "rejected") served.add(route);
+  const failed = samples.filter(({ route, outcome }) => outcome === "failed" && !served.has(route));
+  const hopeless = new Set<number>();
+  for (const [route, some] of groupBy(failed, (sample) => sample.route))
+    if (some.some(({ region }) => region !== some[0]?.region)) hopeless.add(route);
+  return hopeless.size === 0 ? samples : samples.filter(({ route }) => !hopeless.has(route));
 }

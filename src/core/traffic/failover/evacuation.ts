@@ -1,30 +1,27 @@
 /**
- * Decides whether the traffic of a service leaves a region that is worse than another, and how it returns.
+ * Decides whether the traffic of a service leaves a region that is worse than another. `shift.ts` decides what follows.
  *
  * - EVACUATE-1. Traffic leaves only on a comparison that found the region worse, and only if no brake holds.
- * - EVACUATE-2. One region is evacuated at a time, and no other until the hold-down has passed.
+ * - EVACUATE-2. A service leaves one region in each hold-down, and never the last that has all its traffic.
  * - EVACUATE-3. An operator's order is never replaced, and an evacuation that an operator ended is not repeated during the hold-down.
- * - EVACUATE-4. Traffic returns in steps, after the hold-down and while probes pass. A step that is worse is rolled back, and doubles the
- *   hold-down.
- * - EVACUATE-5. If clients fare no better elsewhere, the return begins without the hold-down.
+ * - EVACUATE-4. Latency that the distance to the primary can explain is no fault.
  */
 
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { PolicyMode } from "../../model/topology.ts";
-import {
-  type AutomaticDrain,
-  type Brake,
-  type EvacuationCause,
-  type RequestSample,
-  type ResponseTotals,
-  type ServiceTraffic,
-  type TrafficFailoverRules,
-  totalsOverMs,
+import type {
+  AutomaticDrain,
+  Brake,
+  EvacuationCause,
+  RequestSample,
+  ResponseTotals,
+  ServiceTraffic,
+  TrafficFailoverRules,
 } from "../../model/traffic/traffic-failover.ts";
 import { mayHaveBacklog } from "./backlog.ts";
-import { compareRegion, toLeave, toRollBack } from "./compare.ts";
+import { compareRegion, type RegionComparison, type Strictness, toLeave } from "./compare.ts";
 
 /** Why a region is worse than another. */
 export interface Finding {
@@ -43,6 +40,8 @@ export interface RegionFacts {
   readonly probes: Finding | null;
   /** For how long each data store of the service has had a primary that takes writes. */
   readonly databaseCalmMs: SpanMs;
+  /** The round trip from the region to the farthest primary of the service; 0: they are in the region. */
+  readonly primaryDistanceMs: SpanMs;
 }
 
 export interface BrakeFacts {
@@ -52,7 +51,11 @@ export interface BrakeFacts {
   readonly isNeeded: boolean;
   /** Why the other regions cannot take the load; empty: they can. */
   readonly shortage: string;
-  /** Another region that is evacuated now, or was within the hold-down. */
+  /** The share of the traffic for which the other regions have declared capacity. */
+  readonly percentMax: number;
+  /** Above 0: traffic has only just returned to the region. */
+  readonly relapses: number;
+  /** EVACUATE-2 */
   readonly otherRegion: { readonly name: RegionName; readonly isEvacuated: boolean } | null;
   readonly movesToday: number;
   /** `stands`: an operator or a plan has drained the service there, or tries a version. `ended`: one has just ended a drain. */
@@ -63,10 +66,19 @@ export interface BrakeFacts {
 export type EvacuationDecision =
   | { readonly kind: "stay" }
   | { readonly kind: "hold"; readonly finding: Finding; readonly brake: Brake; readonly because: string }
-  | { readonly kind: "evacuate"; readonly finding: Finding };
+  | {
+      readonly kind: "evacuate";
+      readonly finding: Finding;
+      readonly percent: number;
+      readonly relapses: number;
+    };
 
 /** Services reconnect, and their caches are cold, for some seconds after a change of primary. */
 export const settleMs: SpanMs = 5000;
+
+/** EVACUATE-4: a page may make this many queries, one after the other. Shorter round trips are within a site, or noise. */
+const queriesMax = 200;
+const distantFromMs: SpanMs = 5;
 
 /** `brakes` is called only for a region that is worse. */
 export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): EvacuationDecision {
@@ -75,29 +87,44 @@ export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): 
   const finding = measured?.source === "region" ? measured : (facts.probes ?? measured);
   // EVACUATE-1
   if (finding === null) return { kind: "stay" };
-  const [brake, because] = brakeOn(finding, facts, brakes()) ?? [];
-  return brake && because ? { kind: "hold", finding, brake, because } : { kind: "evacuate", finding };
+  const known = brakes();
+  const [brake, because] = brakeOn(finding, facts, known) ?? [];
+  if (brake && because) return { kind: "hold", finding, brake, because };
+  return { kind: "evacuate", finding, percent: known.percentMax, relapses: known.relapses };
 }
 
 /** What happened without a primary says nothing about a region. */
-function calmSamplesOf({ traffic, databaseCalmMs }: RegionFacts): readonly RequestSample[] {
-  return (traffic?.samples ?? []).filter(({ ageMs }) => ageMs < databaseCalmMs - settleMs);
+function calmSamplesOf(
+  { traffic, databaseCalmMs }: RegionFacts,
+  withinMs = Number.POSITIVE_INFINITY,
+): readonly RequestSample[] {
+  return (traffic?.samples ?? []).filter(
+    ({ ageMs }) => ageMs < withinMs && ageMs < databaseCalmMs - settleMs,
+  );
+}
+
+/** Compares the region with the others by the samples of the last `withinMs`. */
+export function compareSince(facts: RegionFacts, withinMs: SpanMs, strictness: Strictness): RegionComparison {
+  const { traffic, region, primaryDistanceMs } = facts;
+  const samples = calmSamplesOf(facts, withinMs);
+  const comparesLatency = traffic?.slowed.includes(region) ?? false;
+  const travelMs = primaryDistanceMs < distantFromMs ? 0 : queriesMax * primaryDistanceMs;
+  const rules = { ...facts.rules, slowAboveMs: facts.rules.slowAboveMs + travelMs };
+  return compareRegion({ samples, region, rules, strictness, comparesLatency });
 }
 
 function findingOf(facts: RegionFacts): Finding | null {
   const { traffic, region, rules } = facts;
-  const samples = calmSamplesOf(facts);
-  if (samples.length === 0) return null;
-  const comparesLatency = hasSlowed(traffic, region);
-  const found = compareRegion({ samples, region, rules, strictness: toLeave, comparesLatency });
-  if (found.kind !== "worse") return null;
   const { responses, failed } = totalsIn(traffic, region);
-  // The samples favour the routes that fail, and are kept for longer than a fault may last.
-  return found.cause === "errors" && failed < Math.max(1, rules.errorRate * responses) ? null : found;
-}
-
-function hasSlowed(traffic: ServiceTraffic | null, region: RegionName): boolean {
-  return traffic?.slowed.includes(region) ?? false;
+  // The samples are kept for longer than a fault may last.
+  if (failed === 0 && !traffic?.slowed.includes(region)) return null;
+  const found = compareSince(facts, Number.POSITIVE_INFINITY, toLeave);
+  if (found.kind !== "worse") return null;
+  // The samples favour the routes that fail, so the totals decide whether enough requests are affected.
+  if (found.cause === "errors" && failed < Math.max(1, rules.errorRate * responses))
+    return found.source === "region" ? null : found;
+  // An address that sends most of the requests is a proxy with many users behind it.
+  return found.source === "one-client" && failed < responses / 2 ? found : { ...found, source: "region" };
 }
 
 /** What an evacuation records of the region. The samples include requests that have no response yet. */
@@ -109,7 +136,13 @@ export function conditionIn(
   const times = (traffic?.samples ?? []).flatMap((one) => (one.region === region ? [one.tookMs] : []));
   const sampledMs = times.reduce((sum, ms) => sum + ms, 0) / Math.max(1, times.length);
   const count = Math.max(1, responses);
-  return { failedShare: failed / count, meanMs: Math.round(Math.max(sumMs / count, sampledMs)) };
+  // The totals of a quiet service are a request or two, and those of a busy one include the time before the fault.
+  const ended = (traffic?.samples ?? []).filter((one) => one.region === region && one.outcome !== "open");
+  const sampled = ended.filter(({ outcome }) => outcome === "failed").length / ended.length;
+  return {
+    failedShare: ended.length === 0 ? failed / count : sampled,
+    meanMs: Math.round(Math.max(sumMs / count, sampledMs)),
+  };
 }
 
 function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseTotals {
@@ -121,13 +154,13 @@ function brakeOn(
   regionFacts: RegionFacts,
   facts: BrakeFacts,
 ): readonly [Brake, string] | null {
-  const { region, rules, mode, traffic, databaseCalmMs } = regionFacts;
+  const { region, rules, mode, databaseCalmMs } = regionFacts;
   const samples = calmSamplesOf(regionFacts);
   const { otherRegion, operatorOrder } = facts;
   const holdDown = describeSpan(rules.holdDownMs);
-  const { responses, failed } = totalsIn(traffic, region);
   if (source === "one-client") return [source, "one client causes it, and the others are served well"];
-  if (source === "one-route") return [source, "one route causes it, and the others are served well"];
+  if (source === "one-route")
+    return [source, "one rarely used route causes it, and the others are served well"];
   if (databaseCalmMs < settleMs) return ["database", "a data store of the service is changing its primary"];
   if (mayHaveBacklog(samples, region, rules.slowdown))
     return [
@@ -138,9 +171,8 @@ function brakeOn(
   if (operatorOrder === "stands") return ["operator", "an operator's drain or canary is in force there"];
   if (operatorOrder === "ended") return ["operator", `an operator ended a drain within the last ${holdDown}`];
   if (facts.isNeeded) return ["sovereignty", "no other region may serve some of the requests"];
-  if (facts.shortage !== "") return ["capacity", facts.shortage];
-  // Clients that retry also raise the load, but then most requests fail.
-  if (facts.isSurge && (cause === "latency" || (cause === "errors" && failed < responses / 2)))
+  if (facts.percentMax === 0) return ["capacity", facts.shortage];
+  if (facts.isSurge && cause === "latency")
     return ["surge", "the load is at least twice the usual, and would overload the next region too"];
   // EVACUATE-2
   if (otherRegion?.isEvacuated) return ["other-region", `${otherRegion.name} is evacuated already`];
@@ -151,70 +183,4 @@ function brakeOn(
   if (mode === "approve") return ["approval", "the mode is approve, so the move waits for an operator"];
   if (mode === "advise") return ["advice", "the mode is advise; in mode auto the traffic would move now"];
   return null;
-}
-
-export interface ReturnFacts extends RegionFacts {
-  readonly order: AutomaticDrain;
-  /** The share of the requests that is drained, and for how long it has been. */
-  readonly percent: number;
-  readonly stoodMs: SpanMs;
-  /** Whether the health check, the synthetic checks and the dependencies pass in the region. */
-  readonly doProbesPass: boolean;
-}
-
-export type ReturnDecision =
-  | { readonly kind: "wait" }
-  /** `percent` 0: all traffic is back. */
-  | { readonly kind: "step"; readonly percent: number; readonly because: string }
-  | { readonly kind: "roll-back"; readonly because: string };
-
-/** The first step is small, since it is a test with the requests of users. */
-const steps = [95, 75, 50, 0];
-const stepMinMs: SpanMs = 10_000;
-const stepRequestsMin = 20;
-/** A step without enough requests ends after this time. */
-const stepMaxMs: SpanMs = 60_000;
-const holdDownMaxMs: SpanMs = 3_600_000;
-
-export function decideReturn(facts: ReturnFacts): ReturnDecision {
-  const { region, rules, traffic, percent, stoodMs, order } = facts;
-  if (!rules.enabled) return { kind: "step", percent: 0, because: "traffic failover is turned off" };
-  const next = (because: string): ReturnDecision => ({
-    kind: "step",
-    percent: steps.find((step) => step < percent) ?? 0,
-    because,
-  });
-  if (percent === 100) {
-    // EVACUATE-4
-    if (!facts.doProbesPass) return { kind: "wait" };
-    const holdDownMs = Math.min(
-      Math.max(holdDownMaxMs, rules.holdDownMs),
-      rules.holdDownMs * 2 ** order.relapses,
-    );
-    if (holdDownMs <= stoodMs) return next("the hold-down has passed, and the probes succeed");
-    return isNoBetter(facts) ? next("clients fare no better in the other regions") : { kind: "wait" };
-  }
-  if (facts.probes) return { kind: "roll-back", because: facts.probes.evidence };
-  const sinceMs = Math.min(stoodMs, facts.databaseCalmMs - settleMs);
-  const samples = (traffic?.samples ?? []).filter(({ ageMs }) => ageMs < sinceMs);
-  const comparesLatency = hasSlowed(traffic, region);
-  const found = compareRegion({ samples, region, rules, strictness: toRollBack, comparesLatency });
-  if (found.kind === "worse" && found.source === "region")
-    return { kind: "roll-back", because: found.evidence };
-  if (found.kind === "unclear" || !facts.doProbesPass || sinceMs < stepMinMs) return { kind: "wait" };
-  if (found.kind === "same" && stepRequestsMin <= found.compared)
-    return next(`${found.compared} compared requests were served as well as elsewhere`);
-  return stepMaxMs <= sinceMs
-    ? next("the probes succeed, and no comparison blames the region")
-    : { kind: "wait" };
-}
-
-/** EVACUATE-5. It applies once: a region that then proves worse gets its full hold-down. */
-function isNoBetter({ order, traffic, stoodMs, rules, databaseCalmMs }: ReturnFacts): boolean {
-  if (traffic === null || 0 < order.relapses) return false;
-  if (Math.min(stoodMs, databaseCalmMs) < totalsOverMs + settleMs) return false;
-  const { responses, failed, sumMs } = traffic.clients;
-  if (responses < stepRequestsMin) return false;
-  if (order.cause === "latency") return Math.max(order.meanMs, rules.slowAboveMs) <= sumMs / responses;
-  return Math.max(order.failedShare, rules.errorRate) <= failed / responses;
 }

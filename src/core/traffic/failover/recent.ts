@@ -1,16 +1,18 @@
 /** Counts the responses of the last seconds in fixed memory, and learns which latency is usual. Both are updated for every request. */
-import { invariant } from "../../model/primitives/invariant.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { type ResponseTotals, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
 import { hangsAfterMs } from "./compare.ts";
 
 const seconds = totalsOverMs / 1000;
 
+export type ResponseCounts = Readonly<Record<"responses" | "failed" | "slow" | "overdue", number>>;
+
+function emptySlot(second: number) {
+  return { second, responses: 0, failed: 0, unserved: 0, slow: 0, overdue: 0, sumMs: 0 };
+}
+
 export class RecentResponses {
-  readonly #slots = Array.from({ length: seconds }, () => ({
-    ...{ second: Number.NEGATIVE_INFINITY },
-    ...{ responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 },
-  }));
+  readonly #slots = Array.from({ length: seconds }, () => emptySlot(-1));
 
   add(now: InstantMs, tookMs: SpanMs, isFailed: boolean, isSlow: boolean): void {
     const slot = this.#slotAt(now);
@@ -27,17 +29,23 @@ export class RecentResponses {
     slot.overdue++;
   }
 
+  addUnserved(now: InstantMs): void {
+    this.#slotAt(now).unserved++;
+  }
+
   forgetSlow(): void {
     for (const slot of this.#slots) slot.slow = slot.overdue = 0;
   }
 
   /** Of the current second and those before it. */
-  over(spanMs: SpanMs, now: InstantMs): ResponseTotals & Readonly<Record<"slow" | "overdue", number>> {
-    const sum = { responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 };
+  over(spanMs: SpanMs, now: InstantMs): Required<ResponseTotals> & ResponseCounts {
+    const sum = emptySlot(0);
+    const before = Math.floor((now - spanMs) / 1000);
     for (const slot of this.#slots) {
-      if (slot.second <= Math.floor((now - spanMs) / 1000)) continue;
+      if (slot.second <= before) continue;
       sum.responses += slot.responses;
       sum.failed += slot.failed;
+      sum.unserved += slot.unserved;
       sum.slow += slot.slow;
       sum.overdue += slot.overdue;
       sum.sumMs += slot.sumMs;
@@ -48,15 +56,46 @@ export class RecentResponses {
   #slotAt(now: InstantMs) {
     const second = Math.floor(now / 1000);
     const slot = this.#slots[second % seconds];
-    invariant(slot !== undefined, "every instant has a slot");
-    if (slot.second !== second)
-      Object.assign(slot, { second, responses: 0, failed: 0, slow: 0, overdue: 0, sumMs: 0 });
-    return slot;
+    if (slot?.second === second) return slot;
+    const fresh = emptySlot(second);
+    this.#slots[second % seconds] = fresh;
+    return fresh;
+  }
+}
+
+export const lastResponsesMax = 100;
+const marks = { ok: 0, failed: 1, slow: 2, overdue: 3 } as const;
+
+/** The last responses however old they are, for a service that has too few in `RecentResponses`. */
+export class LastResponses {
+  readonly #marks = new Uint8Array(lastResponsesMax);
+  /** How many were ever added. */
+  count = 0;
+
+  add(kind: keyof typeof marks): void {
+    this.#marks[this.count++ % lastResponsesMax] = marks[kind];
+  }
+
+  forgetSlow(): void {
+    this.#marks.set(this.#marks.map((mark) => (mark === marks.failed ? mark : marks.ok)));
+  }
+
+  over(most: number): ResponseCounts {
+    const sum = { responses: 0, failed: 0, slow: 0, overdue: 0 };
+    for (let at = Math.max(0, this.count - most); at < this.count; at++) {
+      const mark = this.#marks[at % lastResponsesMax];
+      if (mark === marks.overdue) sum.overdue++;
+      else sum.responses++;
+      if (mark === marks.failed) sum.failed++;
+      else if (mark !== marks.ok) sum.slow++;
+    }
+    return sum;
   }
 }
 
 /** Two buckets for each doubling, from 1 ms to 65 s. */
 const buckets = 33;
+const boundsMs = Array.from({ length: buckets }, (_, at) => 2 ** (at / 2));
 /** Responses after which their latency counts as known. */
 const knownAfter = 20;
 /** Responses lose half of their weight in this time. Shorter: a region that degrades slowly goes unnoticed. */
@@ -83,8 +122,12 @@ export class UsualLatency {
     const kept = 0.5 ** ((now - (this.#agedAt ?? now)) / halfLifeMs);
     this.#agedAt = now;
     for (let at = 0; at < buckets; at++) this.#weights[at] = (this.#weights[at] as number) * kept;
-    const above = (ms: SpanMs) =>
-      this.#weights.reduce((sum, weight, at) => sum + (ms < 2 ** (at / 2) ? weight : 0), 0);
+    const above = (ms: SpanMs) => {
+      let sum = 0;
+      for (let at = buckets - 1; 0 <= at && ms < (boundsMs[at] as number); at--)
+        sum += this.#weights[at] as number;
+      return sum;
+    };
     const total = above(0);
     if (this.#count < knownAfter || total === 0) return null;
     let left = total / 2;

@@ -8,6 +8,7 @@
  */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { sumShares } from "../../model/traffic/significance.ts";
 import {
   type RequestSample,
   type ServiceTraffic,
@@ -15,19 +16,26 @@ import {
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 import { type Part, partOf } from "../part.ts";
-import { compareRegion, samplesKeptMs, toLeave } from "./compare.ts";
+import { compareRegion, isWorseElsewhere, samplesKeptMs, toLeave } from "./compare.ts";
 import { RecentResponses } from "./recent.ts";
-import { type RequestOrigin, Suspicion } from "./suspicion.ts";
+import { type RequestOrigin, Suspicion, type TriedEnd } from "./suspicion.ts";
 
 /** A region that fails a fifth of its requests is told from a healthy one after some 150 requests. */
 const comparedPerSecond = 60;
 /** Requests that are not compared show whether one client or one route causes the errors. */
 const observedPerSecond = 20;
 const samplesMax = 1500;
-/** How often the edge ends a comparison that has found no difference (SUSPECT-3). */
-const reviewEveryMs: SpanMs = 20_000;
-/** Services that record samples at the same time. This bounds memory and reports when a region fails thousands of them. */
-const servicesMax = 20;
+/** A quiet service keeps this many samples beyond `samplesKeptMs`, until it has taken none for `quietKeptMs`. */
+const quietSamples = 400;
+const quietKeptMs: SpanMs = 900_000;
+/** The edge ends a comparison that has found no difference in this time and this many samples, or that does harm (SUSPECT-3). */
+const review = { ms: 20_000 as SpanMs, samples: 150, harmEvidence: 3 };
+/**
+ * Services that record samples at the same time. Beyond `servicesAtFullRate` they share the limits of that many, which bounds memory and
+ * reports when a region fails thousands of services.
+ */
+const servicesMax = 200;
+const servicesAtFullRate = 20;
 
 /** A sample whose request may still be under way. */
 export interface OpenSample extends RequestOrigin {
@@ -66,10 +74,15 @@ export class TrafficSampler {
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #succeededAt: InstantMs | null = null;
   #samples: OpenSample[] = [];
-  #suspectsUntil: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When the comparisons were last reviewed, and the samples taken since. */
+  #reviewed = { at: Number.NEGATIVE_INFINITY, samples: 0 };
   /** Samples taken in the current second, by what limits them. */
-  readonly #taken = new Map<string, number>();
+  readonly #taken = new Map<string | number, number>();
   #second = 0;
+  /** False from when no region is suspected until the next bad response. */
+  #maySuspect = false;
+  /** Responses since the last sample. */
+  #unsampled = 0;
 
   constructor(rules: TrafficFailoverRules, world: SamplingWorld) {
     this.rules = rules;
@@ -81,7 +94,10 @@ export class TrafficSampler {
   }
 
   isSuspicious(now: InstantMs): boolean {
-    return now < this.#suspectsUntil;
+    if (!this.#maySuspect) return false;
+    for (const suspicion of this.#regions.values()) if (suspicion.isActive(now)) return true;
+    this.#maySuspect = false;
+    return false;
   }
 
   /** Begins a sample, whose region is the one that the request has to go to; null: the request is not sampled. */
@@ -95,7 +111,7 @@ export class TrafficSampler {
         : null;
     const suspicion = this.#regions.get(region);
     // SAMPLE-1
-    if (suspicion === undefined || suspicion.until <= now) return null;
+    if (!suspicion?.isActive(now)) return null;
     const routes = suspicion.routesWith(origin, now);
     if (alternative === null) return null;
     if (routes === 0)
@@ -105,19 +121,24 @@ export class TrafficSampler {
     // SAMPLE-2
     const limits = [
       [" compared", comparedPerSecond],
-      [` ${origin.route}`, Math.ceil(comparedPerSecond / routes)],
+      [origin.route, Math.ceil(comparedPerSecond / routes)],
     ] as const;
     if (!this.#take(limits, now)) return null;
-    return this.#begin(origin, this.#world.chance() < 0.5 ? region : alternative, true, now);
+    this.#reviewed.samples++;
+    return this.#begin(
+      origin,
+      this.#world.chance() < 1 - suspicion.divertedShare ? region : alternative,
+      true,
+      now,
+    );
   }
 
-  /** Counts the end of a first try. `origin` is called only for a bad one. `wasOverdue`: `overdue` has counted it as slow. */
+  /** Counts the end of a first try. `origin` is called only for a bad one. */
   tried(region: RegionName, end: TriedEnd, origin: () => RequestOrigin, now: InstantMs): void {
-    const { tookMs, isFailed, wasOverdue } = end;
+    const { tookMs, isFailed } = end;
     const suspicion = this.#of(region);
     const isSlow = region === this.#world.ownRegion && suspicion.isSlow(tookMs, this.rules, now);
-    suspicion.recent.add(now, tookMs, isFailed, isSlow && !wasOverdue);
-    if (!isFailed) suspicion.learn(tookMs, now);
+    suspicion.add(end, isSlow, now);
     if (isFailed || isSlow) this.#noteBad(suspicion, origin(), now);
   }
 
@@ -125,7 +146,7 @@ export class TrafficSampler {
   overdue(region: RegionName, waitedMs: SpanMs, origin: () => RequestOrigin, now: InstantMs): boolean {
     const suspicion = this.#of(region);
     if (region !== this.#world.ownRegion || !suspicion.isSlow(waitedMs, this.rules, now)) return false;
-    suspicion.recent.addOverdue(now);
+    suspicion.addOverdue(now);
     this.#noteBad(suspicion, origin(), now);
     return true;
   }
@@ -134,6 +155,7 @@ export class TrafficSampler {
   responded(isFailed: boolean, tookMs: SpanMs, now: InstantMs): void {
     this.#clients.add(now, tookMs, isFailed, false);
     this.#respondedAt = now;
+    this.#unsampled++;
     if (!isFailed) this.#succeededAt = now;
   }
 
@@ -142,21 +164,32 @@ export class TrafficSampler {
     for (const suspicion of this.#regions.values()) suspicion.relearn(now);
   }
 
+  /** An instance was ejected, so the failures so far say nothing about its region. */
+  instanceEjected(): void {
+    this.#samples = [];
+  }
+
   /** null: the service had no requests in the last minute. */
   report(service: ServiceName, now: InstantMs): ServiceTraffic | null {
     const samples = this.#samplesAt(now);
     if (this.#respondedAt + samplesKeptMs < now && samples.length === 0) return null;
+    return { ...this.totals(service, now), samples };
+  }
+
+  /** The report without its samples. */
+  totals(service: ServiceName, now: InstantMs): ServiceTraffic {
     const totalsOf = (recent: RecentResponses) => {
-      const { responses, failed, sumMs } = recent.over(totalsOverMs, now);
-      return { responses, failed, sumMs: Math.round(sumMs) };
+      const { responses, failed, unserved, sumMs } = recent.over(totalsOverMs, now);
+      return { responses, failed, unserved, sumMs: Math.round(sumMs) };
     };
     return {
       service,
       clients: totalsOf(this.#clients),
       succeededMsAgo: this.#succeededAt === null ? null : Math.round(now - this.#succeededAt),
       regions: [...this.#regions].map(([region, { recent }]) => ({ region, ...totalsOf(recent) })),
-      slowed: [...this.#regions].flatMap(([region, { slowUntil }]) => (now < slowUntil ? [region] : [])),
-      samples,
+      slowed: this.#regions.get(this.ownRegion)?.hasSlowed(now) ? [this.ownRegion] : [],
+      usual: sumShares([...this.#regions.values()].map(({ usualFailures }) => usualFailures)),
+      samples: [],
     };
   }
 
@@ -170,27 +203,55 @@ export class TrafficSampler {
 
   #noteBad(suspicion: Suspicion, origin: RequestOrigin, now: InstantMs): void {
     suspicion.noteBad(origin, this.rules, now);
-    this.#suspectsUntil = Math.max(this.#suspectsUntil, suspicion.until);
+    this.#maySuspect = true;
   }
 
   #beginSecond(now: InstantMs): void {
     this.#second = Math.floor(now / 1000);
     this.#taken.clear();
+    if (
+      now < this.#reviewed.at + review.ms / 4 ||
+      this.#reviewed.samples < partOf(review.samples / 10, this.#world.part)
+    )
+      return;
+    this.#reviewed = { at: now, samples: 0 };
     for (const [region, suspicion] of this.#regions) {
-      if (suspicion.until <= now || now < suspicion.since + reviewEveryMs) continue;
-      suspicion.since = now;
-      const { kind } = compareRegion({
-        ...{ samples: this.#samplesAt(now), region, rules: this.rules, strictness: toLeave },
-        comparesLatency: now < suspicion.slowUntil,
-      });
-      if (kind === "same" && this.#world.sampling.has(this)) suspicion.accept(now);
+      if (!suspicion.isActive(now)) continue;
+      const samples = this.#samplesAt(now).filter(({ ageMs }) => ageMs <= now - suspicion.since);
+      if (!this.#isInVain(region, samples, now)) continue;
+      suspicion.accept(
+        now,
+        samples.some((one) => one.region !== region && one.outcome !== "ok"),
+      );
     }
   }
 
-  /** Takes one sample from each limit, or from none. */
-  #take(limits: readonly (readonly [key: string, perSecond: number])[], now: InstantMs): boolean {
+  #isInVain(region: RegionName, samples: readonly RequestSample[], now: InstantMs): boolean {
+    const suspicion = this.#of(region);
+    const lastedMs = now - suspicion.since;
+    if (!samples.some((sample) => sample.region === region)) return false;
+    const comparesLatency = suspicion.hasSlowed(now);
+    // Ending a comparison of latency makes that latency usual, so it needs more evidence.
+    const evidence = comparesLatency ? toLeave.evidence : review.harmEvidence;
+    // A shorter time may be the cold start of the other region.
+    if (review.ms / 2 <= lastedMs && isWorseElsewhere(samples, region, evidence)) return true;
+    if (lastedMs < review.ms || samples.length < this.#limitOf(review.samples)) return false;
+    return (
+      compareRegion({ samples, region, rules: this.rules, strictness: toLeave, comparesLatency }).kind ===
+      "same"
+    );
+  }
+
+  /** The part of a limit that this process has for this service. */
+  #limitOf(most: number): number {
     const { sampling, part } = this.#world;
-    if (limits.some(([key, most]) => partOf(most, part) <= (this.#taken.get(key) ?? 0))) return false;
+    return partOf(Math.ceil(most / Math.max(1, sampling.size / servicesAtFullRate)), part);
+  }
+
+  /** Takes one sample from each limit, or from none. */
+  #take(limits: readonly (readonly [key: string | number, perSecond: number])[], now: InstantMs): boolean {
+    const { sampling } = this.#world;
+    if (limits.some(([key, most]) => this.#limitOf(most) <= (this.#taken.get(key) ?? 0))) return false;
     if (!sampling.has(this) && servicesMax <= sampling.size) {
       const [idle] = [...sampling].find(([, at]) => at + totalsOverMs / 2 < now) ?? [];
       if (idle === undefined) return false;
@@ -209,14 +270,24 @@ export class TrafficSampler {
     at: InstantMs,
   ): OpenSample {
     const sample: OpenSample = { route, client, at, region, isRandomized, outcome: "open", tookMs: null };
-    if (partOf(samplesMax, this.#world.part) <= this.#samples.length) this.#samples.shift();
+    while (this.#limitOf(samplesMax) <= this.#samples.length) this.#samples.shift();
+
+    this.#unsampled = 0;
     this.#samples.push(sample);
     return sample;
   }
 
   #samplesAt(now: InstantMs): readonly RequestSample[] {
-    if (this.#samples.length === 0) return [];
-    this.#samples = this.#samples.filter(({ at }) => now < at + samplesKeptMs);
+    const newest = this.#samples.at(-1);
+    if (newest === undefined) {
+      this.#world.sampling.delete(this);
+      return [];
+    }
+    // Requests that were no longer sampled show that the comparison is over.
+    const isOver = newest.at + quietKeptMs <= now || review.samples <= this.#unsampled;
+    const keptFrom = this.#samples.length - (isOver ? 0 : partOf(quietSamples, this.#world.part));
+    const first = this.#samples.findIndex(({ at }, index) => keptFrom <= index || now < at + samplesKeptMs);
+    this.#samples.splice(0, first === -1 ? this.#samples.length : first);
     return this.#samples.map(({ at, tookMs, region, route, client, isRandomized, outcome }) => ({
       region,
       route,
@@ -227,10 +298,4 @@ export class TrafficSampler {
       tookMs: Math.round(tookMs ?? now - at),
     }));
   }
-}
-
-export interface TriedEnd {
-  readonly tookMs: SpanMs;
-  readonly isFailed: boolean;
-  readonly wasOverdue: boolean;
 }

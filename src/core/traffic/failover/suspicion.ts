@@ -5,23 +5,39 @@
  * - SUSPECT-1. A region is suspected while too many of its requests fail, hang, or take much longer than usual.
  * - SUSPECT-2. Only routes and clients that had a bad response are compared, so that a crawler sends no other user elsewhere.
  * - SUSPECT-3. What is no better elsewhere becomes the usual state. Errors are then compared again after a pause, or when they increase.
+ *   Each comparison in vain sends fewer requests elsewhere than the last, which also finds a region that can take only a few.
+ * - SUSPECT-4. Every window and pause is both a time and a number of responses, so a quiet service needs no more failures than a busy one.
  */
 
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { evidenceOfWorse, type Share, shareOf } from "../../model/traffic/significance.ts";
 import { type TrafficFailoverRules, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
-import { RecentResponses, type SlowLimit, UsualLatency } from "./recent.ts";
+import {
+  LastResponses,
+  lastResponsesMax,
+  RecentResponses,
+  type ResponseCounts,
+  type SlowLimit,
+  UsualLatency,
+} from "./recent.ts";
 
 /** The short window finds a new fault in much traffic, the long one a fault in little. */
 const windowsMs: readonly SpanMs[] = [3000, totalsOverMs];
+const windowCounts = [20, lastResponsesMax];
 const badMin = 3;
+/** During a known fault, so that failures cost little CPU time. */
+const judgeEveryMs: SpanMs = 250;
 /** The share of slow requests must exceed the usual one by this much, and by more than chance (`evidenceOfWorse`). */
 const slowExcess = 0.25;
 const slowEvidence = 8;
-/** The limit for slow requests until the usual latency is known. */
-const slowAtFirst: SlowLimit = { ms: 1000, usualShare: 0, overdueShare: 0 };
-const lastsMs: SpanMs = 10_000;
-const pauseMs: SpanMs = 60_000;
+/** The limit for slow requests until the usual latency is known. A page that is far from its primary may always take seconds. */
+const slowAtFirst: SlowLimit = { ms: 5000, usualShare: 0, overdueShare: 0 };
+const lasts = { ms: 10_000 as SpanMs, responses: 30 };
+const pause = { ms: 60_000 as SpanMs, responses: 300 };
+/** The share of the compared requests that goes elsewhere, by the number of comparisons in vain. */
+const divertedShares = [1 / 2, 1 / 8, 1 / 32];
+/** Failures up to this share become usual, as a mean over this many responses. */
+const calm = { failedShare: 0.03, responses: 10_000 };
 /** With bad responses for this many routes, or clients, all are compared: some services have a route for each page. */
 const many = { routes: 8, clients: 3 };
 
@@ -31,21 +47,58 @@ export interface RequestOrigin {
   readonly client: number;
 }
 
+export interface TriedEnd {
+  readonly tookMs: SpanMs;
+  readonly isFailed: boolean;
+  /** See `ResponseTotals`. */
+  readonly isUnserved?: boolean;
+  /** Whether it was counted as slow before it ended. */
+  readonly wasOverdue: boolean;
+}
+
+/** SUSPECT-4: it has passed when both the instant and the count of responses are reached. */
+interface Deadline {
+  readonly at: InstantMs;
+  readonly count: number;
+}
+
+const passed: Deadline = { at: Number.NEGATIVE_INFINITY, count: 0 };
+
 export class Suspicion {
   readonly recent = new RecentResponses();
+  readonly #last = new LastResponses();
   readonly #usual = new UsualLatency();
-  readonly #routes = new Map<number, InstantMs>();
-  readonly #clients = new Map<number, InstantMs>();
+  readonly #routes = new Map<number, Deadline>();
+  readonly #clients = new Map<number, Deadline>();
   #slow = slowAtFirst;
   #learntAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #accepted = { failedShare: 0, until: Number.NEGATIVE_INFINITY };
-  /** When the current suspicion began, and when it ends unless more responses are bad. */
+  /** SUSPECT-3: the failures that were no fewer elsewhere, the pause after that, and for how long that is remembered. */
+  #accepted: { readonly failures: Share; readonly until: Deadline; readonly knownUntil: Deadline } | null =
+    null;
+  #inVain = 0;
+  #judgedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #until = passed;
+  #slowUntil = passed;
+  /** The failures of calm times. */
+  usualFailures: Share = { total: 0, bad: 0 };
+  /** When the current comparison began. */
   since: InstantMs = Number.NEGATIVE_INFINITY;
-  until: InstantMs = Number.NEGATIVE_INFINITY;
-  /** Until when the region counts as slower than usual. */
-  slowUntil: InstantMs = Number.NEGATIVE_INFINITY;
+
+  isActive(now: InstantMs): boolean {
+    return this.#isBefore(this.#until, now);
+  }
+
+  /** Whether the region is slower than usual. */
+  hasSlowed(now: InstantMs): boolean {
+    return this.#isBefore(this.#slowUntil, now);
+  }
+
+  get divertedShare(): number {
+    return divertedShares[Math.min(this.#inVain, divertedShares.length - 1)] as number;
+  }
 
   isSlow(tookMs: SpanMs, rules: TrafficFailoverRules, now: InstantMs): boolean {
+    if (tookMs <= rules.slowAboveMs) return false;
     if (this.#learntAt + 1000 <= now) {
       this.#learntAt = now;
       const atFirst = { ...slowAtFirst, ms: Math.max(rules.slowAboveMs, slowAtFirst.ms) };
@@ -54,60 +107,126 @@ export class Suspicion {
     return this.#slow.ms < tookMs;
   }
 
-  /** What happens during a suspicion does not become usual. */
-  learn(tookMs: SpanMs, now: InstantMs): void {
-    if (this.until <= now) this.#usual.add(tookMs);
+  add({ tookMs, isFailed, isUnserved, wasOverdue }: TriedEnd, isSlow: boolean, now: InstantMs): void {
+    this.recent.add(now, tookMs, isFailed, isSlow && !wasOverdue);
+    if (isUnserved) this.recent.addUnserved(now);
+    if (isFailed) this.#last.add("failed");
+    else if (!wasOverdue) this.#last.add(isSlow ? "slow" : "ok");
+    // What happens during a suspicion does not become usual.
+    if (this.isActive(now)) return;
+    if (!isFailed && !isUnserved) this.#usual.add(tookMs);
+    if (this.#last.count % lastResponsesMax === 0) this.#learnFailures();
+  }
+
+  #learnFailures(): void {
+    const { responses, failed } = this.#last.over(lastResponsesMax);
+    if (calm.failedShare * responses < failed) return;
+    const { total, bad } = this.usualFailures;
+    const kept = Math.min(1, calm.responses / total);
+    this.usualFailures = { total: total * kept + responses, bad: bad * kept + failed };
+  }
+
+  addOverdue(now: InstantMs): void {
+    this.recent.addOverdue(now);
+    this.#last.add("overdue");
   }
 
   /** SUSPECT-1. Called after a failed or slow request was counted. */
-  noteBad({ route, client }: RequestOrigin, rules: TrafficFailoverRules, now: InstantMs): void {
-    remember(this.#routes, route, many.routes, now);
-    remember(this.#clients, client, many.clients, now);
-    const usualShare = now < this.#accepted.until ? this.#accepted.failedShare : 0;
-    const windows = windowsMs.map((windowMs) => this.recent.over(windowMs, now));
-    const fails = windows.some(
-      ({ responses, failed }) => badMin <= failed && (usualShare + rules.errorRate) * responses <= failed,
-    );
-    const hangs = windows.some(({ responses, overdue }) =>
-      isUnusual({ total: responses + overdue, bad: overdue }, this.#slow.overdueShare, rules.errorRate),
-    );
-    const isSlow =
-      hangs ||
-      windows.some(({ responses, slow }) =>
+  noteBad({ route, client }: RequestOrigin, { errorRate }: TrafficFailoverRules, now: InstantMs): void {
+    const until = this.#after(lasts, now);
+    const affectedUntil = this.#after({ ms: lasts.ms, responses: lastResponsesMax }, now);
+    remember(this.#routes, route, many.routes, affectedUntil);
+    remember(this.#clients, client, many.clients, affectedUntil);
+    if (now < this.#judgedAt + judgeEveryMs && (this.#accepted || this.isActive(now))) return;
+    this.#judgedAt = now;
+    const windows = this.#windows(now);
+    const isSlow = windows.some(
+      ({ responses, slow, overdue }) =>
+        isUnusual({ total: responses + overdue, bad: overdue }, this.#slow.overdueShare, errorRate) ||
         isUnusual({ total: Math.max(responses, slow), bad: slow }, this.#slow.usualShare, slowExcess),
-      );
-    if (isSlow) this.slowUntil = now + lastsMs;
+    );
+    const fails = windows.some(
+      ({ responses, failed }) =>
+        errorRate * responses <= failed &&
+        isUnusual({ total: responses, bad: failed }, shareOf(this.usualFailures), 0),
+    );
     if (!fails && !isSlow) return;
-    if (this.until <= now) this.since = now;
-    this.until = now + lastsMs;
+    if (isSlow) this.#slowUntil = until;
+    if (this.#accepted && (isSlow || this.#isNewFault(windows, errorRate, now))) {
+      this.#accepted = null;
+      this.#inVain = 0;
+      this.since = now;
+    }
+    if (this.#accepted && this.#isBefore(this.#accepted.until, now)) return;
+    if (!this.isActive(now)) this.since = now;
+    this.#until = until;
   }
 
   /** SUSPECT-2. The number of routes that share the comparison with this request; 0: it is not compared. */
   routesWith({ route, client }: RequestOrigin, now: InstantMs): number {
-    const has = (known: Map<number, InstantMs>, key: number, most: number) => {
-      for (const [other, at] of known) if (at + lastsMs <= now) known.delete(other);
-      return most <= known.size || known.has(key);
-    };
-    const isAffected = has(this.#routes, route, many.routes) && has(this.#clients, client, many.clients);
+    const isAffected =
+      this.#includes(this.#routes, route, many.routes, now) &&
+      this.#includes(this.#clients, client, many.clients, now);
     return isAffected ? this.#routes.size : 0;
   }
 
-  /** SUSPECT-3 */
-  accept(now: InstantMs): void {
-    const { responses, failed } = this.recent.over(totalsOverMs, now);
-    this.#accepted = { failedShare: failed / Math.max(1, responses), until: now + pauseMs };
-    this.until = now;
-    if (now < this.slowUntil) this.relearn(now);
+  /** SUSPECT-3. `failedElsewhere`: the other region failed some of the compared requests. */
+  accept(now: InstantMs, failedElsewhere: boolean): void {
+    const { responses, failed } = this.#windows(now).at(-1) as ResponseCounts;
+    this.#accepted = {
+      failures: { total: responses, bad: failed },
+      until: this.#after(pause, now),
+      knownUntil: this.#after({ ms: 5 * pause.ms, responses: 30 * pause.responses }, now),
+    };
+    if (failedElsewhere) this.#inVain++;
+    this.#until = passed;
+    if (this.hasSlowed(now)) this.relearn(now);
   }
 
   /** Ends the suspicion, and takes the latency from now on as usual. */
   relearn(now: InstantMs): void {
-    this.until = this.slowUntil = now;
+    this.#until = this.#slowUntil = passed;
     this.#usual.forget();
     this.recent.forgetSlow();
+    this.#last.forgetSlow();
     // Nothing is slow until the new latency is known, or there were too few requests to learn it.
     this.#slow = { ...slowAtFirst, ms: Number.POSITIVE_INFINITY };
-    this.#learntAt = now + lastsMs;
+    this.#learntAt = now + lasts.ms;
+  }
+
+  /** The window with the most responses is last. */
+  #windows(now: InstantMs): readonly ResponseCounts[] {
+    const windows: ResponseCounts[] = windowsMs.map((windowMs) => this.recent.over(windowMs, now));
+    const { responses } = windows.at(-1) as ResponseCounts;
+    for (const count of windowCounts) if (responses < count) windows.push(this.#last.over(count));
+    return windows;
+  }
+
+  #isNewFault(windows: readonly ResponseCounts[], errorRate: number, now: InstantMs): boolean {
+    if (!this.#accepted || !this.#isBefore(this.#accepted.knownUntil, now)) return true;
+    const { failures } = this.#accepted;
+    return windows.some(
+      ({ responses: total, failed: bad }) =>
+        (shareOf(failures) + errorRate) * total <= bad &&
+        slowEvidence <= evidenceOfWorse({ total, bad }, failures),
+    );
+  }
+
+  #includes(known: Map<number, Deadline>, key: number, most: number, now: InstantMs): boolean {
+    // The oldest entry is first.
+    for (const [other, until] of known) {
+      if (this.#isBefore(until, now)) break;
+      known.delete(other);
+    }
+    return most <= known.size || known.has(key);
+  }
+
+  #after({ ms, responses }: typeof lasts, now: InstantMs): Deadline {
+    return { at: now + ms, count: this.#last.count + responses };
+  }
+
+  #isBefore({ at, count }: Deadline, now: InstantMs): boolean {
+    return now < at || this.#last.count < count;
   }
 }
 
@@ -117,8 +236,8 @@ function isUnusual(slow: Share, usualShare: number, excess: number): boolean {
 }
 
 /** Keeps the newest `most` keys. */
-function remember(known: Map<number, InstantMs>, key: number, most: number, now: InstantMs): void {
+function remember(known: Map<number, Deadline>, key: number, most: number, until: Deadline): void {
   known.delete(key);
-  known.set(key, now);
+  known.set(key, until);
   if (most < known.size) known.delete(known.keys().next().value as number);
 }

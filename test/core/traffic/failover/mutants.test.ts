@@ -16,14 +16,18 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
   ["compare", "lastsMs: 4000", "lastsMs: 0", "a freeze"],
   ["compare", "if (gain < ", "if (gain + 9 < ", "a region that rejects"],
   ["compare", 'isOnlySource(all, "client", measure)', "false", "one client"],
-  ["compare", 'isOnlySource(all, "route", measure)', "false", "one route"],
+  ["evacuation", " && failed < responses / 2", "", "a region whose users"],
+  ["evacuation", "queriesMax = 200", "queriesMax = 0", "pages that are slow"],
+  ["sampler", "quietSamples = 400", "quietSamples = 0", "a quiet service"],
+  ["shift", "return mayRetest ?", "return false ?", "a small region"],
+  ["shift", "if (hasHarmed || !facts.doProbesPass)", "if (false)", "a step back"],
   ["compare", "rules.slowdown * usualMs", "99 * usualMs", "a region that is ten times"],
   ["compare", ", hangsOf(elsewhere, rules)]", "]", "a region in which four"],
   ["compare", "evidenceOfWorse(lostHere, lostElsewhere) < strictness.evidence", "false", "a lock"],
-  ["suspicion", "hangs ||", "", "a region in which one request"],
+  ["suspicion", "bad: overdue }", "bad: 0 }", "a region in which one request"],
   ["suspicion", "return isAffected ?", "return true ?", "a crawler on a URL"],
   ["suspicion", "if (!fails && !isSlow) return;", "", "healthy regions"],
-  ["sampler", "suspicion.accept(now)", "void 0", "a slow release"],
+  ["sampler", "!this.#isInVain(region, samples, now)", "true", "a slow release"],
   ["sampler", "if (!this.rules.enabled) return null;", "", "turned off"],
   ["evacuation", "mayHaveBacklog(samples, region, rules.slowdown)", "false", "a backlog after"],
   ["backlog", "periodsMin = 2", "periodsMin = 1", "a region that hangs"],
@@ -31,7 +35,7 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
   ["evacuation", "ageMs < databaseCalmMs - settleMs", "true", "a database failover"],
   ["evacuation", "traffic?.slowed.includes(region) ?? false", "true", "a region that was always slower"],
   ["evacuation", "if (facts.isNeeded)", "if (false)", "sovereignty"],
-  ["evacuation", 'facts.shortage !== ""', "false", "capacity"],
+  ["evacuation", "facts.percentMax === 0", "false", "capacity"],
   ["evacuation", "if (otherRegion)", "if (false)", "the hold-down"],
   [
     "evacuation",
@@ -40,9 +44,9 @@ const mutants: readonly (readonly [string, string, string, string])[] = [
     "the daily limit",
   ],
   ["evacuation", 'mode === "approve"', "false", "mode approve"],
-  ["evacuation", "holdDownMs <= stoodMs", "true", "traffic returns in steps"],
-  ["evacuation", "2 ** order.relapses", "1", "a region that stays bad"],
-  ["evacuation", "return isNoBetter(facts)", "return false", "traffic returns early"],
+  ["shift", "holdDownMs <= stoodMs", "true", "traffic returns in steps"],
+  ["shift", "2 ** doublings", "1", "a region that stays bad"],
+  ["shift", "toStep: 5", "toStep: 1e9", "traffic returns early"],
 ];
 
 async function mutated(folder: string, file: string, text: string, replacement: string): Promise<Modules> {
@@ -54,7 +58,12 @@ async function mutated(folder: string, file: string, text: string, replacement: 
   assert.ok(source.includes(text), `${file}.ts no longer contains ${text}`);
   writeFileSync(join(rules, `${file}.ts`), source.replace(text, replacement));
   const load = (name: string) => import(pathToFileURL(join(rules, `${name}.ts`)).href);
-  return { evacuation: await load("evacuation"), sampler: await load("sampler"), surge: await load("surge") };
+  return {
+    evacuation: await load("evacuation"),
+    sampler: await load("sampler"),
+    shifts: await load("service-shifts"),
+    surge: await load("surge"),
+  };
 }
 
 for (const [file, text, replacement, noticedBy] of mutants)

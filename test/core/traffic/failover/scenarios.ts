@@ -173,9 +173,52 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     },
     check: stays("one-client"),
   },
-  "one route that fails in one region moves nothing": {
+  "a region in which one busy route fails is left": {
     ...{ seconds: 40, status: fails(1, (one) => isSick(one) && one.route === 0) },
-    check: stays("one-route"),
+    check: leavesWithin(10),
+  },
+  "a region whose users come through one proxy is left": {
+    seconds: 20,
+    rate: () => 5,
+    crawler: { rate: 40, route: 0 },
+    status: fails(1, (one) => isSick(one) && one.client === 1000),
+    check: leavesWithin(10),
+  },
+  "a quiet service fails no more requests than a busy one": {
+    ...broken,
+    seconds: 2400,
+    rate: () => 1 / 60,
+    check({ orders, requests }) {
+      assert.equal(orders[0]?.percent, 100);
+      assert.ok(requests.filter(({ isBad }) => isBad).length <= 25);
+    },
+  },
+  "pages that are slow only by their distance to the primary move nothing": {
+    seconds: 30,
+    primaryDistanceMs: 70,
+    latency: (one, usualMs) => usualMs + (isSick(one) ? 20 * 70 : 0),
+    check: stays(),
+  },
+  "a small region gets only what it can serve, and the rest once it has grown": {
+    seconds: 420,
+    status(one, random) {
+      const overload = one.t < 100 ? 1 - 60 / Math.max(60, one.shifted) : 0;
+      return one.t >= 0 && random.chance(isSick(one) ? 0.15 : overload) ? 500 : 200;
+    },
+    check({ orders, requests }) {
+      const settled = requests.filter(({ t }) => 30 <= t && t < 130);
+      assert.ok(settled.filter(({ isBad }) => isBad).length < 0.13 * settled.length);
+      assert.ok(95 <= (orders.at(-1)?.percent ?? 0));
+    },
+  },
+  "a step back to a broken region is undone if the failures elsewhere are no overload": {
+    seconds: 100,
+    status: (one, random) => fails(isSick(one) ? 1 : 0.2, ({ t }) => t >= 0)(one, random),
+    check: ({ orders }) =>
+      assert.deepEqual(
+        orders.map(({ percent }) => percent === 100),
+        [true, false, true],
+      ),
   },
   "ten busy minutes in all regions move nothing": {
     ...{ seconds: 600, rate: (t) => (t < 0 ? 20 : 60), latency: slows(8, ({ t }) => t >= 0) },
@@ -213,7 +256,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
   },
   "sovereignty holds a move": heldBy("sovereignty", { brakes: { isNeeded: true } }),
-  "capacity holds a move": heldBy("capacity", { brakes: { shortage: "too small" } }),
+  "capacity holds a move": heldBy("capacity", { brakes: { shortage: "too small", percentMax: 0 } }),
   "an evacuated region holds the move of another": heldBy("other-region", {
     brakes: { otherRegion: { name: "north", isEvacuated: true } },
   }),
@@ -267,7 +310,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: ({ orders }) =>
       assert.deepEqual(
         orders.slice(0, 2).map(({ percent }) => percent),
-        [100, 95],
+        [100, 25],
       ),
   },
 };

@@ -8,10 +8,11 @@ import {
 } from "../../../../src/core/model/traffic/traffic-failover.ts";
 import * as evacuation from "../../../../src/core/traffic/failover/evacuation.ts";
 import * as sampler from "../../../../src/core/traffic/failover/sampler.ts";
+import * as shifts from "../../../../src/core/traffic/failover/service-shifts.ts";
 import * as surge from "../../../../src/core/traffic/failover/surge.ts";
 import { whole } from "../../../../src/core/traffic/part.ts";
 
-export const production = { evacuation, sampler, surge };
+export const production = { evacuation, sampler, shifts, surge };
 export type Modules = typeof production;
 
 export interface Request {
@@ -20,6 +21,8 @@ export interface Request {
   readonly region: string;
   readonly route: number;
   readonly client: number;
+  /** The percent that is drained from west. */
+  readonly shifted: number;
 }
 
 export interface Scenario {
@@ -32,6 +35,7 @@ export interface Scenario {
   /** Turns a usual latency of some 20 ms into the actual one. */
   readonly latency?: (request: Request, usualMs: number, random: Random) => number;
   readonly isDatabaseDown?: (t: number) => boolean;
+  readonly primaryDistanceMs?: number;
   readonly brakes?: Partial<evacuation.BrakeFacts>;
   readonly rules?: Partial<TrafficFailoverRules>;
   readonly mode?: PolicyMode;
@@ -46,8 +50,14 @@ export interface Outcome {
 const warmUpS = 70;
 const tickMs = 50;
 const noBrakes: Omit<evacuation.BrakeFacts, "isSurge"> = {
-  ...{ isNeeded: false, shortage: "", otherRegion: null, movesToday: 0 },
-  ...{ operatorOrder: "none", doAgentsReadDrains: true },
+  isNeeded: false,
+  shortage: "",
+  percentMax: 100,
+  relapses: 0,
+  otherRegion: null,
+  movesToday: 0,
+  operatorOrder: "none",
+  doAgentsReadDrains: true,
 } as const;
 
 export function play(scenario: Scenario, seed: number, modules: Modules = production): Outcome {
@@ -65,7 +75,8 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
     const tick = Math.ceil(ms / tickMs) * tickMs;
     if (!due.get(tick)?.push(act)) due.set(tick, [act]);
   };
-  const order = { percent: 0, since: 0, owner: "west", cause: "", relapses: 0, failedShare: 0, meanMs: 0 };
+  const order = { percent: 0, number: 0, owner: "west", cause: "", relapses: 0, failedShare: 0, meanMs: 0 };
+  const shifted = new modules.shifts.ServiceShifts("web");
   let [usual, calmSince] = [modules.surge.unknownRate, 0];
 
   const send = (now: number, t: number, origin: { route: number; client: number }) => {
@@ -73,7 +84,13 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
     const isByChance = 0 < order.percent && order.percent < 100;
     const placement = { region: drawn, alternative: drawn === "west" ? "central" : null, isByChance };
     const sample = edge.place(origin, placement, now);
-    const request = { t, region: sample?.region ?? drawn, route: origin.route, client: origin.client };
+    const request = {
+      t,
+      region: sample?.region ?? drawn,
+      route: origin.route,
+      client: origin.client,
+      shifted: order.percent,
+    };
     const status = scenario.status?.(request, random) ?? 200;
     const usualMs = 20 * Math.exp(random.fraction() + random.fraction() - 1);
     const tookMs =
@@ -103,22 +120,19 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
     const facts = {
       ...{ region: "west", rules, mode: scenario.mode ?? "auto", traffic, probes: null },
       databaseCalmMs: now - calmSince,
+      primaryDistanceMs: scenario.primaryDistanceMs ?? 0,
     };
     const give = (percent: number) => {
-      Object.assign(order, { percent, since: now });
+      Object.assign(order, { percent, number: order.number + 1 });
       outcome.orders.push({ t, percent });
     };
     if (order.percent > 0) {
-      const { percent, since } = order;
-      const next = modules.evacuation.decideReturn({
-        ...facts,
-        order,
-        percent,
-        stoodMs: now - since,
-        doProbesPass: true,
-      });
-      if (next.kind === "roll-back") order.relapses++;
-      if (next.kind !== "wait") give(next.kind === "step" ? next.percent : 100);
+      const shift = { ...order, region: "west", automatic: order };
+      shifted.measure({ ...facts, shifts: [shift], traffic: () => traffic, others: () => [] }, now);
+      const next = shifted.decide(shift, { ...facts, doProbesPass: true, percentMax: () => 100 }, now);
+      if (!next) return;
+      order.relapses = next.automatic.relapses;
+      give(next.percent);
       return;
     }
     const brakes = { ...noBrakes, isSurge: modules.surge.isSurge(usual, rate), ...scenario.brakes };
@@ -130,7 +144,7 @@ export function play(scenario: Scenario, seed: number, modules: Modules = produc
       { cause: next.finding.cause, relapses: 0 },
       modules.evacuation.conditionIn(traffic, "west"),
     );
-    give(100);
+    give(next.percent);
   };
 
   const countOf = (rate: number) => Math.floor((rate * tickMs) / 1000 + random.fraction());

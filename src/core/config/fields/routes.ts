@@ -1,0 +1,38 @@
+/** The field `routes` of a service, and what it compiles to. */
+import type { JourneyStep } from "../../model/topology.ts";
+import { type HttpRoute, hasPrefix } from "../../model/traffic/routes.ts";
+import { byDefault, list, object, optional } from "../decoding/shape.ts";
+import { host } from "./traffic.ts";
+
+const prefix = {
+  kind: "text",
+  pattern: "^/[A-Za-z0-9._~%@:+=/-]{0,255}$",
+  fits: "the beginning of a path, without a query or wildcards",
+  example: "/api",
+} as const;
+
+export const routesField = optional(
+  list(
+    object({
+      host: optional(host, "Requested host; `*.example.com` for all hosts below it. Absent: any."),
+      path: byDefault(prefix, "/", "Beginning of the path, in whole segments. It is not removed."),
+    }),
+    1,
+  ),
+  "The requests that it gets ([guide](../guide/load-balancing.md#host-names-and-paths)). Absent: all if it is the only service, or else those with its name as the first label of the host or the first segment of the path.",
+);
+
+export function assembleRoute(route: {
+  readonly host?: string | null | undefined;
+  readonly path: string;
+}): HttpRoute {
+  return { ...(route.host && { host: route.host }), prefix: route.path.replace(/\/+$/, "") };
+}
+
+/** A synthetic check enters through an edge, so it needs a host that selects its service. */
+export function withRoutedHost(step: JourneyStep, routes: readonly HttpRoute[] = []): JourneyStep {
+  const name = routes.find((route) => hasPrefix(step.path, route.prefix))?.host;
+  if (name === undefined || Object.keys(step.headers).some((key) => key.toLowerCase() === "host"))
+    return step;
+  return { ...step, headers: { ...step.headers, host: name.replace("*", "holdfast-check") } };
+}

@@ -1,0 +1,35 @@
+/** The host names and path prefixes by which requests select a service, and their precedence, which is that of a Kubernetes Ingress. */
+import type { ServiceName } from "../id.ts";
+
+export interface HttpRoute {
+  /** A name in lower case, or `*.` and a name for all names below it. Absent: any host. */
+  readonly host?: string | undefined;
+  /** Whole segments without a slash at the end, so empty for every path. */
+  readonly prefix: string;
+}
+
+export interface Routed {
+  readonly name: ServiceName;
+  /** Absent: the service is selected by its name. */
+  readonly routes?: readonly HttpRoute[] | undefined;
+}
+
+/** The routes of all services. The first that matches decides: exact hosts, then wildcards, then any host; within each, the longest. */
+export function routesInOrder(
+  services: readonly Routed[],
+): readonly (HttpRoute & { readonly service: ServiceName })[] {
+  const rankOf = ({ host = "*" }: HttpRoute) =>
+    host.startsWith("*") ? host.length : Number.MAX_SAFE_INTEGER;
+  return services
+    .flatMap(({ name, routes = [] }) => routes.map((route) => ({ ...route, service: name })))
+    .sort((a, b) => rankOf(b) - rankOf(a) || b.prefix.length - a.prefix.length);
+}
+
+/** `path` may have a query. */
+export function hasPrefix(path: string, prefix: string): boolean {
+  return prefix === "" || (path.startsWith(prefix) && "/?#".includes(path.charAt(prefix.length)));
+}
+
+export function hasRoutes({ services }: { readonly services: readonly Routed[] }): boolean {
+  return services.some(({ routes }) => routes !== undefined);
+}

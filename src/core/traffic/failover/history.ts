@@ -1,0 +1,64 @@
+/** Reads from the drains and moves of one service which brakes apply to its next evacuation. Other services never count. */
+import type { RegionName, ServiceName } from "../../model/id.ts";
+import type { SpanMs, WallMs } from "../../model/time.ts";
+import { type DrainRecord, isStanding } from "../../model/traffic/drain.ts";
+import type { BrakeFacts } from "./evacuation.ts";
+
+export const dayMs: SpanMs = 86_400_000;
+/** An evacuation this soon after a return counts as a relapse, as of a fault that shows only under the full load. */
+const relapseWithinMs: SpanMs = 3_600_000;
+
+export interface History {
+  readonly service: ServiceName;
+  readonly region: RegionName;
+  /** The regions to which edges send the service's requests now. */
+  readonly serving: readonly RegionName[];
+  readonly holdDownMs: SpanMs;
+  readonly drains: readonly DrainRecord[];
+  /** The newest last. */
+  readonly moves: readonly {
+    readonly service: ServiceName;
+    readonly region: RegionName;
+    readonly at: WallMs;
+  }[];
+  /** Whether the newest move has only just arrived. It is then recent whatever the clocks say. */
+  readonly isLastMoveNew: boolean;
+  readonly wall: WallMs;
+}
+
+export function brakesFromHistory(
+  history: History,
+): Pick<BrakeFacts, "otherRegion" | "movesToday" | "operatorOrder" | "relapses"> {
+  const { service, region, wall, holdDownMs } = history;
+  const drains = history.drains.filter((record) => (record.service ?? service) === service);
+  const moves = history.moves.filter((move) => move.service === service);
+  const shifted = drains
+    .filter(({ order }) => order.automatic && isStanding(order))
+    .map((record) => record.region);
+  const newest = history.isLastMoveNew ? history.moves.at(-1) : undefined;
+  const recent = moves.findLast(
+    (move) => move.region !== region && (move === newest || wall - move.at < holdDownMs),
+  );
+  const isLastWhole = history.serving.every((name) => name === region || shifted.includes(name));
+  const other = recent?.region ?? (isLastWhole ? shifted.find((name) => name !== region) : undefined);
+  const here = drains.filter((record) => record.region === region);
+  const returned = here.find(({ order }) => order.automatic && wall - order.at < relapseWithinMs)?.order
+    .automatic;
+  return {
+    otherRegion: other === undefined ? null : { name: other, isEvacuated: shifted.includes(other) },
+    movesToday: moves.filter(({ at }) => wall - at < dayMs).length,
+    operatorOrder: operatorOrderOf(here, history),
+    relapses: returned ? returned.relapses + 1 : 0,
+  };
+}
+
+function operatorOrderOf(
+  drains: readonly DrainRecord[],
+  { wall, holdDownMs }: History,
+): BrakeFacts["operatorOrder"] {
+  const manual = drains.filter(({ order }) => !order.automatic);
+  if (manual.some(({ order }) => isStanding(order))) return "stands";
+  return manual.some(({ order, before }) => before[0]?.automatic && wall - order.at < holdDownMs)
+    ? "ended"
+    : "none";
+}

@@ -1,0 +1,68 @@
+/**
+ * Closes the streams to an instance that is dead or frozen, which would otherwise stay silent for as long as their sockets stay open.
+ *
+ * STREAM-1. Streams close only if the instance has shown no sign of life for the whole limit: no byte on any stream, no response to any
+ *     request, and none to a health check, whatever its status. A quiet stream to a living instance stays.
+ */
+import type { SpanMs } from "../../core/model/time.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import type { Pulse } from "./pulse.ts";
+
+export interface WatchedStream {
+  /** Whether bytes have arrived since the last call, or the stream waits for its client. */
+  isActive(): boolean;
+  /** The silence that its service tolerates now. */
+  limitMs(): SpanMs;
+  close(): void;
+}
+
+const everyMs: SpanMs = 1000;
+
+export class StreamWatch {
+  readonly #pulse: Pulse;
+  readonly #streams = new Set<WatchedStream>();
+  #timer: NodeJS.Timeout | null = null;
+  #sweptAt = 0;
+  /** Counted in sweeps, so that a stall of this process is not taken for silence. */
+  #silentMs: SpanMs = 0;
+
+  constructor(pulse: Pulse) {
+    this.#pulse = pulse;
+  }
+
+  add(stream: WatchedStream): void {
+    this.#streams.add(stream);
+    if (this.#timer !== null) return;
+    this.#sweptAt = monotonicNow();
+    this.#silentMs = 0;
+    this.#timer = setInterval(() => this.#sweep(), everyMs).unref();
+  }
+
+  delete(stream: WatchedStream): void {
+    this.#streams.delete(stream);
+  }
+
+  /** The instance has responded to a periodic health check. */
+  heard(): void {
+    this.#silentMs = 0;
+  }
+
+  #sweep(): void {
+    if (this.#streams.size === 0 && this.#timer !== null) {
+      clearInterval(this.#timer);
+      this.#timer = null;
+      return;
+    }
+    let isAlive = this.#pulse.hasRunSince(this.#sweptAt);
+    this.#sweptAt = monotonicNow();
+    for (const stream of this.#streams) if (stream.isActive()) isAlive = true;
+    this.#silentMs = isAlive ? 0 : this.#silentMs + everyMs;
+    if (isAlive) return;
+    const limits = [...this.#streams].map((stream) => ({ stream, limitMs: stream.limitMs() }));
+    const longestMs = limits.reduce((most, { limitMs }) => Math.max(most, limitMs), 0);
+    // The count begins again after a failover, which the instance needs time to recover from.
+    if (longestMs === Number.POSITIVE_INFINITY) this.#silentMs = 0;
+    else if (everyMs < this.#silentMs) this.#pulse.ask(longestMs / 2);
+    for (const { stream, limitMs } of limits) if (limitMs <= this.#silentMs) stream.close();
+  }
+}

@@ -1,0 +1,56 @@
+/** Which instances are ejected for failing more than their siblings, and which brakes follow from earlier moves. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Random } from "../../../../src/core/model/primitives/random.ts";
+import { brakesFromHistory } from "../../../../src/core/traffic/failover/history.ts";
+import { Outliers } from "../../../../src/core/traffic/failover/outliers.ts";
+
+/** 5,000 requests to four instances, ten a second. `failsAt` gets the number of ejected instances too. */
+function play(failsAt: (who: number, ejected: number) => number, key: number | null = null) {
+  const random = new Random(1, "outliers");
+  const [all, ejected] = [[0, 1, 2, 3], new Set<number>()];
+  const outliers = new Outliers<number>((who, isEjected) =>
+    isEjected ? ejected.add(who) : ejected.delete(who),
+  );
+  outliers.follow([all]);
+  const seen = { failed: 0, ejectedMax: 0 };
+  for (let sent = 0; sent < 5000; sent++) {
+    const who = random.pick(all.filter((one) => !ejected.has(one)));
+    const isBad = random.chance(failsAt(who, ejected.size));
+    outliers.count(who, isBad, key, 100 * sent);
+    seen.failed += Number(isBad) / 5000;
+    seen.ejectedMax = Math.max(seen.ejectedMax, ejected.size);
+  }
+  return seen;
+}
+
+test("OUTLIER-1, OUTLIER-3: a broken instance fails under 1 % of the requests, and at most half are ejected", () => {
+  assert.ok(play((who) => Number(who === 0)).failed < 0.01);
+  assert.equal(play((who) => Number(who < 3)).ejectedMax, 2);
+});
+
+test("equal failures, and those of one sticky client, eject nothing", () => {
+  assert.equal(play(() => 0.3).ejectedMax, 0);
+  assert.equal(play((who) => Number(who === 0), 7).ejectedMax, 0);
+});
+
+test("OUTLIER-2: an ejection that overloads the siblings is undone", () => {
+  const { failed, ejectedMax } = play((who, ejected) => (0 < ejected ? 0.3 : 0.2 * Number(who === 0)));
+  assert.equal(ejectedMax, 1);
+  assert.ok(failed < 0.06, `${failed}`);
+});
+
+test("EVACUATE-2: the move of one service does not hold that of another", () => {
+  const moves = [{ service: "blog", region: "central", at: 0 }];
+  const history = {
+    region: "west",
+    serving: ["west", "north"],
+    holdDownMs: 120_000,
+    drains: [],
+    moves,
+    isLastMoveNew: true,
+    wall: 1,
+  };
+  assert.equal(brakesFromHistory({ ...history, service: "shop" }).otherRegion, null);
+  assert.equal(brakesFromHistory({ ...history, service: "blog" }).otherRegion?.name, "central");
+});

@@ -1,0 +1,96 @@
+/** A real edge judges instances by their health checks and by their responses. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Target } from "../../../src/core/model/routing.ts";
+import { rulesOf } from "../../../src/core/model/traffic/traffic-failover.ts";
+import { targetOf } from "../../../src/core/traffic/endpoints/instances.ts";
+import { edgeConfig, folder, startHere, until } from "../parts/edges.ts";
+import { endpointOf, listedSource } from "../parts/instances.ts";
+import { startOrigin } from "../parts/origins.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
+
+const checks = {
+  path: "/ready",
+  everyMs: 100,
+  jitter: 0,
+  timeoutMs: 20_000,
+  healthyAfter: 1,
+  unhealthyAfter: 1,
+};
+
+async function startWorld() {
+  const stack = new AsyncDisposableStack();
+  const edge = stack.use(await startHere(edgeConfig(stack.use(folder()).path)));
+  let generation = 0;
+  return {
+    async instance(status = 200, health = 200) {
+      const state = { port: 0, served: 0, checked: 0, health };
+      const origin = await startOrigin(({ url }, response) => {
+        state[url === "/" ? "served" : "checked"]++;
+        response.writeHead(url === "/" ? status : state.health).end();
+      });
+      return Object.assign(state, { port: stack.use(origin).port });
+    },
+    route(targets: readonly Target[], more = {}) {
+      const services = { orders: service(targets, { rules: patient, ...more }) };
+      return edge.apply(signed(table(++generation, { services })));
+    },
+    async send(count: number) {
+      for (let sent = 0; sent < count; sent++) await (await fetch(edge.http)).text();
+    },
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
+
+const group = (region: string, all: readonly { readonly port: number }[]) =>
+  targetOf(
+    endpointOf(
+      region,
+      all.map((one) => listedSource(one)),
+    ),
+  );
+
+test("an instance that passes its check and fails its requests is ejected by default", async () => {
+  await using world = await startWorld();
+  const bad = await world.instance(500);
+  await world.route([group("west", [bad, await world.instance()])]);
+  await world.send(80);
+  const { served } = bad;
+  await world.send(30);
+  assert.equal(bad.served, served);
+});
+
+test("a check that fails everywhere does not stop a comparison, which reaches every instance", async () => {
+  await using world = await startWorld();
+  const west = await world.instance(500, 404);
+  const central = [await world.instance(200, 404), await world.instance(200, 404)];
+  await world.route([target("west", west.port), group("central", central)], {
+    traffic: { checks, failover: rulesOf({}) },
+  });
+  await until(() => [west, ...central].every(({ checked }) => 3 < checked), "all were checked");
+  await until(() => world.send(5).then(() => central.every(({ served }) => 0 < served)), "both get requests");
+});
+
+test("a redirect passes the check, and a region with under half of its instances spills over", async () => {
+  await using world = await startWorld();
+  const west = await Promise.all([302, 503, 503, 503].map((health) => world.instance(200, health)));
+  const central = await world.instance();
+  await world.route([group("west", west), target("central", central.port)], { traffic: { checks } });
+  await until(() => west.every(({ checked }) => 1 < checked), "all were checked");
+  await world.send(30);
+  assert.deepEqual(
+    [...west, central].map(({ served }) => 0 < served),
+    [true, false, false, false, true],
+  );
+});
+
+test("a new version gets requests only after it has passed a check", async () => {
+  await using world = await startWorld();
+  const [next, old] = [await world.instance(200, 503), await world.instance()];
+  await world.route([target("west", old.port), target("central", old.port)]);
+  await world.route([{ ...target("west", next.port), version: "2" }, target("central", old.port)]);
+  await world.send(10);
+  assert.equal(next.served, 0);
+  next.health = 200;
+  await until(() => world.send(1).then(() => 0 < next.served), "it gets requests");
+});
