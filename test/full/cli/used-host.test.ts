@@ -145,7 +145,7 @@ test("init installs what is missing when it is asked to, and says how when it is
   assert.match(second.stdout, /found {4}etcd in/);
   assert.equal(
     readFileSync(join(programs, "asked"), "utf8"),
-    "update\ninstall -y etcd-server -o DPkg::Lock::Timeout=300\n",
+    "update\ninstall -y etcd-server etcd-client -o DPkg::Lock::Timeout=300\n",
   );
 });
 

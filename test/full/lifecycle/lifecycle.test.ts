@@ -3,6 +3,7 @@
  *
  * HOLDFAST_TEST_STEPS: run only these steps of `scenario.ts`, such as `major-upgrade,restore`.
  * HOLDFAST_TEST_FROM: the package of a release, which is installed first and then upgraded.
+ * The hosts need 5 GB in TMPDIR. On a slow disk, a tmpfs saves several minutes.
  */
 
 import assert from "node:assert/strict";
