@@ -116,23 +116,21 @@ export async function change(
   requireChangeable(act, name, survey);
   const isRepeated = newestOf(survey)?.did === `${act} ${name}`;
   const hasOld = survey.some(({ view }) => view?.alsoBefore.includes(name));
-  const shown = roleOf(name) ?? name;
-  if (act === "retire" && !hasOld && !isRepeated)
-    return complain(
-      `nothing changed: there is no old ${shown} to retire, and the current one stays valid. To replace it: holdfast secrets rotate ${shown}`,
-      exit.refused,
-    );
-  if (act === "rotate" && hasOld && !isRepeated)
-    return complain(
-      `nothing changed: the old ${shown} of the last rotation is still valid. First: holdfast secrets retire ${shown}`,
-      exit.refused,
-    );
   const refused = act === "retire" && hasOld && !isRepeated ? whyNotYet(name, survey, options) : "";
   if (refused !== "") return complain(refused, exit.refused);
   const pendingIn = stagedNames.some((one) => one === name) ? whatLags : whatPasswordAwaits;
   // A repeated command continues an unfinished change, and starts no second one.
   const goesOn = isRepeated && pendingIn(survey).length > 0;
   if (!goesOn) await ask(connection, act, name, survey);
+  // The request is sent regardless, so that the agent authorizes and audits it.
+  const shown = roleOf(name) ?? name;
+  if (act === "retire" && !hasOld && !isRepeated)
+    return complain(
+      `the current ${shown} stays valid; to replace it: holdfast secrets rotate ${shown}`,
+      exit.refused,
+    );
+  if (act === "rotate" && hasOld && !isRepeated)
+    return complain(`finish the last rotation first: holdfast secrets retire ${shown}`, exit.refused);
   if (!options.wait) {
     process.stdout.write(`the change is under way; "holdfast secrets status" shows its progress\n`);
     return;
