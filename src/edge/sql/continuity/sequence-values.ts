@@ -5,12 +5,14 @@
  *   `nextval`. While they are, a query of the next session that only asks for one of them receives the recorded value.
  * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has asked for a value.
  */
+
+import { ownName } from "../protocol/message-cutter.ts";
 import { tokenize } from "../text/tokens.ts";
 import { parseValueQuery } from "../text/value-query.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
 import type { SequenceValues, SessionState } from "./session-state.ts";
 import { isValueQuery, type Statement } from "./statement.ts";
-import { closeStatement, ownName, stringAt, wire } from "./wire.ts";
+import { closeStatement, stringAt, wire } from "./wire.ts";
 
 /** What an edge has learned about the clients of one role and database. */
 export interface SequenceUse {

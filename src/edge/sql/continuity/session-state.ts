@@ -5,8 +5,9 @@
  */
 import type { PreparedStatement, RestorableState } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
+import { ownName } from "../protocol/message-cutter.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
-import { closeStatement, ownName, parseIn, sync } from "./wire.ts";
+import { closeStatement, parseIn, sync } from "./wire.ts";
 
 /** What a new session needs. `commands`: messages that repeat the settings made since the report. */
 export type Restore = RestorableState & { readonly commands?: string };

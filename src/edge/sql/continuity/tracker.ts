@@ -9,23 +9,15 @@
  * - CONTINUITY-10. A lost transaction block fails every statement until the client rolls it back as a whole, and its COMMIT fails: a driver
  *   may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
+
+import { ownName } from "../protocol/message-cutter.ts";
 import type { Execution } from "./execution.ts";
 import { Guard, type GuardMode } from "./guard.ts";
 import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
 import { keepsValues, substitute } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
 import { type Role, type Step, Steps } from "./steps.ts";
-import {
-  closeStatement,
-  Framer,
-  flush,
-  ownName,
-  ownStatement,
-  type Piece,
-  parse,
-  sync,
-  wire,
-} from "./wire.ts";
+import { closeStatement, Framer, flush, ownStatement, type Piece, parse, sync, wire } from "./wire.ts";
 
 export interface TrackerOutput {
   toServer(text: string): void;

@@ -4,7 +4,7 @@
  * Source: PostgreSQL 18, "Message Formats".
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { wholeMaxBytes } from "../protocol/message-cutter.ts";
+import { ownName, wholeMaxBytes } from "../protocol/message-cutter.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 
 export function wire(type: string, body = ""): string {
@@ -33,9 +33,6 @@ export const parse = (name: string, sql: string): string => wire("P", `${name}\0
 export const bind = (portal: string, name: string): string => wire("B", `${portal}\0${name}\0\0\0\0\0\0\0`);
 export const execute = (portal: string): string => wire("E", `${portal}\0\0\0\0\0`);
 export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
-
-/** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
-export const ownName = "holdfast.own";
 
 /** Runs statements of the edge. The first messages remove what an earlier error has left. A portal outlasts its prepared statement. */
 export function ownStatement(...statements: readonly string[]): readonly string[] {

@@ -6,8 +6,15 @@
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { reportRequest } from "../continuity/tracker.ts";
-import { ownName, parseIn } from "../continuity/wire.ts";
-import { code, cstringAt, isOwnNameAt, type MessageTap, typeSet } from "../protocol/message-cutter.ts";
+import { parseIn } from "../continuity/wire.ts";
+import {
+  code,
+  cstringAt,
+  isOwnNameAt,
+  type MessageTap,
+  ownName,
+  typeSet,
+} from "../protocol/message-cutter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { detached } from "../text/cache.ts";
 import {

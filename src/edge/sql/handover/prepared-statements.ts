@@ -5,8 +5,8 @@
  *   the same parameter types and result columns there, and no setting that was applied to its text has changed.
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { ownName, parseIn, typesAt } from "../continuity/wire.ts";
-import { cstringAt, isOwnNameAt, type MessageTap, typeSet } from "../protocol/message-cutter.ts";
+import { parseIn, typesAt } from "../continuity/wire.ts";
+import { cstringAt, isOwnNameAt, type MessageTap, ownName, typeSet } from "../protocol/message-cutter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";

@@ -2,7 +2,8 @@
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
 import type { Restore } from "../continuity/session-state.ts";
-import { ownName, typesAt } from "../continuity/wire.ts";
+import { typesAt } from "../continuity/wire.ts";
+import { ownName } from "../protocol/message-cutter.ts";
 import { placeholderFor } from "../protocol/stale-statement.ts";
 import { effectsOf } from "../text/effects.ts";
 import { isPlainName } from "../text/tokens.ts";

@@ -4,6 +4,9 @@ import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
 /** A longer message is forwarded in pieces, and its SQL is not analyzed. */
 export const wholeMaxBytes = 256 * 1024;
 
+/** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
+export const ownName = "holdfast.own";
+
 export const code = (letter: string): number => letter.charCodeAt(0);
 
 /** A lookup table with 1 for each of the message types. */

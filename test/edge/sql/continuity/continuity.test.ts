@@ -7,15 +7,8 @@ import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidenc
 import { endings, firstProbes, laterProbes } from "../../../../src/edge/sql/continuity/guard-queries.ts";
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
-import {
-  bind,
-  execute,
-  Framer,
-  parse,
-  sync,
-  wholeMaxBytes,
-  wire,
-} from "../../../../src/edge/sql/continuity/wire.ts";
+import { bind, execute, Framer, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
+import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-cutter.ts";
 import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
 
 const query = (sql: string) => wire("Q", `${sql}\0`);
