@@ -40,6 +40,9 @@ export const toLeave: Strictness = { evidence: 10, lastsMs: 4000 };
 /** To roll back a return. A mistake costs only another hold-down. */
 export const toRollBack: Strictness = { evidence: 7, lastsMs: 0 };
 
+/** To end a comparison that fails requests. A mistake costs only a pause. */
+const harmEvidence = 3;
+
 /** Edges keep samples for this time, and those of a quiet service for longer. */
 export const samplesKeptMs: SpanMs = 60_000;
 /** The newest samples find a new fault, and all samples a small one. The newest are those of this time, and at least this many. */
@@ -170,18 +173,17 @@ function sourceOf(all: readonly RequestSample[], measure: Measure) {
   return isOnlySource(all, "route", measure) ? "one-route" : "region";
 }
 
-/** Whether the requests that a comparison sends away from `region` are lost more often than those that stay. */
-export function isWorseElsewhere(
-  samples: readonly RequestSample[],
-  region: RegionName,
-  evidence: number,
-): boolean {
-  const lost = (isHere: boolean) =>
-    count(
-      samples.filter((one) => one.isRandomized && (one.region === region) === isHere),
-      isLost,
-    );
-  return evidence <= evidenceOfWorse(lost(false), lost(true));
+/** Whether the requests that a comparison sends away from `region` fare worse than those that stay. */
+export function isWorseElsewhere(samples: readonly RequestSample[], region: RegionName): boolean {
+  const here = samples.filter((one) => one.isRandomized && one.region === region);
+  const elsewhere = samples.filter((one) => one.isRandomized && one.region !== region);
+  const isWorseBy = (isBad: Measure["isBadHere"], evidence: number) => {
+    if (evidenceOfWorse(count(elsewhere, isBad), count(here, isBad)) < evidence) return false;
+    // A shorter time may be the cold start of the other region.
+    const ages = elsewhere.filter(isBad).map(({ ageMs }) => ageMs);
+    return toLeave.lastsMs <= Math.max(...ages) - Math.min(...ages);
+  };
+  return isWorseBy(({ outcome }) => outcome === "failed", harmEvidence) || isWorseBy(isLost, toLeave.evidence);
 }
 
 /** An edge records a timeout in another region as `rejected`, since the link may be at fault. */

@@ -29,7 +29,7 @@ const samplesMax = 1500;
 const quietSamples = 400;
 const quietKeptMs: SpanMs = 900_000;
 /** The edge ends a comparison that has found no difference in this time and this many samples, or that does harm (SUSPECT-3). */
-const review = { ms: 20_000 as SpanMs, samples: 150, harmEvidence: 3 };
+const review = { ms: 20_000 as SpanMs, samples: 150 };
 /**
  * Services that record samples at the same time. Beyond `servicesAtFullRate` they share the limits of that many, which bounds memory and
  * reports when a region fails thousands of services.
@@ -217,7 +217,7 @@ export class TrafficSampler {
     this.#reviewed = { at: now, samples: 0 };
     for (const [region, suspicion] of this.#regions) {
       if (!suspicion.isActive(now)) continue;
-      const samples = this.#samplesAt(now).filter(({ ageMs }) => ageMs <= now - suspicion.since);
+      const samples = this.#samplesAt(now).filter(({ ageMs }) => ageMs < now - suspicion.acceptedAt);
       if (!this.#isInVain(region, samples, now)) continue;
       suspicion.accept(
         now,
@@ -226,15 +226,14 @@ export class TrafficSampler {
     }
   }
 
-  #isInVain(region: RegionName, samples: readonly RequestSample[], now: InstantMs): boolean {
+  #isInVain(region: RegionName, all: readonly RequestSample[], now: InstantMs): boolean {
     const suspicion = this.#of(region);
     const lastedMs = now - suspicion.since;
+    // A suspicion near the threshold comes and goes, so harm is judged by the earlier samples too.
+    if (isWorseElsewhere(all, region)) return true;
+    const samples = all.filter(({ ageMs }) => ageMs <= lastedMs);
     if (!samples.some((sample) => sample.region === region)) return false;
     const comparesLatency = suspicion.hasSlowed(now);
-    // Ending a comparison of latency makes that latency usual, so it needs more evidence.
-    const evidence = comparesLatency ? toLeave.evidence : review.harmEvidence;
-    // A shorter time may be the cold start of the other region.
-    if (review.ms / 2 <= lastedMs && isWorseElsewhere(samples, region, evidence)) return true;
     if (lastedMs < review.ms || samples.length < this.#limitOf(review.samples)) return false;
     return (
       compareRegion({ samples, region, rules: this.rules, strictness: toLeave, comparesLatency }).kind ===

@@ -30,6 +30,8 @@ const judgeEveryMs: SpanMs = 250;
 /** The share of slow requests must exceed the usual one by this much, and by more than chance (`evidenceOfWorse`). */
 const slowExcess = 0.25;
 const slowEvidence = 8;
+/** SUSPECT-3. An increase is tested after every failure, so chance has many tries. */
+const increaseEvidence = 11;
 /** The limit for slow requests until the usual latency is known. A page that is far from its primary may always take seconds. */
 const slowAtFirst: SlowLimit = { ms: 5000, usualShare: 0, overdueShare: 0 };
 const lasts = { ms: 10_000 as SpanMs, responses: 30 };
@@ -81,6 +83,7 @@ export class Suspicion {
   #slowUntil = passed;
   /** The failures of calm times. */
   usualFailures: Share = { total: 0, bad: 0 };
+  acceptedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When the current comparison began. */
   since: InstantMs = Number.NEGATIVE_INFINITY;
 
@@ -178,6 +181,7 @@ export class Suspicion {
       until: this.#after(pause, now),
       knownUntil: this.#after({ ms: 5 * pause.ms, responses: 30 * pause.responses }, now),
     };
+    this.acceptedAt = now;
     if (failedElsewhere) this.#inVain++;
     this.#until = passed;
     if (this.hasSlowed(now)) this.relearn(now);
@@ -208,7 +212,7 @@ export class Suspicion {
     return windows.some(
       ({ responses: total, failed: bad }) =>
         (shareOf(failures) + errorRate) * total <= bad &&
-        slowEvidence <= evidenceOfWorse({ total, bad }, failures),
+        increaseEvidence <= evidenceOfWorse({ total, bad }, failures),
     );
   }
 
