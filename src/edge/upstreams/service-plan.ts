@@ -9,6 +9,7 @@ import { RetryLedger } from "../../core/traffic/budget.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
+import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingWorld, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
@@ -131,7 +132,7 @@ export class ServicePlan {
     this.#upstreams = null;
     const instances = this.route.traffic?.outliers
       ? []
-      : this.route.targets.filter((target) => "priority" in target);
+      : this.route.targets.filter(({ priority }: InstanceTarget) => priority !== undefined);
     if (instances.length === 0 && this.outliers === null) return;
     this.outliers ??= new Outliers((upstream, isEjected) => {
       upstream.markOutlier(isEjected);
