@@ -14,6 +14,8 @@ export function message(type: string, body: Buffer | string = ""): Buffer {
 export const ready = (status: "I" | "T" | "E") => message("Z", status);
 export const done = (tag: string) => message("C", `${tag}\0`);
 export const query = (sql: string) => message("Q", `${sql}\0`);
+/** The response to COMMIT AND CHAIN. The gate cannot query the session after it, so only a deadline can hold it back. */
+export const chainedCommit = Buffer.concat([done("COMMIT"), ready("T")]);
 export const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
 /** Of process 1 with the key 2. */
@@ -153,7 +155,7 @@ export function startWireClient(port: number, first: Buffer = startup()): WireCl
   };
 }
 
-/** A gate delays the response to a session's first write for a query of its own. Afterwards only its clock can hold one back. */
+/** A gate delays the response to a session's first write for a query of its own. Until then it forwards one request at a time. */
 export async function completeFirstWrite(client: WireClient, { queries }: WireServer): Promise<void> {
   client.socket.write(query("insert"));
   await until(() => queries.length === 1, "the first write has arrived");

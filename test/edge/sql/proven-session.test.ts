@@ -90,3 +90,14 @@ for (const what of ["a renewal of the lease", "a drain"])
     await answer(value);
     assert.match(told(), /INSERT 0 1/);
   });
+
+test("SESSION-1: a response that is proven after the deadline is held until a renewal", async (t) => {
+  const { side, renew, answer, told } = await beginProof(t);
+  await answer(value);
+  side.order({ epoch: 1, mode: "open", holdAt: monotonicNow(), cutAt: monotonicNow() + 60_000 });
+  await answer(value);
+  assert.doesNotMatch(told(), /INSERT/);
+  renew();
+  await turn();
+  assert.match(told(), /INSERT 0 1/);
+});

@@ -12,6 +12,7 @@ import { cancelRequestOf, SqlWorld } from "../../../edge/parts/sql-world.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   cancelRequest,
+  chainedCommit,
   completeFirstWrite,
   done,
   query,
@@ -119,7 +120,7 @@ for (const frozen of ["the main process", "all processes"])
     await whileFrozen([edge.child.pid as number], async () => {
       await whileFrozen(frozen === "all processes" ? pids : [], async () => {
         await until(() => deadline < monotonicNow(), "the deadline has passed");
-        for (const server of servers) server.write(committed);
+        for (const server of servers) server.write(chainedCommit);
       });
       await until(() => clients.every(({ isClosed }) => isClosed), "all are cut off");
     });

@@ -15,6 +15,7 @@ import {
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
+  chainedCommit,
   completeFirstWrite,
   done,
   message,
@@ -103,7 +104,7 @@ test("stopped past its deadline and woken, a gate passes not one byte of an ackn
   await until(() => postgres.queries.length === 1, "the commit arrived");
 
   edge.child.kill("SIGSTOP");
-  postgres.queries[0]!.socket.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  postgres.queries[0]!.socket.write(chainedCommit);
   await until(() => monotonicNow() > now + 1100, "the deadline has passed");
   edge.child.kill("SIGCONT");
 
@@ -129,7 +130,7 @@ test("stopped past holdAt but not cutAt, a gate holds the acknowledgement until 
   client.socket.write(query("commit"));
   await until(() => postgres.queries.length === 1, "the commit arrived");
   edge.child.kill("SIGSTOP");
-  postgres.queries[0]!.socket.write(Buffer.concat([done("COMMIT"), ready("I")]));
+  postgres.queries[0]!.socket.write(chainedCommit);
   await until(() => monotonicNow() > now + 900, "holdAt has passed");
   edge.child.kill("SIGCONT");
   const answered = await edge.state();
