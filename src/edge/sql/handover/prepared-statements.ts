@@ -8,7 +8,7 @@ import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { parseIn, typesAt } from "../continuity/wire.ts";
 import { cstringAt, isOwnNameAt, type MessageTap, ownName, typeSet } from "../protocol/message-cutter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
-import { nameMaxBytes } from "../text/tokens.ts";
+import { nameMaxBytes, tokenize } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
 
 /** What a statement must be like in the next session. */
@@ -132,7 +132,8 @@ export class PreparedStatements {
     const { parameters = null, columns = null, settingsVersion = this.#settings.version } = prepared ?? {};
     return {
       parameters: parameters === null ? null : typesAt(parameters, 0),
-      columns,
+      // The columns of a FETCH are those of whichever cursor is open.
+      columns: tokenize(text)?.[0]?.tokens[0] === "fetch" ? null : columns,
       mayChangeMeaning: !this.#isReliable || this.#settings.changesMeaning(text, settingsVersion),
       hadOtherPath: this.#settings.hasChanged("names", settingsVersion),
     };

@@ -31,6 +31,11 @@ const cases: Readonly<Record<string, Case>> = {
   "an inferred parameter type": {
     statement: named("select price from shop.items where code = $1 and pg_typeof($1)::text = 'integer'", "5"),
   },
+  "a FETCH without its cursor": {
+    before: "begin; declare c cursor for select 1",
+    statement: named("fetch c"),
+    after: "commit",
+  },
   "the same columns": { statement: named("select price from shop.items where id = $1", "1") },
   "PREPARE and other columns": {
     before: "prepare it as select * from shop.items where id = $1",
