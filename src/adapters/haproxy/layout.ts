@@ -162,7 +162,7 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   retry-on conn-failure empty-response 502 504
   http-request set-var(txn.first) ${first}
   # A check that fails everywhere is ignored, and requests go to the table's first target.
-  http-request set-var(txn.first) str(fallback/${service.name}),map(${mapPathOf(layout)},none) if { nbsrv eq 0 }
+  http-request set-var(txn.first) str(fallback/${service.name}),map(${mapPathOf(layout)},none) if { nbsrv eq 0 } { var(txn.first) -m str none }
   force-persist if { nbsrv eq 0 }
 ${hasInstances ? draw.repeat(3) : ""}${slots.map((slot) => `  use-server ${slot.server} if { var(txn.first) -m str ${groupOf(slot)} }`).join("\n")}
 ${[...new Set(slots.map(regionRule))].join("\n")}

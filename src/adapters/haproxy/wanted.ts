@@ -62,7 +62,7 @@ export function wantedBy(
     // With `none` HAProxy chooses by weight.
     const takesAll = first !== undefined && first.keeps === undefined;
     entries.set(`first/${name}`, takesAll ? groupOf(slotsFor(first)[0] as Slot) : "none");
-    entries.set(`fallback/${name}`, first ? groupOf(slotsFor(first)[0] as Slot) : "none");
+    if (!takesAll) entries.set(`fallback/${name}`, first ? groupOf(slotsFor(first)[0] as Slot) : "none");
     const lots = takesAll ? lotsOf(assigned.get(first) ?? new Map()) : [];
     for (const [lot, server] of lots.entries()) entries.set(`lot/${name}/${lot}`, server);
   }

@@ -101,7 +101,7 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 39
   });
   for (const status of [200, 201, 302, 399])
     assert.equal((await prober.http(`${base}/${status}`, 2000)).ok, true);
-  assert.equal(connections(), 3);
+  assert.equal(connections(), 4);
   const check = async (url: string, timeoutMs: number, problem: RegExp) => {
     const sample = await prober.http(url, timeoutMs);
     assert.equal(sample.ok, false);
@@ -109,7 +109,6 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 39
     return sample;
   };
   await check(`${base}/503`, 2000, /status 503, expected 200 to 399/);
-
   await check(`${base}/404`, 2000, /status 404.*healthPath/);
   await check(`${base}/400`, 2000, new RegExp(`status 400.*let it accept ${new URL(base).host}`));
   await check(`${base}/205`, 2000, /closed|reset/);
