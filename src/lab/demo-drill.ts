@@ -82,7 +82,9 @@ export async function rehearse(options: RehearsalOptions): Promise<DrillReport> 
   const { injection, endedAt, evacuatedAt, region, turnsBefore, recoveredAt } = result.injected;
   const history = result.histories[0] as LoadHistory;
   const rejoinedAt = result.redundantAt as number;
-  const url = world.databaseUrl(result.primary.ports.postgres, result.primary.host);
+  const { ports, host, prefix } = result.primary;
+  // PostgreSQL admits clients only from its own network; others connect through its gate.
+  const url = world.databaseUrl(prefix.length === 0 ? ports.postgres : ports.gate, host);
   const windows: EventWindow[] = [
     { name: fault, at: injection.at, until: failback?.at ?? history.stoppedAt },
   ];
