@@ -95,9 +95,12 @@ function checkQuorum(site: Site, members: readonly Member[]): Member {
   const [primary, ...others] = members.filter(({ isPrimary }) => isPrimary);
   assert.ok(primary && others.length === 0, JSON.stringify(members));
   for (const { major } of members) assert.equal(major, site.expected.major);
+  const isRemote = (host: string) => regionOf(host) !== regionOf(primary.host);
+  // QUORUM-3: the witness counts only while the loss of one more member would block commits.
+  const needsWitness = members.filter(({ host }) => isRemote(host)).length < 2;
   for (const { name } of site.running.filter((host) => host.name !== primary.host)) {
-    const standbys: readonly string[] =
-      regionOf(name) === regionOf(primary.host) ? primary.streaming : primary.synchronous;
+    const isInQuorum: boolean = name === "north" ? needsWitness : isRemote(name);
+    const standbys: readonly string[] = isInQuorum ? primary.synchronous : primary.streaming;
     assert.ok(standbys.includes(standbyOn(name)), `${name} is missing: ${JSON.stringify(primary)}`);
   }
   return primary;
