@@ -154,7 +154,7 @@ export const gateMutants: readonly EdgeMutant[] = [
     file: "handover/prepared-statements.ts",
     from: "parameters === null ? null : typesAt(parameters, 0)",
     to: "null",
-    tests: "integration/edge/sql/prepared-statements.test.ts",
+    tests: "edge/sql/restore-steps.test.ts",
   },
   {
     name: "prepared: a changed time zone is ignored",
