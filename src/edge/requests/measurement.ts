@@ -95,7 +95,6 @@ export class Measurement {
     if (outcome === "open" && !isUnserved) return;
     const { plan } = this.#of;
     const isFailed = outcome === "failed";
-    plan.outliers?.count(upstream, isFailed || isUnserved, this.#key, now);
     if (region !== null)
       plan.sampler.tried(
         region,
@@ -103,6 +102,8 @@ export class Measurement {
         this.#origin,
         now,
       );
+    // Last, because an ejection ends the suspicion that this failure has renewed.
+    plan.outliers?.count(upstream, isFailed || isUnserved, this.#key, now);
   }
 
   #tookMs(now: number): number {

@@ -50,14 +50,16 @@ const group = (region: string, all: readonly { readonly port: number }[]) =>
     ),
   );
 
-test("an instance that passes its check and fails its requests is ejected by default", async () => {
+test("an instance that passes its check and fails its requests is ejected by default, and its region keeps the traffic", async () => {
   await using world = await startWorld();
   const bad = await world.instance(500);
-  await world.route([group("west", [bad, await world.instance()])]);
-  await world.send(80);
-  const { served } = bad;
+  const central = await world.instance();
+  const targets = [group("west", [bad, await world.instance()]), target("central", central.port)];
+  await world.route(targets, { traffic: { failover: { ...rulesOf({}), slowAboveMs: 600_000 } } });
+  await world.send(120);
+  const before = [bad.served, central.served];
   await world.send(30);
-  assert.equal(bad.served, served);
+  assert.deepEqual([bad.served, central.served], before);
 });
 
 test("a check that fails everywhere does not stop a comparison, which reaches every instance", async () => {

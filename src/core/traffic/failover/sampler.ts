@@ -167,6 +167,7 @@ export class TrafficSampler {
   /** An instance was ejected, so the failures so far say nothing about its region. */
   instanceEjected(): void {
     this.#samples = [];
+    for (const suspicion of this.#regions.values()) suspicion.suspend();
   }
 
   /** null: the service had no requests in the last minute. */

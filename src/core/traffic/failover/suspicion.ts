@@ -187,6 +187,11 @@ export class Suspicion {
     if (this.hasSlowed(now)) this.relearn(now);
   }
 
+  /** Ends the suspicion until the next bad response. */
+  suspend(): void {
+    this.#until = passed;
+  }
+
   /** Ends the suspicion, and takes the latency from now on as usual. */
   relearn(now: InstantMs): void {
     this.#until = this.#slowUntil = passed;
