@@ -4,7 +4,8 @@
  *     npm run bench -- continuity --runs 100 --sessions 2 --drivers pg-simple,psycopg --json FILE
  *     npm run bench -- continuity --runs 20 --lab fast
  *
- * Needs Linux, PostgreSQL, and for all drivers Debian's python3-psycopg, libpostgresql-jdbc-java and default-jdk-headless. In each run the
+ * Needs Linux, PostgreSQL, and for all drivers a package registry and Debian's python3-psycopg, libpostgresql-jdbc-java,
+ * default-jdk-headless, php-cli, php-pgsql, ruby-activerecord and ruby-pg. In each run the
  * primary is killed under bank transfers and inserts, with commits that reached its standby and commits that did not. In every fourth run
  * the next primary is killed too, while the sessions recover. The benchmark itself promotes the standby. With `--lab PROFILE`, which
  * needs root, the agents of three regions do, after a crash of PostgreSQL or the loss of its region.
@@ -14,11 +15,12 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import { monotonicNow } from "../src/host/monotonic.ts";
-import { until } from "../test/edge/parts/edges.ts";
+import { folder, until } from "../test/edge/parts/edges.ts";
 import { labDeployment, scriptedDeployment } from "./continuity-parts/deployments.ts";
 import { type Attempt, judge } from "./continuity-parts/judge.ts";
-import { connect, drivers, runClient, schema } from "./continuity-parts/workload.ts";
+import { connect, drivers, kinds, runClient, schema } from "./continuity-parts/workload.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
+import { installPackages } from "./parts/packages.ts";
 import { writeResults } from "./parts/results.ts";
 
 const values = benchFlags(import.meta.url, {
@@ -37,7 +39,10 @@ const outcomes: Record<string, Record<string, number>> = {};
 const served = new Set<number>();
 let isRunning = true;
 let failovers = 0;
+const lostAt: number[] = [];
 
+using scratch = folder();
+const packages = values.drivers.includes("postgres.js") ? await installPackages(scratch.path) : "";
 await using deployment = await (values.lab ? labDeployment(values.lab as ProfileName) : scriptedDeployment());
 const owner = await connect(deployment.url);
 await owner.query(schema);
@@ -47,15 +52,18 @@ const clients = values.drivers
   .flatMap((driver) => Array.from({ length: sessions }, () => driver))
   .map((driver, client) => {
     let sentAt = monotonicNow();
-    return runClient(deployment.url, driver, `${driver}-${client}`, async (tag, outcome, id) => {
-      attempts.push({ client, tag, outcome, id, sentAt, doneAt: monotonicNow() });
-      const counts = outcomes[driver] ?? {};
-      outcomes[driver] = { ...counts, [outcome]: (counts[outcome] ?? 0) + 1 };
-      if (outcome === "ok") served.add(client);
-      if (deployment.pauseMs > 0) await pause(Math.random() * 2 * deployment.pauseMs);
-      sentAt = monotonicNow();
-      return isRunning;
-    });
+    return runClient(
+      { url: deployment.url, driver, name: `${driver}-${client}`, packages },
+      async (tag, outcome, id) => {
+        attempts.push({ client, tag, outcome, id, sentAt, doneAt: monotonicNow() });
+        const counts = outcomes[driver] ?? {};
+        outcomes[driver] = { ...counts, [outcome]: (counts[outcome] ?? 0) + 1 };
+        if (outcome === "ok") served.add(client);
+        if (deployment.pauseMs > 0) await pause(Math.random() * 2 * deployment.pauseMs);
+        sentAt = monotonicNow();
+        return isRunning;
+      },
+    );
   });
 const untilAllServed = () =>
   Promise.race([
@@ -66,7 +74,7 @@ const untilAllServed = () =>
 for (let run = 0; run < runs; run++) {
   await untilAllServed();
   await pause(Math.random() * 100);
-  failovers += await deployment.failOver(run);
+  failovers += await deployment.failOver(run, () => lostAt.push(monotonicNow()));
   served.clear();
   console.error(`${failovers} failovers, ${attempts.length} transactions`);
 }
@@ -81,8 +89,17 @@ const recovered = (await deployment.metrics()).matchAll(
   /sessions_recovered_total\{[^}]*outcome="([\w-]+)"[^}]*\} (\d+)/g,
 );
 const recoveries = Object.fromEntries([...recovered].map(([, outcome, total]) => [outcome, Number(total)]));
+const byKind = kinds.map((kind, number) => {
+  const all = attempts.filter(({ tag }) => Number(tag.split("-").at(-1)) % kinds.length === number);
+  const interrupted = all.filter(
+    ({ outcome, sentAt, doneAt }) => outcome !== "ok" || lostAt.some((at) => sentAt <= at && at <= doneAt),
+  );
+  const errors = all.filter(({ outcome }) => outcome !== "ok");
+  return { kind, transactions: all.length, interrupted: interrupted.length, errors: errors.length };
+});
 console.log(`${failovers} failovers, ${clients.length} sessions, ${attempts.length} transactions`);
 console.table(outcomes);
+console.table(byKind);
 console.table({ recoveries });
 console.table({ wrong });
 console.log(
@@ -94,6 +111,7 @@ writeResults(values.json, {
   failovers,
   sessions: clients.length,
   outcomes,
+  byKind,
   recoveries,
   wrong,
   history: history.verdict,

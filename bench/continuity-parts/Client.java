@@ -23,7 +23,7 @@ public class Client {
       String tag = arguments[2] + "-" + n;
       try {
         if (session == null) session = DriverManager.getConnection(url, login[0], login[1]);
-        System.out.println(tag + " ok " + work(session, n, tag));
+        System.out.println(tag + " ok " + work(session, n % 4, tag));
       } catch (SQLException error) {
         String state = String.valueOf(error.getSQLState());
         System.out.println(tag + " " + (state.startsWith("08") ? "closed" : state));
@@ -43,12 +43,19 @@ public class Client {
     }
   }
 
-  static String work(Connection session, int n, String tag) throws SQLException {
-    session.setAutoCommit(n % 3 == 0);
-    if (n % 3 == 0) return run(session, "insert into ledger (tag) values (?) returning id", tag);
+  static String work(Connection session, int kind, String tag) throws SQLException {
+    String insert = "insert into ledger (tag) values (?) returning id";
+    session.setAutoCommit(kind == 0);
+    if (kind == 0) return run(session, insert, tag);
+    if (kind == 3) {
+      String id = run(session, insert, tag);
+      run(session, "insert into lines (ledger_id, tag) values (?, ?)", Long.valueOf(id), tag);
+      session.commit();
+      return id;
+    }
     int low = 1 + random.nextInt(199);
     int high = low + 1 + random.nextInt(200 - low);
-    if (n % 3 == 1) run(session, "select balance from accounts where id = ? for update", low);
+    if (kind == 1) run(session, "select balance from accounts where id = ? for update", low);
     run(session, "update accounts set balance = balance - 1 where id = ?", low);
     run(session, "update accounts set balance = balance + 1 where id = ?", high);
     run(session, "insert into ledger (tag, low, high) values (?, ?, ?)", tag, low, high);

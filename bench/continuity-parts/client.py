@@ -26,30 +26,45 @@ class Libpq:
             raise psycopg.errors.error_from_result(result)
         return result.get_value(0, 0).decode() if result.ntuples else ""
 
+    @contextlib.contextmanager
+    def transaction(self):
+        try:
+            self.run("begin")
+            yield
+            self.run("commit")
+        except psycopg.Error:
+            with contextlib.suppress(psycopg.Error):
+                self.run("rollback")
+            raise
+
 
 class Psycopg:
     """Prepares a statement at its fifth use, and deallocates all after a rollback."""
 
     def __init__(self):
         self.connection = psycopg.connect(address, autocommit=True)
+        self.transaction = self.connection.transaction
 
     def run(self, sql, *values):
         cursor = self.connection.execute(sql, values)
         return cursor.fetchone()[0] if cursor.description else ""
 
 
-def work(session, n, tag):
-    if n % 3 == 0:
-        return session.run("insert into ledger (tag) values (%s) returning id", tag)
-    low, high = sorted(random.sample(range(1, 201), 2))
-    session.run("begin")
-    if n % 3 == 1:
-        session.run("select balance from accounts where id = %s for update", low)
-    session.run("update accounts set balance = balance - 1 where id = %s", low)
-    session.run("update accounts set balance = balance + 1 where id = %s", high)
-    session.run("insert into ledger (tag, low, high) values (%s, %s, %s)", tag, low, high)
-    session.run("commit")
-    return ""
+def work(session, kind, tag):
+    insert = "insert into ledger (tag) values (%s) returning id"
+    if kind == 0:
+        return session.run(insert, tag)
+    with session.transaction():
+        if kind == 3:
+            generated = session.run(insert, tag)
+            session.run("insert into lines (ledger_id, tag) values (%s, %s)", generated, tag)
+            return generated
+        low, high = sorted(random.sample(range(1, 201), 2))
+        if kind == 1:
+            session.run("select balance from accounts where id = %s for update", low)
+        session.run("update accounts set balance = balance - 1 where id = %s", low)
+        session.run("update accounts set balance = balance + 1 where id = %s", high)
+        return session.run("insert into ledger (tag, low, high) values (%s, %s, %s)", tag, low, high)
 
 
 session = None
@@ -57,13 +72,10 @@ for n in itertools.count():
     tag = f"{name}-{n}"
     try:
         session = session or (Psycopg() if mode == "psycopg" else Libpq())
-        print(tag, "ok", work(session, n, tag), flush=True)
+        print(tag, "ok", work(session, n % 4, tag), flush=True)
     except psycopg.Error as error:
         print(tag, error.sqlstate or "closed", flush=True)
-        if error.sqlstate == "40001":
-            with contextlib.suppress(psycopg.Error):
-                session.run("rollback")
-        else:
+        if error.sqlstate != "40001":
             session = None
     if not sys.stdin.readline():
         break

@@ -13,7 +13,7 @@ export interface Deployment extends AsyncDisposable {
   /** Mean time between two transactions of a client. */
   readonly pauseMs: number;
   /** Resolves to the number of failovers, when the deployment can take the next one. */
-  failOver(run: number): Promise<number>;
+  failOver(run: number, onLost: () => void): Promise<number>;
   /** Of that edge. */
   metrics(): Promise<string>;
 }
@@ -28,14 +28,14 @@ export async function scriptedDeployment(): Promise<Deployment> {
   return {
     url: `postgres://app:secret@127.0.0.1:${world.port}/postgres`,
     pauseMs: 0,
-    async failOver(run) {
+    async failOver(run, onLost) {
       if (run % 3 > 0) world.replication = "no-acknowledgements";
       await pause(Math.random() * 10);
       if (run % 3 > 1) world.replication = "nothing";
       await pause(Math.random() * 10);
       const failovers = run % 4 === 3 ? 2 : 1;
       for (let left = failovers; left > 0; left--) {
-        await world.failOver();
+        await world.failOver({ onKilled: onLost });
         if (left > 1) await world.freezeCommits();
         await world.addStandby();
       }
@@ -60,12 +60,13 @@ export async function labDeployment(profile: ProfileName): Promise<Deployment> {
   return {
     url: lab.world.databaseUrl(ports.edgeTcp, host),
     pauseMs: 15,
-    async failOver(run) {
+    async failOver(run, onLost) {
       const { name } = primaryRegionOf(lab);
       const before = epochOf();
       const fault = (name !== home && faults[run % faults.length]) || "primary-crash";
       console.error(`${fault} in ${name}`);
       const injection = await inject(lab.world, fault, name, patienceMs);
+      onLost();
       await lab.observer.until("the next primary", patienceMs, (seen) => epochOf(seen) > before, signal);
       await injection.end(signal);
       await untilRedundant(lab.observer, lab.topology, patienceMs, signal);

@@ -26,13 +26,19 @@ export async function judge(
   const numbers = new Map(sorted.map(({ tag }, number) => [tag, number]));
   const operations = sorted.map(
     ({ client, sentAt, doneAt, outcome }, number): Operation => ({
-      ...{ number, client, sentAt, doneAt },
+      number,
+      client,
+      sentAt,
+      doneAt,
       ask: { kind: "append", key, value: number },
       outcome: outcomeOf(outcome),
     }),
   );
   operations.push({
-    ...{ number: operations.length, client: 0, sentAt, doneAt: monotonicNow() },
+    number: operations.length,
+    client: 0,
+    sentAt,
+    doneAt: monotonicNow(),
     ask: { kind: "list", key },
     outcome: { kind: "ok", told: { values: rows.map(({ tag }) => numbers.get(tag) ?? -1) }, by: null },
   });
@@ -41,11 +47,15 @@ export async function judge(
     left join (select low as id, count(*) as paid from ledger group by 1) l using (id)
     left join (select high as id, count(*) as received from ledger group by 1) h using (id)
     where balance <> coalesce(received, 0) - coalesce(paid, 0)`);
+  const lines = await reader.query(`select from lines full join
+    (select id as ledger_id, tag from ledger where split_part(tag, '-', -1)::int % 4 = 3) l using (ledger_id, tag)
+    group by ledger_id, tag having count(lines.id) <> 1 or count(l.tag) <> 1`);
   return {
     history: checkHistory({ run: key, bank: { opening: [], mayOverdraw: true }, operations }),
     wrong: {
       ids: attempts.filter(({ tag, id }) => id !== "" && ids.get(tag) !== id).length,
       balances: balances.rows.length,
+      lines: lines.rows.length,
     },
   };
 }

@@ -1,11 +1,12 @@
 /**
- * The clients of the continuity benchmark. Each does in turn an autocommit insert, a transfer that first reads a balance, and a transfer
- * that reads nothing. Each of these has a unique tag, and is never retried.
+ * The clients of the continuity benchmark. Each runs the transactions of `kinds` in turn, through its driver's own transaction API if it
+ * has one. Each transaction has a unique tag that ends with its number, and is never retried.
  *
  * A client in another language prints `TAG OUTCOME [ID]` for each, and then waits for a line. It exits at the end of its input.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Client } from "pg";
@@ -13,20 +14,46 @@ import { Client } from "pg";
 export const schema = `
   create table accounts (id int primary key, balance int not null default 0);
   insert into accounts select generate_series(1, 200);
-  create table ledger (id bigserial primary key, tag text not null, low int, high int)`;
+  create table ledger (id bigserial primary key, tag text not null, low int, high int);
+  create table lines (id bigserial primary key, ledger_id bigint not null, tag text not null)`;
+
+export const kinds = [
+  "autocommit insert",
+  "locking read and transfer",
+  "transfer",
+  "generated ID and child row",
+];
 
 /** `outcome`: `ok`, a SQLSTATE, or `closed`. `id`: what an insert has returned. Resolves to false to stop the client. */
 export type OnOutcome = (tag: string, outcome: string, id: string) => Promise<boolean>;
 
-export const drivers = [
-  "pg-simple",
-  "pg-extended",
-  "libpq-simple",
-  "libpq-extended",
-  "psycopg",
-  "jdbc-simple",
-  "jdbc-extended",
+const source = (name: string) => join(import.meta.dirname, name);
+const python = ["/usr/bin/python3", source("client.py")];
+const java = [
+  "java",
+  "-XX:TieredStopAtLevel=1",
+  "-cp",
+  "/usr/share/java/postgresql.jar",
+  source("Client.java"),
 ];
+const programs: Readonly<Record<string, readonly string[]>> = {
+  "libpq-simple": python,
+  "libpq-extended": python,
+  psycopg: python,
+  "jdbc-simple": java,
+  "jdbc-extended": java,
+  pdo: ["php", source("client.php")],
+  "active-record": ["ruby", source("client.rb")],
+};
+export const drivers = ["pg-simple", "pg-extended", "postgres.js", ...Object.keys(programs)];
+
+type Run = (sql: string, ...values: (string | number)[]) => Promise<string>;
+
+interface Driver {
+  readonly run: Run;
+  transaction(body: (run: Run) => Promise<string>): Promise<string>;
+  end(): Promise<void>;
+}
 
 export async function connect(url: string): Promise<Client> {
   const client = new Client(url).on("error", () => undefined);
@@ -34,18 +61,23 @@ export async function connect(url: string): Promise<Client> {
   return client;
 }
 
-export function runClient(url: string, driver: string, name: string, onOutcome: OnOutcome): Promise<void> {
-  if (driver.startsWith("pg-")) return runNodePostgres(url, driver === "pg-simple", name, onOutcome);
-  const command = driver.startsWith("jdbc-")
-    ? [
-        "java",
-        "-XX:TieredStopAtLevel=1",
-        "-cp",
-        "/usr/share/java/postgresql.jar",
-        join(import.meta.dirname, "Client.java"),
-      ]
-    : ["/usr/bin/python3", join(import.meta.dirname, "client.py")];
-  return runProgram([...command, driver, url, name], onOutcome);
+/** `packages`: the directory in which postgres.js is installed. */
+export async function runClient(
+  { url, driver, name, packages }: Readonly<Record<"url" | "driver" | "name" | "packages", string>>,
+  onOutcome: OnOutcome,
+): Promise<void> {
+  const program = programs[driver];
+  if (program) return runProgram([...program, driver, url, name], onOutcome);
+  const session =
+    driver === "postgres.js" ? postgresJs(url, packages) : nodePostgres(url, driver === "pg-simple");
+  for (let n = 0, continues = true; continues; n++) {
+    const tag = `${name}-${n}`;
+    continues = await work(session, n % kinds.length, tag).then(
+      (id) => onOutcome(tag, "ok", id),
+      ({ code = "" }) => onOutcome(tag, /^\d/.test(code) ? code : "closed", ""),
+    );
+  }
+  await session.end();
 }
 
 async function runProgram([program = "", ...words]: readonly string[], onOutcome: OnOutcome): Promise<void> {
@@ -60,46 +92,68 @@ async function runProgram([program = "", ...words]: readonly string[], onOutcome
   if (code !== 0) throw new Error(`${program} exited with ${code}: is its PostgreSQL driver installed?`);
 }
 
-async function runNodePostgres(
-  url: string,
-  isSimple: boolean,
-  name: string,
-  onOutcome: OnOutcome,
-): Promise<void> {
+function nodePostgres(url: string, isSimple: boolean): Driver {
   let client: Client | null = null;
-  const run = async (sql: string, ...values: readonly (string | number)[]): Promise<string> => {
+  const run: Run = async (sql, ...values) => {
     client ??= await connect(url);
     const inline = sql.replace(/\$(\d)/g, (_, n) => `'${values[Number(n) - 1]}'`);
-    const { rows } = await (isSimple ? client.query(inline) : client.query(sql, [...values]));
+    const { rows } = await (isSimple ? client.query(inline) : client.query(sql, values)).catch((error) => {
+      if (error.code !== "40001") client = null;
+      throw error;
+    });
     return String(rows[0]?.id ?? "");
   };
-  for (let n = 0, goesOn = true; goesOn; n++) {
-    const tag = `${name}-${n}`;
-    try {
-      goesOn = await onOutcome(tag, "ok", await work(run, n, tag));
-    } catch (error) {
-      const { code = "" } = error as { code?: string };
-      goesOn = await onOutcome(tag, /^\d/.test(code) ? code : "closed", "");
-      if (code === "40001") await run("rollback").catch(() => (client = null));
-      else client = null;
-    }
-  }
-  await (client as Client | null)?.end();
+  return {
+    run,
+    async transaction(body) {
+      try {
+        await run("begin");
+        const id = await body(run);
+        await run("commit");
+        return id;
+      } catch (error) {
+        await run("rollback").catch(() => undefined);
+        throw error;
+      }
+    },
+    end: async () => client?.end(),
+  };
 }
 
-async function work(
-  run: (sql: string, ...values: (string | number)[]) => Promise<string>,
-  n: number,
-  tag: string,
-): Promise<string> {
-  if (n % 3 === 0) return run("insert into ledger (tag) values ($1) returning id", tag);
-  const low = 1 + Math.floor(Math.random() * 199);
-  const high = low + 1 + Math.floor(Math.random() * (200 - low));
-  await run("begin");
-  if (n % 3 === 1) await run("select balance from accounts where id = $1 for update", low);
-  await run("update accounts set balance = balance - 1 where id = $1", low);
-  await run("update accounts set balance = balance + 1 where id = $1", high);
-  await run("insert into ledger (tag, low, high) values ($1, $2, $3)", tag, low, high);
-  await run("commit");
-  return "";
+interface PostgresJs {
+  unsafe(sql: string, values: unknown[], options: object): Promise<{ id?: string }[]>;
+  begin(body: (sql: PostgresJs) => Promise<string>): Promise<string>;
+  end(): Promise<void>;
+}
+
+function postgresJs(url: string, packages: string): Driver {
+  const loaded = createRequire(join(packages, "package.json"))("postgres");
+  const pool: PostgresJs = (loaded.default ?? loaded)(url, { max: 1 });
+  const runIn =
+    (session: PostgresJs): Run =>
+    async (sql, ...values) =>
+      String((await session.unsafe(sql, values, { prepare: true }))[0]?.id ?? "");
+  return {
+    run: runIn(pool),
+    transaction: (body) => pool.begin((session) => body(runIn(session))),
+    end: () => pool.end(),
+  };
+}
+
+function work(driver: Driver, kind: number, tag: string): Promise<string> {
+  const insert = "insert into ledger (tag) values ($1) returning id";
+  if (kind === 0) return driver.run(insert, tag);
+  return driver.transaction(async (run) => {
+    if (kind === 3) {
+      const id = await run(insert, tag);
+      await run("insert into lines (ledger_id, tag) values ($1, $2)", id, tag);
+      return id;
+    }
+    const low = 1 + Math.floor(Math.random() * 199);
+    const high = low + 1 + Math.floor(Math.random() * (200 - low));
+    if (kind === 1) await run("select balance from accounts where id = $1 for update", low);
+    await run("update accounts set balance = balance - 1 where id = $1", low);
+    await run("update accounts set balance = balance + 1 where id = $1", high);
+    return run("insert into ledger (tag, low, high) values ($1, $2, $3)", tag, low, high);
+  });
 }
