@@ -131,13 +131,16 @@ export function joinRefusal(level: FeatureLevel | undefined, version: string | u
   return `this host has Holdfast ${installed}, and the cluster's feature level is ${needed}: install ${needed} or later, then run the same command again`;
 }
 
-/** Once a host requires TLS, only a recorded downgrade ends that. An unreachable or empty control store does not. */
+/**
+ * A host that requires TLS stops doing so only after a recorded downgrade, never because the control store is unreachable or
+ * empty.
+ */
 export function isTlsRequired(readers: Readers, wasRequired: boolean): boolean {
   if (everyAgentReads(readers, "encrypted")) return true;
   return wasRequired && !readers.featureLevel?.record.withdrawn.includes("encrypted");
 }
 
-/** The processes beside an agent, by name: `edge edge-west`, `fencer pg-west`. */
+/** The processes that run alongside an agent, by name: `edge edge-west`, `fencer pg-west`. */
 export type Neighbours = Readonly<Record<string, Speaks>>;
 
 /**
@@ -168,7 +171,7 @@ export function toldOfVersions(
   };
 }
 
-/** What each process takes from the topology at its next start. */
+/** Process -> the topology changes that take effect at its next restart. */
 export function awaitsOf(neighbours: Neighbours): Readonly<Record<string, readonly string[]>> {
   return Object.fromEntries(
     Object.entries(neighbours).flatMap(([name, { awaits }]) => (awaits?.length ? [[name, awaits]] : [])),

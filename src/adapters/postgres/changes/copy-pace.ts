@@ -1,6 +1,6 @@
 /**
- * Pauses between attempts to copy a whole data store. Without them, copies that always fail at the end would keep disks and
- * links busy for ever.
+ * Backs off between attempts to seed a member. Otherwise, base backups that always fail at the end would keep disks and the
+ * network busy indefinitely.
  */
 
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -12,11 +12,11 @@ import { DatabaseError } from "../database-error.ts";
  * and links rest half of the time.
  */
 const pauseFirstMs: SpanMs = 5000;
-/** The longest wait after a person has removed the cause. A reseed requested by hand does not wait. */
+/** Bounds the wait after an operator has fixed the cause. A manual reseed does not wait. */
 const pauseMaxMs: SpanMs = 600_000;
 
 export class CopyPace {
-  /** Whether a neighbour was the source since this member last got a working copy. */
+  /** Whether a nearby standby has been tried as the source since the last successful seed. */
   hasTriedNeighbour = false;
   readonly #now: () => InstantMs;
   #from = "";
@@ -59,7 +59,7 @@ export class CopyPace {
     }
   }
 
-  /** Since it was last reset. */
+  /** Whether an attempt has failed since the last reset. */
   get hasFailed(): boolean {
     return this.#failures > 0;
   }

@@ -1,4 +1,4 @@
-/** Keeps the WAL of a returned member from the point where the histories diverge, with a list of what is in it. */
+/** Saves a rejoining member's WAL from the point where its history diverges, with a list of the transactions in it. */
 import { copyFile, mkdir, open, readdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setImmediate } from "node:timers/promises";
@@ -20,15 +20,15 @@ import { makePrivateFolder, syncFolder, writeDurable } from "../server/storage/d
 
 export interface LostWrites {
   readonly transactions: readonly LostTransaction[];
-  /** `orders.public.paid`, ten at most. */
+  /** Up to ten qualified names, such as `orders.public.paid`. */
   readonly tables: readonly string[];
-  /** SQL files that enter their rows again. */
+  /** Paths of SQL files that reinsert the lost rows. */
   readonly rows: readonly string[];
-  /** Whether somebody's commits waited for no standby. */
+  /** Whether any role or database was configured to commit without waiting for a standby. */
   readonly early: boolean;
 }
 
-/** Copies that WAL to `folder`, which it creates. Resolves when the copy is synced to disk. */
+/** Copies the diverged WAL to `folder`, which it creates. Resolves when the copy is synced to disk. */
 export async function keepTail(request: {
   readonly dataDir: string;
   readonly history: readonly Stretch[];
@@ -70,7 +70,7 @@ export async function keepTail(request: {
 /** How long a search may run before it yields to other tasks of the process, such as lease renewals. */
 const atOnceMs = 10;
 
-/** Transactions whose commit record begins in [`from`, `to`). `see` gets each record there. */
+/** Lists the transactions whose commit record begins in [`from`, `to`). Calls `see` with every record in that range. */
 export async function listCommits(
   source: WalSource,
   from: Lsn,

@@ -1,4 +1,4 @@
-/** Attaches a standby to an upstream, and confirms that it receives from it. */
+/** Attaches a standby to an upstream, and confirms that it streams. */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -25,8 +25,8 @@ import { startStandby } from "./new-tablespaces.ts";
 import { confirmPause } from "./sealed.ts";
 
 /**
- * Where the upstream was when it was asked. A receiver streams each older timeline first. Until it reaches the goal, the
- * standby is an incomplete copy; sealed or promoted earlier, it would lack what others have.
+ * The upstream's position when it was queried. A WAL receiver streams each older timeline first. A standby that is sealed or
+ * promoted before it reaches this goal would lack WAL that other members have.
  */
 export interface Goal {
   /** Null: any timeline that the upstream is on. */
@@ -52,12 +52,13 @@ async function takeTimeline(
   const text = forkText(dataDir, fork);
   if (!isOnParent || text === null || fork.at < parseLsn(row.replayed)) return;
   const saidBefore = statSync(logFile).size;
-  // The file is written whole or not at all. Without it the receiver takes the longer way.
+  // The file is written atomically. Without it, the WAL receiver discovers the timeline itself, which is slower.
   await writeWhole(file, text, server.place.account);
   // The startup process looks for new timelines when it wakes up and has nothing to read.
   process.kill(row.startup, "SIGHUP");
   if (!isLogPlain(server.place.conf)) {
-    // Slower by some milliseconds. It looks for new timelines in every second round.
+    // This is a few milliseconds slower than reading the log. The startup process checks for new timelines in every second
+    // loop.
     for (let round = 0; round < 2; round++) await confirmPause(server, signal);
     return;
   }
@@ -158,7 +159,7 @@ function following(file: MemberFile, { epoch }: Upstream) {
   return { role: "standby", epoch, floor, sealedBasis: 0, sealedPosition: 0, ownEnd: 0 } as const;
 }
 
-/** Starts data that needs WAL of the upstream to be complete: a fresh backup or a rewound folder. */
+/** Starts a data directory that needs the upstream's WAL to become consistent: a new base backup, or the result of pg_rewind. */
 export async function startFollowing(
   server: Server,
   file: MemberFile,
@@ -172,7 +173,7 @@ export async function startFollowing(
   const role = { conninfo: info, syncNames: frozenNames };
   await server.files.prepare({ role: "standby", ...role, attaches: true });
   await startStandby(server, signal);
-  // A rewound or cloned member counts as a copy from here on: it has at least all the WAL that it needs.
+  // A rewound or seeded member counts as a standby from here on: it has all the WAL that it needs to be consistent.
   if (file.memory.unfinished !== "") await file.update({ unfinished: "" });
   await awaitStreaming(server, upstream, goal, signal);
   await server.files.setRole(role);
@@ -184,7 +185,7 @@ export async function startFollowing(
  */
 const standstillMs = 10_000;
 
-/** Some 200 ms: without a conflict, a standby streams by then. */
+/** Polls between checks for queries that block replay: about 200 ms. Without a recovery conflict, a standby streams by then. */
 const looksPerHolder = 20;
 
 async function awaitStreaming(

@@ -1,4 +1,4 @@
-/** Knows what was set aside when this member came back, from the folders beside its data, until a person removes them. */
+/** Reports the diverged WAL and old data directories that this member has set aside, until an operator removes them. */
 
 import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
@@ -17,16 +17,16 @@ export class KeptTails {
   readonly #folder: string;
   readonly #near: string;
   readonly #beside = new Beside();
-  /** What each list says; null: nothing to show. */
+  /** The parsed transaction list of each directory; null if there is nothing to report. */
   readonly #known = new Map<string, DivergedWrites | null>();
   found: readonly DivergedWrites[] = [];
-  /** Former data as a whole, which PostgreSQL could not start with: a sentence; empty: none is left. */
+  /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
   former = "";
-  /** The same of data that a restore has set aside; null: there is none. */
+  /** The diagnostic for data that a restore has set aside; null if there is none. */
   beforeRestore: Remark | null = null;
   otherVersion: Remark | null = null;
 
-  /** `dataDir`: former data stays on its disk, and so may lie there. */
+  /** Old data stays on its own filesystem, so `dataDir` is searched too. */
   constructor(folder: string, dataDir: string) {
     this.#folder = folder;
     this.#near = join(dataDir, asideName);
@@ -37,7 +37,7 @@ export class KeptTails {
     this.#beside.waitFor(0);
   }
 
-  /** Looks beside its caller. */
+  /** Rescans in the background. */
   look(): void {
     this.#beside.run(everyMs, () => this.lookNow());
   }
@@ -66,10 +66,10 @@ export class KeptTails {
   }
 }
 
-/** Among data that a restore has set aside. */
+/** The marker file in a data directory that a restore has set aside. */
 export const keptFile = "holdfast.before-restore.json";
 
-/** Folders with such data, the last one at the end. `near`: of data that has a disk of its own. */
+/** Lists the data directories that restores have set aside, oldest first. `near` holds them if the data has its own filesystem. */
 export async function findKept(folder: string, near: string): Promise<readonly string[]> {
   const all: string[] = [];
   for (const parent of [folder, near])
@@ -93,8 +93,8 @@ async function keptRemark(folders: readonly string[]): Promise<Remark> {
 }
 
 /**
- * null: no transaction of users is in it, or an older version wrote it, whose lists say too little. undefined: it has no list, which is
- * written last.
+ * Returns null if the list has no user transaction, or comes from an older version that recorded too little. Returns
+ * undefined if the list, which is written last, does not exist yet.
  */
 async function readTail(folder: string, id: string): Promise<DivergedWrites | null | undefined> {
   const text = await readFile(join(folder, "transactions.json"), "utf8").catch(() => undefined);

@@ -1,10 +1,10 @@
 /**
- * Saves the rows of lost transactions as SQL that enters them again, while the returned member still has them.
+ * Saves the rows of lost transactions as an SQL script that reinserts them, while the rejoining member still has them.
  *
- * - Only the pages that its own WAL names are read, so that a large table takes no longer than a small one.
- * - Nothing that the primary has by now is overwritten. What its keys forbid is listed, for a person to decide.
- * - Sequences move past the entered rows, or the next new row would get one of their keys.
- * - The WAL beside it has everything: a failure here delays no return.
+ * - Only pages that the diverged WAL refers to are read, so a large table takes no longer than a small one.
+ * - The script overwrites nothing on the primary. It lists rows with key conflicts for an operator to resolve.
+ * - The script advances sequences past the inserted rows, so that new rows do not reuse their keys.
+ * - A failure here does not delay the rejoin, because the saved WAL contains every change.
  */
 import { open } from "node:fs/promises";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ export interface ChangedTable {
   readonly id: number;
   /** Quoted, with its schema. */
   readonly path: string;
-  /** In which the lost transactions have written. */
+  /** The pages that the lost transactions modified. */
   readonly pages: ReadonlySet<number>;
 }
 
@@ -30,7 +30,7 @@ interface Column {
 const pagesAtOnce = 10;
 const answerWithinMs = 10_000;
 const bytesMax = 2 ** 28;
-/** Values of a sequence that are skipped one by one: some seconds. */
+/** The most sequence values to skip with `nextval`, which takes a few seconds. */
 const skippedMax = 10_000_000;
 
 const describe = `
@@ -50,7 +50,10 @@ const callsUserCode = `
     select 'pg_class'::regclass::oid, indexrelid from pg_index where indrelid = $1::oid
     union all select 'pg_statistic_ext'::regclass::oid, oid from pg_statistic_ext where stxrelid = $1::oid)`;
 
-/** Resolves with the number of rows. `until`: by CLOCK_MONOTONIC; what is not read by then is left out, and the file says so. */
+/**
+ * Resolves with the number of saved rows. `until` is a CLOCK_MONOTONIC deadline: rows that are not read by then are omitted,
+ * with a note in the file.
+ */
 export async function saveLostRows(
   session: Session,
   tables: readonly ChangedTable[],
@@ -123,7 +126,7 @@ export async function saveLostRows(
 const onlyInWal = ({ path }: ChangedTable) =>
   `-- ${path.replace(/[\r\n]/g, " ")} has more, which only the WAL beside this file holds.\n`;
 
-/** The primary may never have heard of a table that was made in these seconds. */
+/** Creates the table if the primary lacks it, because its CREATE TABLE may have been lost too. */
 function ifMissing(path: string, columns: readonly Column[]): string {
   const keys = columns.filter(({ isKey }) => isKey).map(({ name }) => quoteIdentifier(name));
   const parts = columns.map(
@@ -144,7 +147,7 @@ function enter(path: string, lost: string, names: readonly string[], columns: re
     .join(" and ")} where row(${of("r")})::text <> row(${of("l")})::text;\n`;
 }
 
-/** With `nextval`: `setval` could move a sequence back while others use it. */
+/** Advances the column's sequence with `nextval`, because `setval` could move it backwards while other sessions use it. */
 function advance(path: string, lost: string, column: string): string {
   return `do ${quoteBody(`declare s regclass := pg_get_serial_sequence(${quoteText(path)}, ${quoteText(column)}); n numeric; begin
   select ((select max(l.${quoteIdentifier(column)}) from ${lost} l)::numeric - nextval(s)) / seqincrement into n from pg_sequence where seqrelid = s and seqincrement > 0;
@@ -155,7 +158,7 @@ exception when insufficient_privilege or program_limit_exceeded or sequence_gene
 end`)};\n`;
 }
 
-/** Rows that others refer to are entered before those. */
+/** Sorts tables so that each follows the tables that its foreign keys reference. */
 function parentsFirst(
   tables: readonly ChangedTable[],
   links: readonly { readonly from: number; readonly to: number }[],
@@ -173,7 +176,7 @@ function parentsFirst(
   return sorted;
 }
 
-/** Names of databases may have characters that no file has. */
+/** Escapes the database name, which may contain characters that are invalid in file names. */
 export function rowsFileOf(folder: string, database: string): string {
   return join(folder, `${encodeURIComponent(database).replaceAll("*", "%2A")}.sql`);
 }

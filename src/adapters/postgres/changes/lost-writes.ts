@@ -1,4 +1,4 @@
-/** Reads what a returned member would lose, while its server still runs and knows the names of its tables. */
+/** Lists the writes that a rejoining member will lose, while its server still runs and can resolve table names. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -21,7 +21,7 @@ interface Table {
   readonly path: string;
   readonly name: string;
   readonly isOwn: boolean;
-  /** False: a materialized view, which is refreshed. */
+  /** False for a materialized view, which can be refreshed instead. */
   readonly isTable: boolean;
   readonly file: number;
 }
@@ -32,7 +32,7 @@ interface ChangedFile extends Omit<ChangedPage, "page"> {
 
 const tablesMax = 10;
 const answerWithinMs = 5000;
-/** The member comes back so much later at most. */
+/** The longest time by which saving rows may delay the rejoin. */
 const saveWithinMs = 60_000;
 
 /** `folder`: where the rows are saved. */
@@ -42,7 +42,7 @@ export async function readLostWrites(
   { from, to, folder }: { readonly from: Lsn; readonly to: Lsn; readonly folder: string },
 ): Promise<LostWrites> {
   const files = new Map<string, ChangedFile>();
-  /** Transaction -> what it changed. */
+  /** Transaction ID -> the relation files that it changed. */
   const changed = new Map<number, Set<string>>();
   const source = walAlong(join(server.dataDir, "pg_wal"), history);
   const transactions = await listCommits(source, from, to, (record) => {
@@ -58,9 +58,9 @@ export async function readLostWrites(
     }
     changed.set(record.xid, (changed.get(record.xid) ?? new Set()).add(key));
   });
-  // 0 cleans up, and writes no rows.
+  // Records with transaction ID 0 are cleanup, and write no rows.
   const writers = [...changed.keys()].filter((xid) => xid !== 0);
-  // Names and rows help people, and the data is kept without them too.
+  // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
   const found = await tablesOf(server, [...files.values()], writers, folder).catch(() => null);
   const tables = found?.tables ?? new Map<string, Table>();
   const isOwn = ({ xid }: LostTransaction) =>
@@ -76,18 +76,18 @@ export async function readLostWrites(
   };
 }
 
-/** Of `pg_statistic` and `pg_statistic_ext_data`, each with its TOAST table. */
+/** The file nodes of `pg_statistic`, `pg_statistic_ext_data` and their TOAST tables. */
 const statisticsFiles = [2619, 2840, 3429, 3430];
 const inPlace = 0x70;
 
-/** What ANALYZE writes, which autovacuum runs at any time. It changes the counts of `pg_class` in place. */
+/** Whether the record comes from ANALYZE, which autovacuum may run at any time. ANALYZE also updates `pg_class` in place. */
 function isStatistics({ resourceManager, info }: WalRecord, { file }: ChangedPage): boolean {
   return statisticsFiles.includes(file) || (resourceManager === 10 && (info & inPlace) === inPlace);
 }
 
 interface Found {
   readonly tables: ReadonlyMap<string, Table>;
-  /** Files with their rows. */
+  /** Paths of the SQL files with the saved rows. */
   readonly rows: readonly string[];
 }
 

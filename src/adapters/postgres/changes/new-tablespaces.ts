@@ -1,8 +1,8 @@
 /**
  * Starts a standby that has to replay CREATE TABLESPACE.
  *
- * The statement names a folder that a person has made on the primary's host. PostgreSQL makes none when it replays it: a standby whose
- * host lacks the folder, or has it for another user, ends and cannot start again.
+ * The statement names a directory that an operator created on the primary's host, and replay does not create it. If the
+ * directory is missing on the standby's host, or belongs to another user, the standby exits and cannot start again.
  */
 import { readdirSync, statSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
@@ -30,11 +30,11 @@ export async function startStandby(
   }
 }
 
-/** False: every folder is as PostgreSQL needs it. */
+/** Creates missing tablespace directories. Resolves with false if none needed fixing. */
 async function makeFolders(server: Server, signal: AbortSignal): Promise<boolean> {
   const { account, conf } = server.place;
   const { name } = conf.member;
-  // Without WAL that can be read, the server's own reason counts.
+  // If the WAL is unreadable, the caller reports the server's original error.
   const made = await newFolders(server.dataDir, signal).catch(() => []);
   const unfit = made.filter((path) => isUnfit(path, account));
   for (const path of unfit) {
@@ -50,21 +50,21 @@ async function makeFolders(server: Server, signal: AbortSignal): Promise<boolean
   return unfit.length > 0;
 }
 
-/** Resolves with why not; empty: it is there. */
+/** Resolves with the reason for a failure, or an empty string on success. */
 async function makeFolder(path: string, account: OsUser): Promise<string> {
-  // PostgreSQL has to pass through those above.
+  // PostgreSQL must be able to traverse the parent directories.
   await mkdir(dirname(path), { recursive: true, mode: 0o755 });
   await makePrivateFolder(path, account);
   return isUnfit(path, account) ? "it belongs to another user" : "";
 }
 
-/** It is missing, or an empty one of another user. One with files is left alone. */
+/** Whether the directory is missing, or is empty and owned by another user. A directory with files is left alone. */
 function isUnfit(path: string, { uid }: OsUser): boolean {
   const found = statSync(path, { throwIfNoEntry: false });
   return found === undefined || (found.uid !== uid && readdirSync(path).length === 0);
 }
 
-/** Of tablespaces that were made after the last checkpoint. */
+/** Lists the locations of tablespaces that were created after the last checkpoint. */
 async function newFolders(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   const { redo } = readControlFile(dataDir) ?? {};
   if (redo === undefined) return [];

@@ -66,7 +66,7 @@ export async function promoteMember(
   const { acknowledgements, standbys } = request;
   const quorum = { epoch, acknowledgements, standbys };
   if (isStandby) {
-    // A sealed standby has forgotten such timelines, but the target of a switchover was never sealed.
+    // Sealing removes timelines for which the standby has no WAL, but the target of a switchover was never sealed.
     if (hasHeard || isShort) await sealStandby(server, file, 0, signal);
     const copy = openCopy(server);
     const copiesSlots = (server.files.role().slot ?? "") !== "";
@@ -115,10 +115,7 @@ export async function promoteMember(
   };
 }
 
-/**
- * Waits until the server is a primary, which it becomes after it has replayed everything. Readers that delay the replay are
- * ended.
- */
+/** Waits until the server has replayed all its WAL and left recovery. Terminates sessions that delay the replay. */
 async function promoted(server: Server, signal: AbortSignal): Promise<void> {
   let looks = 0;
   const look = async () => {
@@ -130,10 +127,10 @@ async function promoted(server: Server, signal: AbortSignal): Promise<void> {
   await until(look, 2, signal);
 }
 
-/** Some 150 ms: longer than a promotion takes without a conflict. */
+/** Polls between checks for queries that block replay: about 150 ms, longer than a promotion takes without a recovery conflict. */
 const looksPerHolder = 50;
 
-/** Whether the standby knows of timelines that it has no WAL of. Its own timeline would name the last of them as its parent. */
+/** Whether the standby has history files of timelines for which it has no WAL. A promotion would record the last one as the parent. */
 async function hasUnwritten(server: Server): Promise<boolean> {
   return unwrittenHistories(server.dataDir, await positionOfStandby(server)).length > 0;
 }

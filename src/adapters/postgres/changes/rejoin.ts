@@ -31,7 +31,7 @@ export interface RejoinDeps {
   readonly pace: CopyPace;
   readonly archive: SeedingArchive;
   readonly missingWal: MissingWal;
-  /** Makes inspections show what was set aside. Once the member follows a new epoch, nothing else tells of the loss. */
+  /** Makes inspections report the diverged writes. Once the member follows a new epoch, they are the only evidence of the loss. */
   readonly showKept: () => Promise<void>;
 }
 
@@ -45,13 +45,13 @@ export interface MissingWal {
 }
 
 export interface SeedingArchive {
-  /** A copy that is better than one of the primary, or the only way; null: there is none. */
+  /** Finds an archived backup that is preferable to copying the primary, or is the only option; null if there is none. */
   find(
     source: { readonly systemId: string; readonly timeline: number },
     isOnly: boolean,
     signal: AbortSignal,
   ): Promise<ArchivedCopy | null>;
-  /** The last copy that relied on it could not follow its primary. */
+  /** True if the last seed that relied on the archive could not follow its primary. */
   isOutdated: boolean;
 }
 
@@ -268,7 +268,7 @@ async function seed(
     });
     const source = await keeper.identify();
     const { systemId } = source;
-    // A person who requests a new copy has removed the cause of earlier failures.
+    // An operator who requests a reseed is assumed to have fixed the cause of earlier failures.
     if (request.replace) deps.pace.reset();
     const { archive, pace } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
@@ -298,7 +298,7 @@ async function seed(
   return { how: "seeded", divergence };
 }
 
-/** One attempt: if the copy fails, or cannot follow the upstream afterwards, the next one has another source. */
+/** Seeds from a nearby standby, once. If that fails, or the member then cannot follow the upstream, the retry uses another source. */
 async function copyNeighbour(
   { server, file, pace }: RejoinDeps,
   request: RejoinRequest & { readonly systemId: string; readonly withoutWal: boolean },

@@ -51,7 +51,7 @@ export async function restartPrimary(
     await server.start(signal);
     await commits.resume(quorum, signal);
   } catch (error) {
-    // The state of the member is uncertain now, so this is no refusal (DATABASE-3).
+    // The member's state is now uncertain, so the error must not look like a refusal (DATABASE-3).
     throw new Error(error instanceof Error ? error.message : String(error), { cause: error });
   }
 }

@@ -47,8 +47,8 @@ async function requireTablespaces(dataDir: string, source: ReplicationConnection
 }
 
 /**
- * Rewinds a member whose server was shut down in order. The member stays `unfinished` until it has started, because it still
- * lacks WAL of the source. After a DatabaseError, the folder must be seeded again instead of started.
+ * Rewinds a member whose server was shut down cleanly. The member stays `unfinished` until it has started, because it still
+ * lacks WAL from the source. After a DatabaseError, the caller must reseed the data directory instead of starting it.
  */
 export async function rewindMember(
   server: Server,
@@ -76,7 +76,7 @@ export async function rewindMember(
   await file.update({ unfinished: "rewind", sealedBasis: 0, sealedPosition: 0 });
   // pg_rewind removes all files that its source lacks, so it works on PostgreSQL's own files alone.
   await takeUp(dataDir, work, account);
-  // Without a limit, pg_rewind fills the link, and leases that are renewed over the same link end.
+  // Without a limit, pg_rewind saturates the link, and leases that are renewed over the same link expire.
   const relay = maxBytesPerSecond > 0 ? await openBoundedRelay(upstream.address, maxBytesPerSecond) : null;
   const { database } = request.connection;
   const source = rewindSource(relay?.address ?? upstream.address, database, conf.tls);
@@ -90,7 +90,7 @@ export async function rewindMember(
       args: ["-D", work.made, `--source-server=${source}`, "--no-ensure-shutdown", "--no-sync"],
       cwd: stateDir,
       environment: { PGPASSFILE: server.files.passFile },
-      // The member is not done when the program is.
+      // Hide pg_rewind's "Done!", because the rejoin is not finished yet.
       onLine: (line) => void (line.endsWith("Done!") || request.onProgress(line)),
       signal: AbortSignal.any([signal, late]),
     });

@@ -1,4 +1,4 @@
-/** Seals a standby, so that it certainly receives from no upstream, or starts one sealed. */
+/** Seals a standby: guarantees that it receives no more WAL, and records its position. Also starts a standby sealed. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -20,16 +20,16 @@ import { startStandby } from "./new-tablespaces.ts";
 export async function endOfStandby(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
   const row = await lookAtStandby(server, "compare the history of");
   const end = endOfRecords(server.dataDir, row);
-  // Only a standby that receives nothing can tell for certain which timelines it has no WAL of.
+  // The timelines for which a standby has no WAL are known for certain only once it has stopped receiving.
   return unwrittenHistories(server.dataDir, end).length === 0
     ? end
     : await sealStandby(server, file, 0, signal);
 }
 
 /**
- * Seals a running standby. The absence of a WAL receiver is no proof if the primary is gone too, because the startup process
- * would start a new one. So the startup process gets the signal itself, and has to confirm a pause, which it does only after it
- * has read its settings again. Readers that delay this are ended: they would delay a promotion too.
+ * Seals a running standby. The absence of a WAL receiver is no proof if the primary is down, because the startup process
+ * would start a new one. So the startup process is signalled directly and must confirm a recovery pause, which it does only
+ * after it has reloaded its settings. Sessions that delay this are terminated, because they would delay a promotion too.
  */
 export async function sealStandby(
   server: Server,
@@ -43,7 +43,7 @@ export async function sealStandby(
   endSlotSync(before);
   const state = await pauseState(server);
   if (await isShortOfSettings(server, state)) {
-    // To resume replay would end this server.
+    // Resuming replay would shut this server down.
     await server.stopFast(signal);
     const position = await startAlone(server, signal);
     await file.seal(basis, position);
@@ -51,8 +51,8 @@ export async function sealStandby(
   }
   // If replay was already paused, the first confirmation may come before the settings are read, but not the second.
   for (let left = state === "not paused" ? 1 : 2; left > 0; left--) await confirmPause(server, signal);
-  // From here on the startup process starts no other receiver. It ends the current one itself; Holdfast ends one that it has
-  // lost track of.
+  // From here on the startup process starts no new WAL receiver, and stops the current one. Holdfast terminates a receiver
+  // that the startup process has lost track of.
   let patience = 100;
   const position = await until(
     async () => {
@@ -71,7 +71,7 @@ export async function sealStandby(
   return end;
 }
 
-/** Resolves when the startup process has gone once through all that it does while it waits for WAL, and replays again. */
+/** Pauses and resumes replay, which proves that the startup process has run one full iteration of its wait loop. */
 export async function confirmPause(server: Server, signal: AbortSignal): Promise<void> {
   await server.query("select pg_wal_replay_resume()");
   await server.query("select pg_wal_replay_pause()");
@@ -92,7 +92,7 @@ export async function confirmPause(server: Server, signal: AbortSignal): Promise
   }
 }
 
-/** Some 30 ms: without a conflict, replay has confirmed the pause by then. */
+/** Polls between checks for queries that block replay: about 30 ms. Without a recovery conflict, the pause is confirmed by then. */
 const looksPerHolder = 20;
 
 /**
@@ -178,9 +178,9 @@ async function startAlone(server: Server, signal: AbortSignal): Promise<Lsn> {
 }
 
 /**
- * Detaches a standby from an upstream that has ended, once another member has claimed the lease. Each reconnection, ten a
- * second, would start a process, and the standby looks for a new timeline only after each. A standby that still streams is left
- * to the seal.
+ * Detaches a standby from a stopped upstream, once another member has claimed the lease. Otherwise it would start a process
+ * for each reconnection, ten a second, and check for a new timeline only between them. A standby that still streams is
+ * detached when it is sealed.
  */
 export async function leaveUpstream(server: Server): Promise<void> {
   const row = await lookAt(server);

@@ -1,4 +1,4 @@
-/** Fills a member's data folder with a base backup of its upstream. */
+/** Fills a member's data directory with a base backup of its upstream. */
 import type { Upstream } from "../../../ports/database.ts";
 import { takeBaseBackup } from "../replication/base-backup.ts";
 import { tellProgress } from "../replication/progress.ts";
@@ -23,7 +23,7 @@ import {
   whyNoBaseBackup,
 } from "../server/storage/tablespaces.ts";
 
-/** Where a new copy goes. */
+/** The destination of a base backup. */
 export interface CopyTarget {
   readonly folder: string;
   readonly tablespaces: string;
@@ -31,7 +31,7 @@ export interface CopyTarget {
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** A copy out of an archive, which lacks what is newer. */
+/** A base backup from an archive. It lacks the changes made since it was taken. */
 export interface ArchivedCopy {
   readonly title: string;
   /** Resolves when everything is synced to disk. */
@@ -43,13 +43,13 @@ export async function seedMember(
   file: MemberFile,
   request: {
     readonly upstream: Upstream;
-    /** How to log in to an upstream that is no member. */
+    /** Credentials for an upstream that is not a member. */
     readonly login?: Pick<ReplicationTarget, "user" | "password" | "ssl">;
     /** System identifier of the upstream's data. */
     readonly systemId: string;
     readonly maxBytesPerSecond: number;
     readonly onProgress: (text: string) => void;
-    /** Absent: the upstream is copied. */
+    /** If omitted, the base backup is taken from the upstream. */
     readonly archived?: ArchivedCopy;
     /** The copy gets its WAL when it starts, and stays unfinished until then. */
     readonly withoutWal?: boolean;
@@ -92,7 +92,7 @@ export async function seedMember(
     throw error;
   });
   await file.mark(work.made, incarnation);
-  // Until here, the old data counts as a copy and may serve reads.
+  // Up to this point, the old data still counts as a standby and may serve reads.
   await server.end(signal);
   await dropSharedMemory(dataDir);
   await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });

@@ -69,8 +69,8 @@ interface RestRow {
 }
 
 /**
- * Looks whether all WAL is flushed everywhere. An archive gets its last segment, and a subscriber its last change, only from a
- * normal shutdown.
+ * Checks whether all WAL is flushed on every standby. Only a normal shutdown delivers the last segment to an archive, and the
+ * last change to a subscriber.
  */
 const lookForRest: Prepared = {
   name: "rest",
@@ -90,8 +90,8 @@ const lookForRest: Prepared = {
 const flush: Prepared = { name: "flush", text: "select pg_logical_emit_message(true, 'holdfast', 'end')" };
 
 /**
- * The farthest standby has the last record within a round trip. A process that writes for longer, such as a vacuum, does not
- * stop.
+ * How long to wait for WAL to stop growing. The farthest standby has the last record within a round trip. A process that
+ * writes for longer, such as a vacuum, will not stop soon.
  */
 const restWithinMs: SpanMs = 100;
 
@@ -106,7 +106,7 @@ export async function readyStop(server: Server): Promise<void> {
     await server.watch(statement, readyWithinMs).catch(() => undefined);
 }
 
-/** null: writing does not stop in time, or an archive or a slot needs a normal shutdown. */
+/** Waits until all standbys have flushed all WAL. Returns null on timeout, or if an archive or a slot needs a normal shutdown. */
 async function awaitRest(watch: Watch, signal: AbortSignal): Promise<Rest | null> {
   const patience = AbortSignal.timeout(restWithinMs);
   const rest = await until<Rest | "none">(
@@ -125,8 +125,8 @@ async function awaitRest(watch: Watch, signal: AbortSignal): Promise<Rest | null
 }
 
 /**
- * Ends a server at rest. If a process has written in between, standbys may lack those records. Then this throws, and the copies
- * are compared.
+ * Kills an idle server. Throws if a process wrote WAL after `position`: standbys may lack those records, so the members'
+ * positions must be compared.
  */
 async function endAtRest(server: Server, { timeline, position }: Rest, signal: AbortSignal): Promise<Lsn> {
   await server.end(signal);

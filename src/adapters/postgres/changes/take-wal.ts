@@ -1,9 +1,11 @@
 /**
- * Gives a sealed standby the end of the WAL that it lacks, from the copy of the WAL or another sealed standby. PostgreSQL replays what it finds in its folder, also
- * while it runs (documentation, "Standby Server Operation").
+ * Gives a sealed standby the WAL tail that it lacks, from the WAL copy or from another sealed standby. A running standby
+ * replays the files that it finds in pg_wal (PostgreSQL documentation, "Standby Server Operation").
  *
- * TAKEWAL-1. Only if one's WAL is the beginning of the other's: the histories and the last bytes that both have are compared.
- * TAKEWAL-2. The member remembers where its own WAL ended. If it was put back, later seals still say so (PROOF-8).
+ * TAKEWAL-1. WAL is transferred only if one side's WAL is a prefix of the other's. The timeline histories and the last common
+ *   bytes are compared.
+ * TAKEWAL-2. The member records where its own WAL ended, so that later seals still reveal that its data was reverted to an
+ *   older state (PROOF-8).
  */
 
 import { type FileHandle, open, readFile, rename } from "node:fs/promises";
@@ -30,19 +32,19 @@ import { syncFolder, writeDurable } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
-/** At the end of what both have. Commit records differ by their time in microseconds. */
+/** How many bytes at the end of the common WAL are compared. Commit records differ by their time in microseconds. */
 const comparedBytes = 16 * 1024;
 const pieceBytes = 4 * 1024 * 1024;
-/** For one call, which the next one continues: meanwhile the member does nothing else. */
+/** Limits for one call, which blocks the member's other operations. The next call continues the transfer. */
 const takenMaxBytes = 64 * 1024 * 1024;
 const takenForMs: SpanMs = 5000;
-/** How long nothing may be replayed: at first, at the end, and before the next piece, which makes a part of a record whole. */
+/** How long replay may stall: at the start, at the end, and before the next chunk, which completes a partial record. */
 const firstMs: SpanMs = 3000;
 const stillMs: SpanMs = 1000;
 const partMs: SpanMs = 100;
 const wakeEveryMs = 50;
 
-/** Resolves with the end of what is replayed, which may be before `position`. */
+/** Resolves with the replayed position, which may be before `position`. */
 export async function takeWal(
   server: Server,
   file: MemberFile,
@@ -78,7 +80,7 @@ export async function takeWal(
   const replay = async (restMs: SpanMs) => {
     const before = parseLsn(row.replayed);
     const end = await replayTo(server, { from: before, to: request.position, restMs }, signal);
-    // Repeated for ever, it would keep a person from deciding.
+    // Fail if there is no progress, because endless retries would prevent an operator from deciding.
     if (end <= before && end < request.position)
       throw refuse(`PostgreSQL replays nothing beyond ${formatLsn(end)}`);
     return end;
@@ -92,7 +94,7 @@ export async function takeWal(
   const begunAt = performance.now();
   const isOver = () => takenForMs < performance.now() - begunAt;
   const last = history.at(-1)?.timeline ?? first.timeline;
-  // PostgreSQL looks for the next number, and from there on for the newest: with the lowest one it finds them all.
+  // Write the newest history file first. PostgreSQL probes timelines upwards, so it finds them all once the lowest exists.
   for (let each = first.timeline; last < each; each--)
     await writeDurable(
       join(walDir, historyFileName(each)),
@@ -119,7 +121,7 @@ export async function takeWal(
   return replay(goal < request.position || isOver() ? partMs : stillMs);
 }
 
-/** The other side of `takeWal`, on a member. Only a sealed standby has WAL that stays as it is. */
+/** Serves WAL to another member's `takeWal`. The standby must be sealed, so that its WAL cannot change. */
 export async function readSealed(
   server: Server,
   file: MemberFile,
@@ -140,7 +142,7 @@ export async function readSealed(
   return { history, timeline, begins, end, bytes };
 }
 
-/** Until `to`, or until nothing more was replayed for `restMs`. */
+/** Waits until replay reaches `to`, or has stalled for `restMs`. */
 async function replayTo(
   server: Server,
   { from, to, restMs }: { readonly from: Lsn; readonly to: Lsn; readonly restMs: SpanMs },
@@ -154,7 +156,7 @@ async function replayTo(
       const now = performance.now();
       if (at < replayed) [at, since] = [replayed, now];
       if (to <= replayed || since + (at === from ? firstMs : restMs) < now) return replayed;
-      // It looks into its folder when it wakes up, and for new timelines in every second round.
+      // The startup process rescans pg_wal when it wakes up, and checks for new timelines in every second loop.
       if (wokenAt + wakeEveryMs < now) {
         tellToReload(row.startup);
         wokenAt = now;
@@ -166,7 +168,7 @@ async function replayTo(
   );
 }
 
-/** Writes WAL into segments as PostgreSQL's own receiver does: into those that are there, or into new ones of full size. */
+/** Writes WAL as PostgreSQL's WAL receiver does: into existing segment files, or into new ones of full size. */
 class SegmentWriter {
   readonly #server: Server;
   readonly #segmentBytes: number;

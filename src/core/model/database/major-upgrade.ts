@@ -33,7 +33,7 @@ export const upgradeRisks = [
 export type UpgradeStep = (typeof upgradeSteps)[number];
 
 export interface UpgradeBody {
-  /** The same id starts one run. */
+  /** Idempotency key: requests with the same id start only one run. */
   readonly id: string;
   readonly dataStore: StoreName;
   readonly action: (typeof upgradeActions)[number] | "cancel";
@@ -52,12 +52,12 @@ export interface Finding {
   readonly text: string;
 }
 
-/** What the steps on one member have found out so far. */
+/** The results of one member's steps so far. */
 export interface StepResult {
   readonly findings?: readonly Finding[] | undefined;
   /** The member's major version at the check. */
   readonly major?: number | undefined;
-  /** Of the scratch copy. */
+  /** The incarnation of the scratch copy. */
   readonly incarnation?: Incarnation | undefined;
   /** Where the WAL of the upgraded copy ends. */
   readonly position?: Lsn | undefined;
@@ -81,12 +81,12 @@ export interface UpgradeRecord extends UpgradeBody {
   readonly primary: MemberName;
   readonly phase: (typeof upgradePhases)[number];
   readonly members: Readonly<Record<MemberName, MemberProgress>>;
-  /** Empty: nothing has failed. */
+  /** Empty if nothing has failed. */
   readonly failure: string;
   /** When the primary was seen stopped, and where its WAL ends. */
   readonly stopped?: { readonly at: WallMs; readonly position: Lsn } | undefined;
   readonly resumed?: { readonly at: WallMs; readonly epoch: Epoch } | undefined;
-  /** The data that the last upgrade or rollback replaced, with all writes up to `at`. Later runs carry it on. */
+  /** The data that the last upgrade or rollback replaced, with all writes up to `at`. Later runs preserve this field. */
   readonly kept?: (DataCopies & { readonly major: number; readonly at: WallMs }) | undefined;
 }
 
