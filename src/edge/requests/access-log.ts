@@ -1,7 +1,6 @@
 /**
- * The access log: one JSON line per finished request. Switched off, it costs one comparison with null.
- *
- * What many lines have in common is put into words once: the address of a connection, the class of a service, the host.
+ * The access log: one JSON line per finished request. When disabled, it costs one comparison with null.
+ * Fields that many lines share are serialized once: the connection's address, the service's class and the host.
  */
 import { version } from "../../core/model/version.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -19,7 +18,7 @@ export type Outcome =
   | ("answered" | "retried" | "held" | "cached" | "stale" | "shed" | "refused")
   | ("switched" | "gone" | "broken");
 
-/** Which service a request is for, by which table, and as what. The object stays the same for all such requests. */
+/** The traffic class of a logged request. All requests of the same service, table and class share one object. */
 export interface LoggedClass {
   readonly name: string;
   readonly priority: string;
@@ -39,7 +38,7 @@ export class AccessRecord {
   readonly #arrivedAt = monotonicNow();
   #answer = ',"status":null,"region":null';
   #about = ',"service":null,"generation":0,"epoch":0,"class":null,"priority":null';
-  /** `traceparent` as the service gets it; null: it gets none. */
+  /** The `traceparent` header sent to the service; null if none is sent. */
   trace: string | null = null;
   bytes = 0;
   upstreamMs = 0;
@@ -93,7 +92,7 @@ export class AccessRecord {
 export class AccessLog {
   readonly query: boolean;
   readonly networks: TrustedNetworks;
-  /** The same in every line: which process wrote it. */
+  /** The fields that identify this process, the same in every line. */
   readonly resource: string;
   readonly #sink: LineTaker;
   readonly #abouts = new WeakMap<LoggedClass, { readonly table: LoggedTable; readonly text: string }>();
@@ -102,7 +101,7 @@ export class AccessLog {
   #second = -1;
   #text = "";
 
-  /** `query`: log query strings too. They hold what people typed, and sometimes tokens. */
+  /** `query`: also log query strings, which contain user input and sometimes tokens. */
   constructor(region: string, query: boolean, networks: TrustedNetworks, sink: LineTaker) {
     this.resource = `,${JSON.stringify(logResource("edge", version, region)).slice(1, -1)}`;
     this.query = query;
@@ -123,7 +122,7 @@ export class AccessLog {
     return text;
   }
 
-  /** Most requests have the host of the one before. */
+  /** Caches the last result, because most requests have the same host as the previous one. */
   host(host: string | null): string {
     if (host !== this.#host) {
       this.#host = host;
@@ -147,7 +146,7 @@ export class AccessLog {
 const thousandths = Array.from({ length: 1000 }, (_, ms) => `${String(ms).padStart(3, "0")}Z`);
 const fractions = Array.from({ length: 100 }, (_, part) => `.${String(part).padStart(2, "0")}`);
 
-/** `toFixed(2)` of what is not negative, for a third of its cost. */
+/** `toFixed(2)` for non-negative numbers, at a third of its cost. */
 function hundredths(value: number): string {
   const all = Math.round(value * 100);
   const whole = Math.floor(all / 100);
@@ -164,7 +163,7 @@ function traceIdOf(trace: string | null): string | null {
   return trace !== null && /^[0-9a-f]{2}-[0-9a-f]{32}-/.test(trace) ? trace.slice(3, 35) : null;
 }
 
-/** By the names that OpenTelemetry gives them in logs of other formats. */
+/** Formats the trace context with OpenTelemetry's field names for non-OTLP logs. */
 function idsOf(trace: string | null): string {
   return trace !== null && traceparent.test(trace)
     ? `,"trace_id":"${trace.slice(3, 35)}","span_id":"${trace.slice(36, 52)}","trace_flags":"${trace.slice(53, 55)}"`

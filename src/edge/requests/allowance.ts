@@ -1,11 +1,11 @@
-/** The remaining allowance of an exchange: time until its deadlines, and repeats from its service's retry budget. */
+/** Computes what an exchange has left: time until its deadlines, and retries in its service's retry budget. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { mayRepeat, type RetryBudget } from "../../core/traffic/budget.ts";
 import { leftOf } from "../../core/traffic/deadline.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 
-/** Repeats that may always run at once, whatever the ratio allows. Envoy uses the same minimum. */
+/** Concurrent retries that are always allowed, regardless of the ratio. Envoy uses the same minimum. */
 const repeatsAtLeast = 3;
 
 /** Time until the service's deadline; infinite without one. */

@@ -1,4 +1,4 @@
-/** The cached responses for one request: a fresh one saves the try, an old one replaces an error (TABLE-5). */
+/** Cache access for one request: a fresh response avoids the upstream, and a stale one replaces an error (TABLE-5). */
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import type { KeptAnswer } from "../cache/kept-answer.ts";
 import type { AskedFor, Kept, Reused } from "../cache/stale-store.ts";
@@ -36,7 +36,7 @@ export class CachedResponse {
     return kept === null || allowed?.has(kept.region) === false ? null : kept;
   }
 
-  /** Returns a fresh cached response. For an old one, adds the conditions that let the service revalidate it. */
+  /** Returns a fresh cached response. For a stale one, adds conditional headers so that the service can revalidate it. */
   reuse(allowed: AllowedRegions | null): Extract<Reused, { kind: "answer" }> | null {
     if (this.#staleMaxMs <= 0 || !isPlainRead(this.#of.request)) return null;
     const reused = this.#of.world.stale.reuse(this.asked);

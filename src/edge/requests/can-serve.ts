@@ -1,7 +1,7 @@
 /**
- * Finds out whether this edge can serve requests now, for load balancers and anycast (`/.holdfast/servez`).
- *
- * It checks targets and primaries itself, because an edge that was taken out of service has no requests that would show their return.
+ * Checks whether this edge can serve requests now, for load balancers and anycast (`/.holdfast/servez`).
+ * It probes targets and primaries actively, because an edge that is out of service has no traffic that would show their
+ * recovery.
  */
 
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -19,13 +19,13 @@ export type Ability =
   | "no-target"
   | "no-primary";
 
-/** Anybody may ask, so a result is reused for this long. */
+/** Results are cached for this long, because any client can request the endpoint. */
 const reusedForMs: SpanMs = 500;
 const checkWithinMs: SpanMs = 1000;
-/** Services that are checked when none is named, and targets of each. */
+/** Limits on the services checked when the request names none, and on the targets checked per service. */
 const servicesMax = 5;
 const targetsMax = 3;
-/** With more services, checking all of them every second would be load of its own. */
+/** Above this number of services, checking all of them every second would cause too much load. */
 const withdrawalServicesMax = 100;
 
 export class ServingCheck {
@@ -40,7 +40,7 @@ export class ServingCheck {
     this.#ownRegion = ownRegion;
   }
 
-  /** `service` null: any service will do, so that one that is down everywhere does not take all edges out of service. */
+  /** If `service` is null, one working service is enough, so that a service that is down everywhere does not withdraw all edges. */
   async check(service: string | null): Promise<Ability> {
     if (!this.#plans.hasTable) return "no-table";
     const named = [...this.#plans.all].filter(({ name }) => service === null || name === service);

@@ -1,11 +1,11 @@
-/** Where a diverted request may go: the regions that its class names, within the limits of the request. */
+/** Computes the regions for a diverted request: those that its class names and its sovereignty rules allow. */
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 
 /** One set per class, because target pickers are cached by the identity of the set. */
 const sets = new WeakMap<TrafficClass, AllowedRegions>();
 
-/** `allowed`: the regions that the limits permit; null: all. */
+/** `allowed`: the regions that the sovereignty rules allow; null allows all. */
 export function divertedTo(one: TrafficClass, allowed: AllowedRegions | null): AllowedRegions {
   let to = sets.get(one);
   if (to === undefined) {

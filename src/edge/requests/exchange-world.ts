@@ -23,13 +23,13 @@ export interface ExchangeRequest {
   readonly requestId: string;
   readonly safe: boolean;
   readonly idempotent: boolean;
-  /** The address of the client: the one that the balancer names if the balancer is trusted, otherwise the peer's. */
+  /** The client's address: the forwarded address if the peer is a trusted load balancer, otherwise the peer's. */
   readonly client: string;
-  /** null: it is no gRPC call. */
+  /** null if the request is not a gRPC call. */
   readonly call: GrpcCall | null;
   /** null: the access log is off. */
   readonly record: AccessRecord | null;
-  /** null: it is not traced. */
+  /** null if the request is not traced. */
   readonly span: RequestSpan | null;
 }
 
@@ -54,7 +54,7 @@ export interface ExchangeScope {
   readonly level: ServiceLevel;
 }
 
-/** Whether a cached response or a hedged try may answer the request: it is safe, and no WebSocket upgrade or gRPC call. */
+/** Whether the request may be served from the cache or hedged: it is safe, and neither a WebSocket upgrade nor a gRPC call. */
 export function isPlainRead({ safe, upstream }: ExchangeRequest): boolean {
   return safe && !upstream.webSocketKey && !upstream.isCall;
 }
@@ -65,7 +65,7 @@ export function isStream({ upstream }: ExchangeRequest): boolean {
   return upstream.body !== null && !Buffer.isBuffer(upstream.body);
 }
 
-/** Since when the client waits for the service. The time in which it sends the messages of a call is not the service's latency. */
+/** When the client began to wait for the service. Time spent sending gRPC messages does not count as service latency. */
 export function waitsSince({ call }: ExchangeRequest, beganAt: InstantMs): InstantMs {
   return call === null ? beganAt : Math.max(beganAt, call.body.completeAt ?? Number.POSITIVE_INFINITY);
 }

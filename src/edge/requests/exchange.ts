@@ -1,18 +1,19 @@
 /**
- * One request through the edge: admit, choose, hold, try, repeat elsewhere if that is safe, or fail and say why.
- *
- * - The client gets exactly one response, or its connection is ended when a response breaks in mid-body.
- * - The edge repeats a request that may have reached a service only if that is safe (`core/traffic/repeat`).
- * - EXCHANGE-3. Every exchange ends: no pause begins later than `holdMaxMs` after arrival, a try lasts at most `answerTimeoutMs`
- *   while its target lives and `tryTimeoutMs` otherwise (`core/traffic/patience`), and the exchange at most until the service's
- *   deadline. The exceptions are EXCHANGE-5 and EXCHANGE-6.
- * - EXCHANGE-4. A limit on regions holds for everything that can answer the request, cached responses included.
- * - EXCHANGE-5. A request that was sent, and must not be repeated or has no other target, can only end with its answer. So the edge
- *   waits for that as if the target lived, while it takes connections.
- * - EXCHANGE-6. While a streamed body moves, its try goes on, and the times of EXCHANGE-3 and EXCHANGE-5 begin when it stops. A
- *   target is not blamed for a client that stops in the middle of its body.
- * - EXCHANGE-7. An answer that is no valid HTTP ends the exchange, because the request would get it again and again.
- * - EXCHANGE-8. So does a request that is lost three times at services that live on: it may be what ends their connections, or them.
+ * Proxies one request: admits it, picks a target, holds or sends it, retries elsewhere if that is safe, or fails with a
+ * reason.
+ * - The client gets exactly one response, or its connection is closed when a response breaks in mid-body.
+ * - The edge retries a request that may have reached a service only if that is safe (`core/traffic/repeat`).
+ * - EXCHANGE-3. Every exchange terminates: no pause begins later than `holdMaxMs` after arrival, a try lasts at most
+ *   `answerTimeoutMs` while its target is alive and `tryTimeoutMs` otherwise (`core/traffic/patience`), and the exchange at
+ *   most until the service's deadline. The exceptions are EXCHANGE-5 and EXCHANGE-6.
+ * - EXCHANGE-4. A region restriction applies to every source of a response, including the cache.
+ * - EXCHANGE-5. A request that was sent, and must not be retried or has no other target, depends on the response to that try.
+ *   The edge therefore treats the target as alive for as long as it accepts connections.
+ * - EXCHANGE-6. A try continues while its streamed body makes progress, and the timeouts of EXCHANGE-3 and EXCHANGE-5 start
+ *   when progress stops. A client that stalls in mid-body does not count against the target.
+ * - EXCHANGE-7. A malformed HTTP response fails the exchange, because every retry would get the same response.
+ * - EXCHANGE-8. The exchange also fails when its request loses the connection three times to services that otherwise respond:
+ *   the request itself may be what breaks their connections or crashes them.
  */
 
 import type { SpanMs } from "../../core/model/time.ts";
@@ -76,9 +77,9 @@ export class Exchange implements AttemptListener {
   readonly #request: ExchangeRequest;
   readonly #responder: Responder;
   #picker: TargetPicker;
-  /** The regions that the limits permit; null: all regions of the service. */
+  /** The regions that the sovereignty rules allow; null allows all regions of the service. */
   #allowed: AllowedRegions | null = null;
-  /** null: it was never held, as most requests. */
+  /** null until the request is first held. Most requests never are. */
   #held: HeldRequest | null = null;
   /** When this exchange first found all targets full. */
   #turnedAwayAt: number | null = null;
@@ -119,7 +120,7 @@ export class Exchange implements AttemptListener {
     request.call?.watch(() => this.#missDeadline());
   }
 
-  /** Begins, and goes on after each pause and each try without an answer. */
+  /** Starts the exchange, and resumes it after each pause and each try without a response. */
   proceed(): void {
     if (this.#isOver) return;
     this.#allowed = null;
@@ -129,7 +130,7 @@ export class Exchange implements AttemptListener {
     if (this.#admit(treatment)) this.#choose(treatment);
   }
 
-  /** Whether the request may go to a service now. If not, it is answered, refused or held. */
+  /** Whether the request may go to a service now. If not, this method has served, refused or held it. */
   #admit(treatment: Treatment): boolean {
     const { route, table } = this.#plan;
     const { safe, idempotent } = this.#request;
@@ -162,7 +163,7 @@ export class Exchange implements AttemptListener {
     return true;
   }
 
-  /** Chooses a target with room and begins a try there, or holds the request. */
+  /** Chooses a target with free capacity and starts a try there, or holds the request. */
   #choose(treatment: Treatment): void {
     if (treatment === "divert")
       this.#picker = this.#plan.pickerWithin(divertedTo(this.#class, this.#allowed));
@@ -208,7 +209,7 @@ export class Exchange implements AttemptListener {
     this.#tries.begin(target, this.#picker);
   }
 
-  /** The target in the writer's region, which a write tries first while the writer comes back; null: choose as usual. */
+  /** The target in the primary's region, which a write tries first while the primary recovers; null: choose as usual. */
   #besideWriter(key: number | null): Upstream | null {
     const { route, table, writes } = this.#plan;
     if (this.#request.safe || key !== null || !writes.goBesideWriter) return null;
@@ -216,7 +217,7 @@ export class Exchange implements AttemptListener {
     return writer ? this.#picker.chooseIn(writer.region, this.#tries.tried, this.#class.priority) : null;
   }
 
-  /** Refuses a sheddable request at once if all targets are full, unless its class is queued. Holds all others until there is room. */
+  /** Handles a request that finds all targets at capacity: sheds it if it is sheddable and not queued, otherwise holds it. */
   #turnAway(treatment: Treatment): void {
     if (this.#turnedAwayAt === null) this.#level.foundNoRoom();
     this.#turnedAwayAt ??= monotonicNow();
@@ -225,12 +226,12 @@ export class Exchange implements AttemptListener {
       this.#fail(atCapacity);
       return;
     }
-    // The latency target counts from here, so that a request that was held for a writer still gets its full wait.
+    // The latency target counts from here, so that a request that was held for a primary still gets its full wait.
     const atMostMs = Math.ceil(this.#turnedAwayAt - this.#account.arrivedAt) + latencyTargetMs;
     this.#hold("every target is full", { isTold: true, atMostMs });
   }
 
-  /** Applies the limits on regions and the deadline. False: the request was refused. */
+  /** Applies the region restrictions and the deadline. Returns false if it refused the request. */
   #abidesByRules(): boolean {
     const { rules } = this.#plan;
     this.#allowed = rules.limitOf?.(this.#outgoing.marks) ?? null;
@@ -253,7 +254,7 @@ export class Exchange implements AttemptListener {
       if (this.#isRefusedForPrimary) return true;
     }
     if (next.kind !== "repeat") return false;
-    // An error status is repeated once on each other target. If all return it, or the budget is spent, the client gets it.
+    // After an error status, each other target is tried once. If all fail, or the budget is spent, the client gets the error.
     const isElsewhere = this.#tries.isHedged || this.#picker.choose(this.#tries.tried, null) !== null;
     return isElsewhere && mayResendNow(this.#plan);
   }
@@ -279,10 +280,10 @@ export class Exchange implements AttemptListener {
     if (!isWriters) this.#compare(one, null);
     const next = afterTry(this.#tries.repeatable, end);
     this.#measurement.failed(end, isWriters || attempt.isStarved || next.kind === "hold");
-    // The service waited for its writer, so its targets may be tried again.
+    // The service was waiting for its primary, so its targets may be tried again.
     if (isWriters) this.#tries.forget();
     else if (isLost || end.kind === "not-sent" || next.kind === "repeat") one.at.failed();
-    // The other try of a hedged pair may still answer.
+    // The other try of a hedged pair may still get a response.
     if (this.#isOver || this.#tries.isUnderWay) return;
     if (isLost && !isWriters && next.kind === "repeat" && this.#tries.isHopeless(one)) {
       this.#fail(
@@ -297,7 +298,7 @@ export class Exchange implements AttemptListener {
         this.proceed();
         return;
       case "hold":
-        // This instance may be the only one that cannot reach the writer, so the next try goes elsewhere.
+        // This instance may be the only one that cannot reach the primary, so the next try goes elsewhere.
         one.at.succeeded();
         if (!this.#plan.writes.isBeforeChange(one) && this.#plan.writes.areTooMany(one))
           this.#world.writers.reportFailing(this.#plan.route.dataStores);
@@ -329,7 +330,7 @@ export class Exchange implements AttemptListener {
     this.#hold("the primary was lost during the request");
   }
 
-  /** A 5xx may be the first that this process sees of an outage, so it asks the primary before it passes the response on. */
+  /** A 5xx may be this process's first sign of an outage, so the primary is probed before the response is forwarded. */
   whole(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
     const one = 500 <= head.status && !this.#tries.isHedged ? this.#tries.of(attempt) : null;
     const asking = one && this.#mayRetryForPrimary && this.#world.outages.ask(this.#plan.route.dataStores);
@@ -425,7 +426,7 @@ export class Exchange implements AttemptListener {
     this.#responder.destroy();
   }
 
-  // --- ends of a gRPC call ---
+  // --- Completing a gRPC call ---
 
   /** CALL-2. Clients also use a deadline to end a stream, so it counts as an error only before the response has begun. */
   #missDeadline(): void {
@@ -440,7 +441,7 @@ export class Exchange implements AttemptListener {
     this.#fail(problem);
   }
 
-  /** Ends a response that has begun with the edge's own status. */
+  /** Terminates a response in progress with a gRPC status from the edge. */
   #endCall(problem: Problem, outcome: GrpcOutcome): void {
     this.#countCall(outcome);
     this.#over();
@@ -457,7 +458,7 @@ export class Exchange implements AttemptListener {
     this.#account.count(one.at.region, httpStatus, `grpc-${name}`, one.since + tookMs);
   }
 
-  // --- ends of an exchange ---
+  // --- Completing an exchange ---
 
   #answered(attempt: Attempt, { status, headers, grpcStatus }: ParsedHead): void {
     const one = this.#tries.of(attempt);
@@ -476,7 +477,7 @@ export class Exchange implements AttemptListener {
     if (isFinal) this.#account.count(attempt.upstream.region, status, grpcStatus && `grpc-${grpcStatus}`);
   }
 
-  /** A request that another instance has answered in the end says nothing good of the version that failed it. */
+  /** Counts each try for the canary comparison, so that a successful retry elsewhere does not hide a version's failure. */
   #compare(one: Try, status: number | null, tookMs?: SpanMs): void {
     const { at } = one;
     const version = this.#plan.versions?.get(at.url);
@@ -485,7 +486,7 @@ export class Exchange implements AttemptListener {
     this.#world.counters.compared(labels, status, (tookMs ?? one.elapsedMs) / 1000);
   }
 
-  /** TABLE-5: an old cached response is better than a wait or an error, if the limits permit it. */
+  /** TABLE-5: serves a stale response instead of a wait or an error, if the region restrictions allow it. */
   #serveStale(because: string): boolean {
     const kept = this.#kept.find(because, this.#allowed);
     if (kept === null) return false;
@@ -521,7 +522,7 @@ export class Exchange implements AttemptListener {
     return true;
   }
 
-  /** Answers from the edge itself, without a try. */
+  /** Responds from the edge itself, without a try. */
   #answer(region: string, status: number, headers: string[], body: Buffer | null): void {
     this.#account.sign(headers);
     this.#account.count(region, status);

@@ -44,7 +44,7 @@ export class GrpcCall {
     return { ...request, headers };
   }
 
-  /** Whether a client that leaves now does so because of its deadline. */
+  /** Whether a cancellation at this moment is attributed to the client's deadline. */
   get isDue(): boolean {
     return this.timeoutMs !== null && this.#leftMs <= Math.min(earlyMaxMs, this.timeoutMs / 4);
   }

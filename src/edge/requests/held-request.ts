@@ -1,4 +1,4 @@
-/** One request that is held: why, how often, and for how long at most. Made at the first pause, because most requests have none. */
+/** Tracks why, how often and how long a request is held. It is created at the first pause, because most requests have none. */
 import type { SpanMs } from "../../core/model/time.ts";
 import { decideHold } from "../../core/traffic/hold.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -26,7 +26,7 @@ export class HeldRequest {
   #pausesForIt = 0;
   #waiting: Waiting | null = null;
 
-  /** `onward` is called after each pause. With a refusal: another request has taken the place. */
+  /** `onward` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
   constructor(of: ExchangeScope, account: RequestAccounting, onward: (refusal: Problem | null) => void) {
     this.#of = of;
     this.#account = account;

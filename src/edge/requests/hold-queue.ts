@@ -1,6 +1,7 @@
 /**
- * The queue of held requests. The rules of each service limit its length, and good news wakes all waiters at once.
- * Waiters with a higher priority wake first, and take the place of a lower priority if the queue is full.
+ * The queue of held requests. Each service's rules limit its length, and a new table or a recovered primary wakes all
+ * waiters.
+ * Waiters with a higher priority wake first, and displace those with a lower priority if the queue is full.
  */
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
@@ -34,7 +35,7 @@ export class HoldQueue {
     metrics.gauge("holdfast_edge_held", {}, () => this.held);
   }
 
-  /** This worker's share of the places that the edge has for a service. */
+  /** This worker's share of the edge's queue slots for a service. */
   placesOf(holdMaxCount: number): number {
     return partOf(holdMaxCount, this.#part);
   }
@@ -44,10 +45,7 @@ export class HoldQueue {
     return critical.size + standard.size + sheddable.size;
   }
 
-  /**
-   * Calls `onward` once, after `pauseMs` or earlier if something wakes the queue; or `displaced` if a higher priority takes the
-   * place.
-   */
+  /** Calls `onward` once, after `pauseMs` or when woken. Calls `displaced` instead if a higher priority takes the slot. */
   wait(priority: Priority, pauseMs: number, onward: () => void, displaced: () => void): Waiting {
     const row = this.#rows[priority];
     const key = {};
@@ -64,7 +62,7 @@ export class HoldQueue {
     };
   }
 
-  /** Frees a place for `priority`: the longest waiter of the lowest priority below it leaves. False: there is none. */
+  /** Frees a slot for `priority` by evicting the oldest waiter of the lowest priority below it. Returns false if there is none. */
   displaceBelow(priority: Priority): boolean {
     const { standard, sheddable } = this.#rows;
     const lower = { critical: [sheddable, standard], standard: [sheddable], sheddable: [] }[priority];
@@ -82,7 +80,7 @@ export class HoldQueue {
     for (const waiter of woken) waiter.onward();
   }
 
-  /** Called for a new routing table, and for a writer that accepts writes again. */
+  /** Called when a new routing table arrives, and when a primary accepts writes again. */
   wakeAll(): void {
     this.wakeSome(this.held);
   }

@@ -33,7 +33,7 @@ export class HttpProxy implements RequestHandler {
   challenges: Challenges | null = null;
   /** null: the access log is off. */
   log: AccessLog | null = null;
-  /** null: no collector gets spans. */
+  /** null if span export is disabled. */
   spans: RequestSpans | null = null;
   readonly #idPrefix = randomUUID().slice(0, 18);
   #ids = 0;
@@ -140,7 +140,7 @@ export class HttpProxy implements RequestHandler {
   }
 }
 
-/** `fields`: names and values in turn. */
+/** `fields`: alternating names and values. */
 function setField(fields: string[], name: string, value: string): void {
   for (let at = fields.length - 2; at >= 0; at -= 2)
     if (fields[at]?.toLowerCase() === name) fields.splice(at, 2);

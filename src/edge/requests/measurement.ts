@@ -15,20 +15,20 @@ export class Measurement {
   readonly #of: ExchangeScope;
   /** The region of the try that is measured; null: there is none, or it has ended. */
   #region: string | null = null;
-  /** Its upstream, also while a canary keeps regions from being compared. */
+  /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
   #upstream: Upstream | null = null;
   #since = 0;
   #key: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
-  /** When a gRPC response began whose status is still to come; null: none has. */
+  /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
   constructor(of: ExchangeScope) {
     this.#of = of;
   }
 
-  /** Returns the upstream for the first try. `key`: of the affinity. `isBound`: the request has a reason to go to `chosen`. */
+  /** Returns the upstream for the first try. `key`: the affinity hash. `isBound`: the request must stay with `chosen`. */
   begin(chosen: Upstream, picker: TargetPicker, key: number | null, isBound: boolean): Upstream {
     const { plan, request } = this.#of;
     // The client sets the pace of an upload.
@@ -64,9 +64,9 @@ export class Measurement {
     else this.#end(400 <= status ? "rejected" : "ok", status === 429);
   }
 
-  /** `isDatabases`: the try failed because the primary did. The circuit breaker deals with targets that take no connection. */
+  /** `isDatabases`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
   failed(end: TryEnd, isDatabases: boolean): void {
-    // What is lost on the way to another region may be the fault of the link.
+    // A request lost on the way to another region may be the fault of the link.
     const isRegions = end.kind === "answered" || this.#region === this.#of.plan.sampler.ownRegion;
     if (isDatabases) this.#end("open");
     else if (isRegions && end.kind !== "not-sent") this.#end("failed");
@@ -76,7 +76,7 @@ export class Measurement {
   /** The exchange is over, perhaps before the try had a result. */
   over(): void {
     if (this.#upstream === null) return;
-    // A client may give up before the edge first looks at a slow try.
+    // A client may disconnect before the edge first inspects a slow try.
     this.late();
     const { world, plan } = this.#of;
     const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
@@ -102,7 +102,7 @@ export class Measurement {
         this.#origin,
         now,
       );
-    // Last, because an ejection ends the suspicion that this failure has renewed.
+    // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
     plan.outliers?.count(upstream, isFailed || isUnserved, this.#key, now);
   }
 

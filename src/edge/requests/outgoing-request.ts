@@ -24,7 +24,7 @@ export class OutgoingRequest {
     return this.#own;
   }
 
-  /** The properties by which limits and affinity rules match the request. */
+  /** The request properties that sovereignty and affinity rules match on. */
   get marks(): MarkedRequest {
     const { host, client } = this.#request;
     const { path, headers } = this.#own;

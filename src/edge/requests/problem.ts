@@ -21,7 +21,7 @@ export function problemBody(problem: Problem, requestId: string): string {
   });
 }
 
-/** The same refusal as the status of a gRPC call, names and values in turn. */
+/** Formats a refusal as gRPC status fields, with alternating names and values. */
 export function problemStatus({ status, code, detail, retryAfterS }: Problem): string[] {
   const message = `${code}: ${detail}`.toWellFormed().replace(/[^\x20-\x24\x26-\x7e]+/gu, encodeURIComponent);
   const fields = [

@@ -1,6 +1,6 @@
 /**
- * Refreshes a cached response in the background while the client gets the old one (RFC 5861 section 3). One refresh runs at a
- * time, and only if the target has room for sheddable requests.
+ * Revalidates a cached response in the background while the client gets the stale one (RFC 5861 section 3). One refresh runs
+ * at a time, and only if the target has capacity for sheddable requests.
  */
 import type { AskedFor, Conditions } from "../cache/stale-store.ts";
 import type { AttemptListener } from "../upstreams/attempt.ts";

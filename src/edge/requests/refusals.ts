@@ -1,4 +1,4 @@
-/** The responses that an edge gives itself when no service can or may answer. */
+/** The error responses that the edge generates when no service can or may serve a request. */
 import type { Stand } from "../../core/traffic/degrade.ts";
 import type { LostAnswer } from "../../core/traffic/repeat.ts";
 import type { Responder } from "../clients/responder.ts";
@@ -9,7 +9,7 @@ export function headOf(contentType: string, body: Buffer): string[] {
   return ["content-type", contentType, "cache-control", "no-store", "content-length", length];
 }
 
-/** In the form that the client reads. `more`: further header fields. */
+/** Sends the problem as JSON, or as a gRPC status to a gRPC client. `more`: additional header fields. */
 export function sendProblem(
   responder: Responder,
   problem: Problem,
@@ -43,7 +43,7 @@ export function leftOut(className: string, { level, name }: Stand): Problem {
   return { ...unavailable("HOLDFAST_DEGRADED", detail), retryAfterS: levelRetryAfterS };
 }
 
-/** A try reached its service, and the client cannot get an answer. `safe`: it did not matter whether the request was executed. */
+/** The error for a try that reached its service but got no usable response. `safe`: the request has no side effects. */
 export function withoutAnswer(end: LostAnswer, safe: boolean): Problem {
   switch (end.kind) {
     case "no-answer":

@@ -24,7 +24,7 @@ export class RequestAccounting {
     of.request.record?.isFor(of.plan.name, of.plan.table, of.class);
   }
 
-  /** Adds the headers that show how the response came about. */
+  /** Adds the edge's diagnostic headers to a response. */
   sign(headers: string[]): void {
     const { world, plan, request, level } = this.#of;
     headers.push("x-holdfast-edge", world.edge);
@@ -35,7 +35,10 @@ export class RequestAccounting {
     if (plan.route.levels !== undefined) headers.push("x-holdfast-level", String(level.stand.level));
   }
 
-  /** `code`: of a refusal by the edge, or the name of a gRPC status; else empty. `headAt`: of a response that is counted at its end. */
+  /**
+   * Counts a response. `code`: the edge's error code, a gRPC status name, or empty. `headAt`: when the headers arrived, for a
+   * response that is counted on completion.
+   */
   count(region: string, status: number, code = "", headAt?: InstantMs): void {
     const { world, plan, request } = this.#of;
     request.record?.answered(region, status);

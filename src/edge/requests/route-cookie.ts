@@ -1,10 +1,11 @@
 /**
- * Keeps a user with the instance that first served them, by a cookie of the edge.
- *
- * - STICKY-1. With affinity by a cookie, the edge sets its own whenever the service sets that one. The hash of a session's id could not
- *   name the region that created the session.
- * - STICKY-2. During a canary the edge sets it for every user of the region, so that none alternates between two versions.
- * - STICKY-3. The cookie chooses only among healthy targets that may serve the request. If its instance is gone, its region is next.
+ * Sticky sessions: a cookie set by the edge keeps a user on the instance that first served them.
+ * - STICKY-1. With cookie affinity, the edge sets its routing cookie whenever the service sets the session cookie. A hash of
+ *   the session id could not identify the region that created the session.
+ * - STICKY-2. During a canary the edge sets the cookie for every user of the region, so that none alternates between two
+ *   versions.
+ * - STICKY-3. The cookie chooses only among healthy targets that may serve the request. If its instance is gone, another
+ *   instance in the same region is preferred.
  */
 import type { Target } from "../../core/model/routing.ts";
 import { affinityKey, attributesOfSetCookie } from "../../core/traffic/affinity.ts";
@@ -23,7 +24,7 @@ export function rememberedUpstream(
   const hasSession = rules.affinity?.kind === "cookie" && key !== null;
   if (!hasSession && (versions === null || key !== null)) return null;
   const [region, instance] = cookieOf(scope)?.split(".") ?? [];
-  // Of a region that is drained in part, as many sessions stay as it keeps.
+  // A partly drained region retains the fraction `keeps` of its sessions.
   const stays = ({ keeps = 1 }: Target) => (key ?? 0) / 2 ** 32 < keeps;
   // STICKY-3
   const there = picker.healthy.filter(({ target }) => target.region === region && stays(target));
@@ -32,7 +33,7 @@ export function rememberedUpstream(
   return (same ?? proven[(key ?? 0) % proven.length])?.who ?? null;
 }
 
-/** Adds the cookie to the fields of a response if it is due. */
+/** Adds the routing cookie to the response headers when needed. */
 export function rememberUpstream(scope: ExchangeScope, { region, url }: Upstream, headers: string[]): void {
   const { rules, versions, name } = scope.plan;
   if (rules.affinity?.kind !== "cookie" && versions === null) return;
@@ -57,7 +58,7 @@ function cookieOf(scope: ExchangeScope): string | null {
   return affinityKey({ kind: "cookie", name: nameFor(scope.plan.name) }, marksOf(scope));
 }
 
-/** With the version, since the next canary may run at the same address. */
+/** The instance id includes the version, because the next canary may run at the same address. */
 function instanceOf({ plan }: ExchangeScope, url: string): string {
   return hashOf(`${url} ${plan.versions?.get(url) ?? ""}`).toString(36);
 }

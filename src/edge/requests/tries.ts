@@ -19,9 +19,9 @@ import type { RequestAccounting } from "./request-accounting.ts";
 import { silenceLimitMs } from "./streams.ts";
 import { Try } from "./try.ts";
 
-/** EXCHANGE-8. One may have met a service that was just ending, and a second one another. */
+/** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
 const lostMax = 3;
-/** For a sign of life of a target that has just lost a request. */
+/** Timeout of the liveness probe to a target that has just dropped a request. */
 const askWithinMs: SpanMs = 1000;
 
 export class Tries {
@@ -32,18 +32,18 @@ export class Tries {
   /** Targets tried since the last pause. Each is tried once before the request is held. */
   #tried: Upstream[] = [];
   #first: Try | null = null;
-  /** The hedge of the first. */
+  /** The hedged try that runs beside the first. */
   #second: Try | null = null;
   /** The target picker of the first try. */
   #picker: TargetPicker | null = null;
   #hedgeTimer: NodeJS.Timeout | null = null;
-  /** The next try is a repeat (`#owesRepeat`), and an earlier try may have sent a part of the request (`#owesResend`). */
+  /** The next try is a retry (`#owesRepeat`), and an earlier try may have sent a part of the request (`#owesResend`). */
   #owesRepeat = false;
   #owesResend = false;
-  /** Tries whose connection ended without an answer, and when the first one did. */
+  /** The number of tries whose connection closed without a response, and the time of the first. */
   #lost = 0;
   #lostAt: InstantMs = 0;
-  /** A try that was left because of its writer, at a target that lives. */
+  /** A try that was abandoned because of the primary, although its target is alive. */
   #writers: Try | null = null;
   #isOver = false;
 
@@ -103,7 +103,7 @@ export class Tries {
     if (plan.usualMs > 0) this.#hedgeTimer = setTimeout(() => this.#hedge(), plan.usualMs);
   }
 
-  /** Starts a second try elsewhere if the first takes longer than usual and a target has room to spare. */
+  /** Starts a second try elsewhere if the first takes longer than usual and a target has spare capacity. */
   #hedge(): void {
     const { world, plan } = this.#of;
     if (this.#isOver || this.#first === null || this.#second !== null || !mayRepeatNow(plan, true)) return;
@@ -153,7 +153,7 @@ export class Tries {
     }
   }
 
-  /** Abandons the other try of a hedged pair after one has answered. */
+  /** Abandons the other try of a hedged pair after one has received a response. */
   settleOther(one: Try): void {
     if (this.#hedgeTimer !== null) clearTimeout(this.#hedgeTimer);
     const other = one === this.#first ? this.#second : this.#first;
@@ -166,7 +166,7 @@ export class Tries {
   learn(one: Try, status: number | null): void {
     const { plan, request } = this.#of;
     const { hedgeAfter } = plan.rules;
-    // Of a hedged pair the first counts: its own latency would have been at least this.
+    // For a hedged pair, measure the first try: its latency would have been at least this.
     const { elapsedMs } = this.#first ?? one;
     if (hedgeAfter !== null && isPlainRead(request) && !one.isLeisurely)
       plan.usualMs = afterValue(plan.usualMs, elapsedMs, hedgeAfter);
@@ -176,7 +176,7 @@ export class Tries {
     if (status !== null) one.at.answered(status);
   }
 
-  /** EXCHANGE-3, EXCHANGE-5, EXCHANGE-6. How much longer a try may take that has had its time, or how it ends. */
+  /** Called when a try's timer fires. Returns its extra time, or its outcome (EXCHANGE-3, EXCHANGE-5, EXCHANGE-6). */
   late(attempt: Attempt): SpanMs | TryEnd {
     const one = this.of(attempt);
     const { world, plan } = this.#of;
@@ -210,7 +210,7 @@ export class Tries {
     }
   }
 
-  /** A service that reads from its primary hangs when that is gone. What waits on purpose does not. */
+  /** Whether a read hangs because the service's primary is gone. A long poll does not count as hanging. */
   #hangsOnWriter(one: Try): boolean {
     const { world, plan } = this.#of;
     return !one.isLeisurely && (one.hasAwaitedFailover || world.writers.isFailing(plan.route.dataStores));
@@ -225,7 +225,7 @@ export class Tries {
     return { isBesidePrimary: one.beganBesidePrimary };
   }
 
-  /** EXCHANGE-8. Asked after each try that was lost. */
+  /** EXCHANGE-8. Counts a try that lost its connection, and returns whether to stop retrying. */
   isHopeless({ at }: Try): boolean {
     const { world, plan } = this.#of;
     const { dataStores } = plan.route;
@@ -243,8 +243,8 @@ export class Tries {
   }
 
   /**
-   * Whether a write without a response failed because of its writer. Its target is not ejected for that, because it will be
-   * needed as soon as there is a writer again.
+   * Whether a write without a response failed because of the primary. Its target is not ejected for that, because it will be
+   * needed as soon as there is a primary again.
    */
   isOfWriter(one: Try): boolean {
     if (this.#writers === one) return true;

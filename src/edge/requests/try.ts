@@ -20,7 +20,7 @@ import type { HoldQueue } from "./hold-queue.ts";
 export interface TryKind {
   /** The try counts against the retry budget. */
   readonly isRepeat: boolean;
-  /** The try counts against the limit on writes while a writer comes back. */
+  /** The try counts against the limit on concurrent writes while a primary recovers. */
   readonly isWrite: boolean;
 }
 
@@ -35,19 +35,19 @@ export class Try extends Attempt {
   readonly #holdQueue: HoldQueue;
   readonly #isRepeat: boolean;
   readonly since: InstantMs = monotonicNow();
-  /** Since when the target has the whole request, and the number of tries that waited for it then, this one included. */
+  /** When the request was completely sent, and the number of tries waiting for the target at that time, including this one. */
   #completeAt = this.since;
   #among: number;
   #isCounted = true;
-  /** The target does nothing for it: a body is on its way, as fast as the client sends or reads it, or it waits on purpose. */
+  /** The try puts no load on the target: its body streams at the client's speed, or it is a long poll. */
   #isAside = false;
   #isAnswered = false;
-  /** Of its kind; and of both its kind and all requests, while they count it as one without an answer. */
+  /** `#pace` tracks this kind of request. `#paces` adds the tracker of all requests, while both count this try as pending. */
   readonly #pace: Pace;
   #paces: readonly Pace[];
-  /** It has taken longer than a silent target is given. */
+  /** The try has outlasted the timeout for an unresponsive target. */
   #isOverdue = false;
-  /** When the request was sent, or its body or answer last moved, as far as looks have shown. */
+  /** When the request was sent, or when `look` last saw its body or response make progress. */
   #movedAt = this.since;
   #lookedAt = this.since;
   #silentMs: SpanMs = 0;
@@ -99,7 +99,7 @@ export class Try extends Attempt {
     this.#among = this.at.working;
   }
 
-  /** A response has begun that arrives in pieces. */
+  /** Called when a streamed response begins. */
   streams(): void {
     this.#isAnswered = true;
     this.#stepAside();
@@ -128,7 +128,7 @@ export class Try extends Attempt {
     super.resume();
   }
 
-  /** From now on the try takes no place that another request could use. */
+  /** Stops counting the try against the upstream's concurrency limit. */
   #stepAside(): void {
     if (!this.#isCounted || this.#isAside) return;
     const isWaitedFor = this.#isWaitedFor;
@@ -142,7 +142,7 @@ export class Try extends Attempt {
     this.at.pool.stepBack();
   }
 
-  /** `dropped`: the target refused the try or did not answer. */
+  /** Updates the upstream's latency and capacity estimates. `dropped`: the target refused the try or did not respond. */
   learn(dropped: boolean): void {
     const now = monotonicNow();
     const tookMs = now - this.#completeAt;
@@ -152,9 +152,9 @@ export class Try extends Attempt {
       for (const pace of this.#paces) pace.answered({ since: this.#completeAt, now, isSlow, isAside });
       this.#leavePaces();
     }
-    // Nothing could keep it waiting if it was alone.
+    // A slow try that was alone at its target cannot have been queued.
     const waited = isSlow && this.#among === 1;
-    // An answer before the end of the body, or one that was waited for on purpose, does not show how much the target can do.
+    // Neither a response before the end of the request body nor a long poll indicates the target's capacity.
     if (dropped || !(isAside || waited)) this.at.learn(tookMs, this.#among, dropped);
   }
 
@@ -163,19 +163,19 @@ export class Try extends Attempt {
     this.#paces = [];
   }
 
-  /** Whether it waits on purpose, and says nothing of how long others take. */
+  /** Whether the try waits by design, like a long poll, so that its latency does not represent other requests. */
   get isLeisurely(): boolean {
     return this.#isAside && !this.#isAnswered;
   }
 
-  /** Decides whether the answer is waited for, and asks the target for a sign of life until the next look. */
+  /** Decides whether to keep waiting for the response, and probes the target's liveness until the next call. */
   look(facts: Omit<Waited, "quietMs" | "silentMs" | "target" | "isEjected">): Patience {
     const { at, isStarved } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
     const own = this.#plan.rulesSince(this.since);
     const rules = this.request.isCall ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...own } : own;
     const now = monotonicNow();
-    // The client's own deadline ends a body that stops in its middle.
+    // A body that stalls midway is left to the client's own deadline.
     if (this.hasMoved() || isStarved) this.#movedAt = now;
     const quietMs = now - this.#movedAt;
     const { isLeisurely } = this.#pace;
@@ -185,7 +185,7 @@ export class Try extends Attempt {
     const hangs = !this.#isAside && at.pace.isStuck(this.#completeAt, at.working);
     const seen = at.pulse.since(this.#lookedAt);
     const target = seen === "answers" && hangs ? "accepts" : seen;
-    // A look that comes very late shows that this process has stalled, and could not hear the target.
+    // A very late call means that this process stalled, and could not have received anything from the target.
     const watchedMs = Math.min(now - this.#lookedAt, rules.tryTimeoutMs);
     const silentMs = target === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;
     this.#silentMs = silentMs;
@@ -197,7 +197,7 @@ export class Try extends Attempt {
     return patience;
   }
 
-  /** From now on it stands in nobody's way (SAFE-16), and it shows that a queue is too long (LIMIT-4) or that the target fails. */
+  /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */
   #becomeOverdue(isFailing: boolean): void {
     this.#isOverdue = true;
     if (this.#isRepeat) this.#plan.repeating--;
@@ -220,7 +220,7 @@ export class Try extends Attempt {
     return this.#plan.route.rules.tryTimeoutMs;
   }
 
-  /** Releases what the try counted against. Further calls do nothing. */
+  /** Releases the try's slots and budgets. Further calls do nothing. */
   settle(): void {
     if (!this.#isCounted) return;
     const isWaitedFor = this.#isWaitedFor;
@@ -236,7 +236,7 @@ export class Try extends Attempt {
     if (isWaitedFor) this.#holdQueue.wakeSome(1);
   }
 
-  /** Whether a held request may be able to take the place of this one. */
+  /** Whether a held request may be waiting for this try's slot. */
   get #isWaitedFor(): boolean {
     if (this.#holdQueue.held === 0) return false;
     return !this.at.hasRoom("standard") || (this.isWrite && this.#plan.writes.areLimited);

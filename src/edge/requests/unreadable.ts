@@ -1,9 +1,9 @@
-/** Says in the edge's log which service sends answers that are no valid HTTP, and what is wrong with them. */
+/** Logs which service sends malformed HTTP responses, and what is wrong with them. */
 import { monotonicNow } from "../../host/monotonic.ts";
 import { announce } from "../telemetry/own-log.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 
-/** For each upstream, since a service that sends one such answer sends many. */
+/** Rate limit per upstream, because a service that sends one malformed response sends many. */
 const complainEveryMs = 60_000;
 
 const complainedAt = new WeakMap<Upstream, number>();

@@ -65,7 +65,7 @@ export class WebSockets {
   }
 
   open({ client, headers, upstream, first }: Opening, route: WebSocketRoute): void {
-    // Checked again, because many upgrades may have been in flight when there was room for one, or when the edge began to stop.
+    // Checked again, because many upgrades may have been in flight when one slot was left, or when the edge began to stop.
     const switched = this.hasRoom ? client.switchProtocols(headers) : null;
     if (switched === null) {
       upstream.socket.destroy();
@@ -80,7 +80,7 @@ export class WebSockets {
     session.begin(switched.ahead, first);
   }
 
-  /** `changed`: the data stores that have another writer than before. */
+  /** `changed`: the data stores whose primary has changed. */
   follow(table: RoutingTable, changed: readonly string[]): void {
     const now = monotonicNow();
     const leavesAt = now + this.#limits.drainMs;
