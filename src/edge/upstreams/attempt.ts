@@ -1,10 +1,9 @@
 /**
  * One try of a request at one upstream, from the choice of a connection to the end of the response.
- *
- * - It ends exactly once: with the head of a response, as not sent, or without an answer.
- * - A small response counts only when it is complete, so that a region that dies in the middle of it costs only latency.
- * - So does an HTML page without a length, which template engines send while they render it. It is streamed once it proves large, or
- *   slow at a target that lives.
+ * - An attempt has exactly one outcome: a response head, not sent, or no response.
+ * - A small response is buffered until complete, so that a region that fails in mid-response costs only latency.
+ * - An HTML page without Content-Length, which template engines send while rendering, is buffered too. It is streamed once it
+ *   proves large, or slow at a target that is alive.
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -39,9 +38,9 @@ export interface AttemptTarget {
 
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
 export interface AttemptListener {
-  /** True: the response is dropped, because the request will be repeated. */
+  /** Returns true to discard the response, because the request will be retried. */
   refuses(status: number, hint: RetryHint, attempt: Attempt): boolean;
-  /** The attempt has had its time. Returns how much longer it may take, or how it ends. Absent: it is given up. */
+  /** Called on timeout. Returns the attempt's extra time, or its outcome. Without this method, the attempt is abandoned. */
   late?(attempt: Attempt): SpanMs | TryEnd;
   /** An interim response, such as 103 (Early Hints). */
   interim?(head: ParsedHead): void;
@@ -55,7 +54,7 @@ export interface AttemptListener {
   finished(attempt: Attempt, trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; its socket belongs to the listener now. */
   switched?(attempt: Attempt, head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
-  /** The upstream closed the connection in the middle of the body, or sent one that is no valid HTTP. */
+  /** The upstream closed the connection in mid-body, or sent a malformed body. */
   broken(attempt: Attempt, unreadable?: string): void;
 }
 
@@ -134,12 +133,12 @@ export class Attempt implements ResponseReceiver {
     return this.#connection !== null;
   }
 
-  /** Whether a part of the request's or the answer's body went by since the last call. */
+  /** Whether any part of the request or response body was transferred since the last call. */
   hasMoved(): boolean {
     return this.#connection?.hasMoved() ?? false;
   }
 
-  /** Whether the target waits for the client to go on with its body. */
+  /** Whether the target is waiting for more of the client's request body. */
   get isStarved(): boolean {
     return this.#phase === "over" ? this.#wasStarved : (this.#connection?.isStarved ?? false);
   }
@@ -161,7 +160,7 @@ export class Attempt implements ResponseReceiver {
     this.#listener.ended(this, next);
   }
 
-  /** How the attempt ends if it is given up now. */
+  /** The attempt's outcome if it is abandoned now. */
   get silence(): TryEnd {
     return { kind: this.wasSent ? "no-answer" : "not-sent" };
   }
@@ -185,7 +184,7 @@ export class Attempt implements ResponseReceiver {
   head(head: ParsedHead): void {
     const { status, hint, contentLength } = head;
     if (500 <= status && this.#listener.refuses(status, hint, this)) {
-      // The timer goes on, because nobody else would end a response that stops in the middle.
+      // The timer keeps running, because nothing else would abort a response that stalls midway.
       this.#phase = "discarding";
       this.#listener.ended(this, { kind: "answered", status, hint });
     } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= wholeUpToBytes)) {
@@ -199,7 +198,7 @@ export class Attempt implements ResponseReceiver {
     } else this.#stream(head);
   }
 
-  /** A target that shows no life keeps its page buffered, so that the request can still go elsewhere. */
+  /** The page stays buffered while the target is unresponsive, so that the request can still be retried elsewhere. */
   #streamIfAlive(since: InstantMs): void {
     const { pulse } = this.upstream;
     if (pulse?.since(since) === "answers") return void this.#stream(this.#head as ParsedHead);
@@ -207,7 +206,7 @@ export class Attempt implements ResponseReceiver {
     this.#pageTimer = setTimeout(() => this.#streamIfAlive(since), pulseEveryMs);
   }
 
-  /** Passes on the head and what is buffered. False: the client is slow. */
+  /** Forwards the head and the buffered body. Returns false on backpressure from the client. */
   #stream(head: ParsedHead): boolean {
     const body = this.#body;
     this.#first = this.#more = null;

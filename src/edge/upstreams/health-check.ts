@@ -11,7 +11,7 @@ import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 /** `failed`: the upstream responded. `silent`: it took the request, and did not respond in time. */
 export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
 
-/** Most checks at once in this process. Others wait for their next turn. */
+/** Maximum concurrent checks in this process. Further checks wait for their next interval. */
 const atOnceMax = 64;
 let atOnce = 0;
 

@@ -1,4 +1,4 @@
-/** The request that asks an upstream for its health, in its own protocol. */
+/** Builds the health check request for an upstream, as HTTP or gRPC. */
 import { healthMethod, healthRequest } from "../../host/instances/grpc-health.ts";
 import { hostFieldOf } from "../../host/instances/instance-dialer.ts";
 import type { UpstreamRequest } from "./upstream-connection.ts";

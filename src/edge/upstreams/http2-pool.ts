@@ -1,10 +1,9 @@
 /**
- * The HTTP/2 connections to one upstream: one, and more when it has no stream left.
- *
- * - HTTP2-6. A request is sent only after the upstream's SETTINGS. So its limit of streams is known, and a server that does not speak
- *   HTTP/2 has received nothing.
- * - HTTP2-7. A connection that stays silent after a request gets one PING. Without a response it takes no more requests, and is closed later.
- *   gRPC servers close connections that send more PINGs than responses.
+ * The HTTP/2 connections to one upstream. The pool opens another connection only when all streams are in use.
+ * - HTTP2-6. A request is sent only after the upstream's SETTINGS. The stream limit is then known, and a server that does not
+ *   speak HTTP/2 has received no request.
+ * - HTTP2-7. A connection that stays silent after a request gets one PING. Without a response it takes no more requests, and
+ *   is closed later. gRPC servers close connections that send more PINGs than responses.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
 import type { Socket } from "node:net";
@@ -14,16 +13,16 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { Http2Request, type RequestCarrier } from "./http2-request.ts";
 import { connectWithinMs, type ResponseReceiver } from "./upstream-connection.ts";
 
-/** The least that RFC 9113 recommends for servers. More: one lost packet delays more requests. */
+/** Streams per connection: the minimum that RFC 9113 recommends for servers. With more, one lost packet delays more requests. */
 const streamsMax = 100;
 /** A connection has 2^30 stream ids for a client. */
 const requestsMax = 2 ** 29;
 const idleForMs: SpanMs = 60_000;
-/** HTTP2-7. The last one is gRPC's own keepalive timeout. */
+/** Timeouts of HTTP2-7. `closeAfterMs` equals gRPC's keepalive timeout. */
 const pingAfterMs: SpanMs = 1000;
 const avoidAfterMs: SpanMs = 1000;
 const closeAfterMs: SpanMs = 20_000;
-/** As towards clients (`client-session.ts`). */
+/** The same flow-control windows as for clients (`client-session.ts`). */
 const streamWindowBytes = 1024 * 1024;
 const windowBytes = 4 * streamWindowBytes;
 /** Above what all streams can buffer together, because Node resets streams beyond it. */
@@ -62,7 +61,7 @@ export class Http2Pool {
     for (const connection of this.#all) connection.sweep(now);
   }
 
-  /** Fails what was not sent. Requests in flight may finish. */
+  /** Fails the requests that were not sent. Requests in flight may finish. */
   retire(): void {
     const queued = [...this.#queue];
     this.#queue.clear();
@@ -109,7 +108,7 @@ export class Http2Pool {
 
 interface ConnectionEvents {
   heard(): void;
-  /** A request has waited for the connection, and is placed again now that its limit is known. */
+  /** Dispatches a request again that waited for the connection, now that the stream limit is known. */
   ready(receiver: ResponseReceiver): void;
   freed(): void;
   closed(connection: Http2Connection): void;
@@ -122,7 +121,7 @@ class Http2Connection implements RequestCarrier {
   readonly #ending = new AbortController();
   readonly #connectTimer: NodeJS.Timeout;
   #session: ClientHttp2Session | null = null;
-  /** Of streams at once; null: the upstream has not said it yet. */
+  /** Maximum concurrent streams; null until the upstream's SETTINGS arrive. */
   #limit: number | null = null;
   #streams = 0;
   #requests = 0;
@@ -179,7 +178,7 @@ class Http2Connection implements RequestCarrier {
     if (this.#ending.signal.aborted) return;
     this.#isRetired = true;
     clearTimeout(this.#connectTimer);
-    // With a code, so that no stream looks complete.
+    // Pass an error code, so that no stream looks complete.
     if (this.#streams > 0)
       this.#session?.destroy(new Error("the connection was closed"), constants.NGHTTP2_CANCEL);
     else this.#session?.destroy();

@@ -29,7 +29,7 @@ export interface RequestCarrier {
 export class Http2Request implements UpstreamChannel {
   readonly #carrier: RequestCarrier;
   readonly #request: UpstreamRequest;
-  /** null: it has had its last call. */
+  /** null after the receiver's last callback. */
   #receiver: ResponseReceiver | null;
   #stream: ClientHttp2Stream | null = null;
   /** HTTP2-4. Only for a body that is still arriving. */
@@ -184,12 +184,12 @@ export class Http2Request implements UpstreamChannel {
   }
 }
 
-/** With the parser of HTTP/1.1, so that the same fields are refused and removed. */
+/** Uses the HTTP/1.1 parser, so that both protocols reject and strip the same fields. */
 function parseFields(status: number, fields: readonly string[]): ParsedHead | string {
   return parseResponseHead(responseHeadText(status, without(fields, ":status")).slice(0, -2));
 }
 
-/** A response that consists of its status gets the HTTP status that stands for it, so that the rules for HTTP apply. */
+/** Maps a trailers-only gRPC response to the equivalent HTTP status, so that the rules for HTTP apply. */
 function callHeadOf(head: ParsedHead, isLast: boolean): ParsedHead {
   if (head.status !== 200) return head;
   if (!isLast) return { ...head, contentLength: null };

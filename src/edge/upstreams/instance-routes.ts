@@ -1,4 +1,4 @@
-/** Gives the route of each service one target for each of its instances, and reports when those change. */
+/** Expands each service's route to one target per instance, and reports when the instances change. */
 
 import type { ServiceRoute, Target } from "../../core/model/routing.ts";
 import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";

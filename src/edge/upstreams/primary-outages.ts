@@ -1,4 +1,4 @@
-/** Remembers when this edge last saw a data store without a primary, to tell the errors that this causes from a service's own. */
+/** Records when this edge last saw a data store without a primary, to distinguish the resulting errors from a service's own. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -7,7 +7,7 @@ import type { WriterWatch } from "../sql/writer-watch.ts";
 
 /** A connection pool hands out dead connections for a moment after the primary is back. */
 const aftermathMs: SpanMs = 2000;
-/** A little longer than a gate has to respond. */
+/** Slightly longer than the timeout of a gate probe. */
 const askWithinMs: SpanMs = 600;
 const pollMs: SpanMs = 2;
 
@@ -46,7 +46,7 @@ export class PrimaryOutages {
     );
   }
 
-  /** Asks the gates of the primaries, and resolves when each has responded or one has not. null: they have just responded. */
+  /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */
   ask(stores: readonly string[]): Promise<void> | null {
     const led = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
     if (this.#writers.areWell(led)) return null;
@@ -58,7 +58,7 @@ export class PrimaryOutages {
     })();
   }
 
-  /** For how long one of the data stores has been without a primary that this edge reaches, counted from the first call that found so. */
+  /** The longest time that any of the data stores has had no reachable primary, counted from the first call that observed it. */
   outForMs(stores: readonly string[]): SpanMs {
     const now = monotonicNow();
     const spans = stores.map((name) => {

@@ -1,6 +1,6 @@
 /**
- * Whether an upstream lives: it does while it answers anything at all. If nothing else is under way there, a question on a connection of
- * its own finds out, at most one at a time.
+ * Tracks the liveness of an upstream. Any response counts as a sign of life. Without other traffic, the edge sends a probe on
+ * a separate connection, at most one at a time.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Waited } from "../../core/traffic/patience.ts";
@@ -10,10 +10,10 @@ import { Http2Pool } from "./http2-pool.ts";
 import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from "./upstream-connection.ts";
 import type { UpstreamAddress } from "./upstream-pool.ts";
 
-/** A service that has just woken answers its health check first, and what waited for it a moment later. */
+/** Grace period: a service that resumes after a stall responds to its health check first, and to queued requests shortly after. */
 const momentMs: SpanMs = 250;
 
-/** Between two questions at least: of a thousand requests that wait, one looks each millisecond. */
+/** Minimum interval between probes. A thousand waiting requests would otherwise trigger one every millisecond. */
 const askEveryMs: SpanMs = 100;
 
 const nobody: ConnectionOwner = { idle: () => undefined, heard: () => undefined, closed: () => undefined };
@@ -21,17 +21,17 @@ const nobody: ConnectionOwner = { idle: () => undefined, heard: () => undefined,
 export class Pulse {
   readonly #address: UpstreamAddress;
   readonly #path: string;
-  /** When it last answered, and when it last took a connection. */
+  /** When the upstream last responded, and when it last accepted a connection. */
   #heardAt: InstantMs = Number.NEGATIVE_INFINITY;
   #reachedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When it last completed an HTTP/2 handshake, which needs no free worker. */
   #greetedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** Two of its answers, at least a moment apart. */
+  /** The times of two recent responses, at least `momentMs` apart. */
   #notedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #notedBefore: InstantMs = Number.NEGATIVE_INFINITY;
   #askedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #asked: Pick<UpstreamConnection, "abandon"> | null = null;
-  /** Until the next question, or for the answer. */
+  /** The delay before the next probe, or the timeout of the running one. */
   #timer: NodeJS.Timeout | null = null;
 
   constructor(address: UpstreamAddress, path: string) {
@@ -46,7 +46,7 @@ export class Pulse {
     this.#notedAt = this.#heardAt;
   }
 
-  /** Whether it has answered since `then`, and has had a moment for others after it. */
+  /** Whether the upstream has responded since `then`, and has had `momentMs` after that to respond to other requests. */
   hasLived(then: InstantMs): boolean {
     return then <= this.#notedBefore || (then <= this.#notedAt && this.#notedAt + momentMs <= monotonicNow());
   }
@@ -61,7 +61,7 @@ export class Pulse {
     return then <= this.#reachedAt ? "accepts" : "silent";
   }
 
-  /** Asks for a sign of life, which counts if it comes `withinMs`. Any answer is one, an error too. */
+  /** Sends a liveness probe with the timeout `withinMs`. Any response counts, including an error. */
   ask(withinMs: SpanMs): void {
     if (this.#timer !== null) return;
     const waitMs = this.#askedAt + Math.min(askEveryMs, withinMs / 4) - monotonicNow();
@@ -104,7 +104,7 @@ export class Pulse {
     }
     const pool = new Http2Pool(address, { ...nobody, bounds: { connections: 1, pending: 0 } });
     const abandon = () => {
-      // Its failure must not end the next question.
+      // The failure of this probe must not cancel the next one.
       receiver.failed = () => undefined;
       pool.cut();
     };

@@ -31,25 +31,25 @@ export class ServicePlan {
   readonly name: string;
   /** With one target for each instance. */
   route: ServiceRoute;
-  /** As the routing table has it. */
+  /** The route as declared in the routing table. */
   declared: ServiceRoute;
   rules: PlanRules;
-  /** The target picker for requests without limits of their own. */
+  /** The target picker for requests without region restrictions. */
   readonly picker: TargetPicker;
   readonly #world: LaneWorld;
-  /** Target pickers by the set of regions that a limit permits; null: none yet. Weak, so that a picker goes with its set. */
+  /** Target pickers by set of allowed regions; null until needed. The map is weak, so a picker is collected with its set. */
   #limited: WeakMap<AllowedRegions, TargetPicker> | null = null;
-  /** Requests in flight, held ones included, and the repeats among their tries, for the retry budget. */
+  /** For the retry budget: requests in flight, including held ones, and retries in flight. */
   active = 0;
   repeating = 0;
   /** Totals, for `ServiceCheck`. */
   requests = 0;
   successes = 0;
   readonly ledger = new RetryLedger();
-  /** The latency within which the share of responses arrives that hedging waits for; 0: unknown yet. */
+  /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
   usualMs = 0;
   readonly writes = new Writes();
-  /** Address -> version, while a region has two of them; null: none has. */
+  /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
   /** Whether a region keeps only a part of its requests, as during a gradual return. */
   isDrainedInPart: boolean;
@@ -78,7 +78,7 @@ export class ServicePlan {
     return this.#world.table;
   }
 
-  /** Made for the first request, since most of thousands of services have none at a given edge. */
+  /** Created lazily, because most of thousands of services get no request at a given edge. */
   get sampler(): TrafficSampler {
     this.#sampler ??= new TrafficSampler(rulesOf(this.route), this.#sampling);
     return this.#sampler;
@@ -101,7 +101,7 @@ export class ServicePlan {
     return this.#sampler?.report(this.name, now) ?? null;
   }
 
-  /** A request that has waited through a long pause keeps its time limits: by the usual ones it would be overdue at once. */
+  /** A request that has waited through a long pause keeps its extended timeouts, because the normal ones would expire at once. */
   rulesSince(beganAt: InstantMs): ServiceRoute["rules"] {
     return this.#longer !== null && beganAt <= this.#longer.until ? this.#longer.rules : this.route.rules;
   }
@@ -192,7 +192,7 @@ export class ServicePlans {
   onInstances: (() => void) | null = null;
   #world: LaneWorld | null = null;
   #only: ServicePlan | null = null;
-  /** null: it is compiled for the next request. */
+  /** null until the next request compiles it. */
   #finder: ServiceFinder | null = null;
   /** Upstreams that have left the table with requests in flight. */
   readonly #retired = new Map<string, Upstream>();
@@ -350,7 +350,7 @@ export class ServicePlans {
     const state = table.regions[region];
     // In a long pause, a health check that needs the database fails, while requests there still wait for their SQL sessions.
     const pauseMs = Math.max(0, ...Object.values(table.stores).map(({ holdMs = 0 }) => holdMs));
-    // Requests in flight there must end now (SAFE-14). Those that are safe to repeat go to the current targets.
+    // Requests in flight there must be aborted now (SAFE-14). Those that are safe to retry go to the current targets.
     if (state === "fenced" || state === "forbidden") place.upstream.destroy();
     else place.upstream.retire(this.#drainMs + pauseMs);
     for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);

@@ -42,7 +42,7 @@ export class StreamWatch {
     this.#streams.delete(stream);
   }
 
-  /** The instance has responded to a periodic health check. */
+  /** Called when the instance has responded to a periodic health check. */
   heard(): void {
     this.#silentMs = 0;
   }

@@ -1,6 +1,5 @@
 /**
- * Picks the upstream for a request, among all upstreams of a service or those that a limit permits.
- *
+ * Picks the upstream for a request, among all upstreams of a service or those in the allowed regions.
  * The order is computed on first use, so that a table that moves a thousand services takes effect at once.
  */
 
@@ -29,7 +28,7 @@ export interface LaneWorld {
   readonly ownRegion: string;
   readonly upstreams: ReadonlyMap<string, Upstream>;
   table: RoutingTable;
-  /** Rises when the states of regions change, because then every picker has to compute its order again. */
+  /** Incremented when a region's state changes, which invalidates the order of every picker. */
   era: number;
 }
 
@@ -89,7 +88,7 @@ export class TargetPicker {
     this.#forWrites?.follow(this.#route, this.#rules);
   }
 
-  /** The picker for unsafe requests, which is another one if only they follow the primary. */
+  /** The picker for unsafe requests. It is a separate picker if only writes prefer the primary's region. */
   get forWrites(): TargetPicker {
     if (!this.#route.prefer?.writesOnly) return this;
     this.#forWrites ??= new TargetPicker(this.#world, this.#route, this.#rules, this.#limit, true);
@@ -106,7 +105,7 @@ export class TargetPicker {
     return this.#now().sticky;
   }
 
-  /** Whether chance, or the hash of an affinity key, chooses among several regions. */
+  /** Whether requests are spread over several regions, at random or by the hash of an affinity key. */
   spreadsOverRegions(isKeyed: boolean): boolean {
     const { levels, keyed } = this.#now();
     const drawn = isKeyed ? keyed.map(({ who }) => who) : levels.flatMap(({ who }) => who);
@@ -133,7 +132,7 @@ export class TargetPicker {
       : draw(arrangement, chance);
   }
 
-  /** A healthy upstream with room in `region` that is not in `tried`, or null. */
+  /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
     const fits = (each: Upstream) =>
       each.region === region && !tried.includes(each) && !each.isEjected && each.hasRoom(priority);
@@ -152,7 +151,7 @@ export class TargetPicker {
     return this.#draw(arrangement);
   }
 
-  /** Like `choose`, but only upstreams with room: the next ones if the first is full. */
+  /** Like `choose`, but skips upstreams that are at capacity. */
   chooseWithRoom(tried: readonly Upstream[], priority: Priority, key: number | null): Upstream | null {
     const arrangement = this.#now();
     const fits = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasRoom(priority);

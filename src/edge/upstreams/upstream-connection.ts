@@ -36,27 +36,27 @@ const tooLong = `a head of more than ${headMaxBytes} bytes`;
 export interface UpstreamRequest {
   readonly method: string;
   readonly path: string;
-  /** Names and values in turn. The framing fields are added here. */
+  /** Alternating names and values. The connection adds the framing fields. */
   readonly headers: readonly string[];
   readonly body: Buffer | Readable | null;
   /** Declared length of a stream; null: unknown, so the body is sent in chunks. */
   readonly bodyLength: number | null;
-  /** It must not be sent again once it may have arrived. */
+  /** The request must not be resent once it may have arrived. */
   readonly isOnce?: boolean;
   /** The `Sec-WebSocket-Key` of an upgrade request, which `headers` contain too. */
   readonly webSocketKey?: string | null;
-  /** It is a gRPC call. */
+  /** Whether the request is a gRPC call. */
   readonly isCall?: boolean;
   /** The messages of a client's gRPC call; `body` is null then. */
   readonly call?: CallBody;
 }
 
-/** What carries one request: an HTTP/1.1 connection, or an HTTP/2 stream. */
+/** The transport of one request: an HTTP/1.1 connection or an HTTP/2 stream. */
 export interface UpstreamChannel {
   /** Ends the request without a further call to the receiver. */
   abandon(): void;
   resume(): void;
-  /** Whether a part of a streamed body was sent, or one of the answer came, since the last call. */
+  /** Whether any part of a streamed body was sent, or any part of the response received, since the last call. */
   hasMoved(): boolean;
   /** Whether the upstream waits for the rest of a streamed body, which the client has not sent yet. */
   readonly isStarved: boolean;
@@ -76,18 +76,18 @@ export interface ResponseReceiver {
   head(head: ParsedHead): void;
   /** False: pause until `resume`. */
   chunk(bytes: Buffer): boolean;
-  /** `trailers`: of an HTTP/2 response, names and values in turn. */
+  /** `trailers`: the trailers of an HTTP/2 response, as alternating names and values. */
   end(trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; `first` came with its response. The socket belongs to the receiver now. */
   switched(head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
-  /** There is no connection, or it broke; `unreadable`: the answer is no valid HTTP, and why. This is the last call. */
+  /** The connection failed or broke. `unreadable`: why the response is malformed, if it is. This is the last call. */
   failed(unreadable?: string): void;
 }
 
 export interface ConnectionOwner {
   /** The connection is free for another request. */
   idle(connection: UpstreamConnection): void;
-  /** An answer has begun. */
+  /** A response has begun. */
   heard(): void;
   closed(connection: UpstreamConnection): void;
 }
@@ -103,7 +103,7 @@ export class UpstreamConnection implements UpstreamChannel {
   #isRequestSent = true;
   /** A request without a body that waits for its batch. */
   #unsent = "";
-  /** Bytes of a streamed body that were sent; and of the body and the answer together, how many `hasMoved` has seen. */
+  /** Bytes sent of a streamed body, and the total of sent and received bytes that `hasMoved` last saw. */
   #fedBytes = 0;
   #seenBytes = 0;
   #pending: Buffer | null = null;
@@ -114,9 +114,9 @@ export class UpstreamConnection implements UpstreamChannel {
   #isPaused = false;
   /** Not null: the connection carries a WebSocket. */
   #end: WebSocketEnd | null = null;
-  /** How long the connection may be idle, and since when it is. */
+  /** How long the connection may stay idle, counted from `idleSince`. */
   keepAliveMs: number;
-  /** How long it is certain to stay open. */
+  /** The idle time within which the upstream is certain not to close the connection. */
   certainMs = unannouncedMs;
   idleSince = 0;
 
@@ -135,7 +135,7 @@ export class UpstreamConnection implements UpstreamChannel {
       this.#socket = this.#connect(address);
       return;
     }
-    // It stands in until the tunnel is open, and closing it ends the attempt.
+    // A placeholder socket until the tunnel is open. Closing it aborts the dial.
     const dialing = new AbortController();
     this.#socket = new Socket().once("close", () => dialing.abort());
     dialInstance(address, "http/1.1", dialing.signal).then(
@@ -160,7 +160,7 @@ export class UpstreamConnection implements UpstreamChannel {
       ? connectTls({
           host,
           port,
-          // RFC 6066, section 3: an IP address is no server name. The certificate is still checked against `host`.
+          // RFC 6066, section 3: SNI must not be an IP address. The certificate is still checked against `host`.
           ...(isIP(servername) === 0 && { servername }),
           ALPNProtocols: ["http/1.1"],
           secureContext: trustOfThisHost(),
@@ -402,7 +402,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 }
 
-/** Why the first bytes of an answer are no beginning of a head; null: they may be one. */
+/** Why these bytes cannot be the start of a response head; null if they can. */
 function whyNoHead(bytes: Buffer): string | null {
   if (!"HTTP/".startsWith(bytes.toString("latin1", 0, 5))) return "no HTTP/1 status line";
   return hasBareLineFeed(bytes) ? "a line that ends without a carriage return" : null;

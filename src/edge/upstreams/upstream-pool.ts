@@ -22,7 +22,7 @@ export interface UpstreamAddress extends InstanceAddress, Pick<InstanceGroup, "p
 
 export class UpstreamPool implements ConnectionOwner {
   readonly #address: UpstreamAddress;
-  /** null: the upstream speaks HTTP/1.1. WebSockets always use that. */
+  /** null if the upstream speaks HTTP/1.1. WebSockets always use HTTP/1.1. */
   readonly #http2: Http2Pool | null;
   readonly #all = new Set<UpstreamConnection>();
   readonly #idle: UpstreamConnection[] = [];
@@ -35,7 +35,7 @@ export class UpstreamPool implements ConnectionOwner {
   /** May change at any time. Surplus connections close when they become idle. */
   bounds: PoolBounds;
 
-  /** Called when an answer begins. */
+  /** Called when a response begins. */
   readonly heard: () => void;
 
   constructor(address: UpstreamAddress, bounds: PoolBounds, heard: () => void = () => undefined) {
@@ -59,7 +59,8 @@ export class UpstreamPool implements ConnectionOwner {
     const now = monotonicNow();
     for (let idle = this.#idle.at(-1); idle; idle = this.#idle.at(-1)) {
       const idleMs = now - idle.idleSince;
-      // The upstream may be closing it, and the outcome would be unknown. The others are idle for longer still.
+      // The upstream may be closing this connection, which would leave the outcome unknown. The others have been idle even
+      // longer.
       const isDoubtful = receiver.request.isOnce === true && idle.certainMs <= idleMs;
       if (isDoubtful && this.#counted < this.bounds.connections) break;
       this.#idle.pop();
@@ -80,7 +81,7 @@ export class UpstreamPool implements ConnectionOwner {
     this.#http2?.withdraw(receiver);
   }
 
-  /** Connections that wait for somebody else than the upstream: see `Try`. */
+  /** The number of connections that put no load on the upstream, such as streams and long polls. See `Try`. */
   get aside(): number {
     return this.#aside;
   }

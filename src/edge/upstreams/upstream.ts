@@ -39,7 +39,7 @@ import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
 /** HEALTH-1: the result of an upstream without periodic checks is renewed after this time, when another one fails. */
 const resultKeptMs = 2000;
-/** Kinds of requests whose pace is known. Most services have some dozens. */
+/** Maximum number of request kinds whose response times are tracked. Most services have a few dozen. */
 const pacesMax = 500;
 
 export class Upstream implements AttemptTarget {
@@ -53,7 +53,7 @@ export class Upstream implements AttemptTarget {
   readonly streams: StreamWatch;
   /** The upstreams of its service, itself included. */
   peers: () => readonly Upstream[] = () => [];
-  /** Whether it is checked without `checks`, because agents do not check it by itself. */
+  /** Whether the edge checks this upstream even without `checks`, because agents do not check it individually. */
   readonly #needsChecks: boolean;
   #result: CheckResult = "passed";
   #resultAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -63,7 +63,7 @@ export class Upstream implements AttemptTarget {
   #outlierCount = 0;
   /** Retired upstreams of the same address that still carry streams. */
   #predecessors: readonly Upstream[] = [];
-  /** Of all requests, and of each kind. */
+  /** Response time trackers: one for all requests, and one per kind of request. */
   readonly pace = new Pace();
   readonly #paces = new Map<string, Pace>();
   readonly #healthPath: string;
@@ -77,7 +77,7 @@ export class Upstream implements AttemptTarget {
   #breaker: Breaker = closedBreaker;
   #checked: Checked = unchecked;
   #latency: Latency = unknownLatency;
-  /** When the upstream last came back; null: it was never away. */
+  /** When the upstream last returned to service; null if it was never out of service. */
   #returnedAt: InstantMs | null = null;
   #probing: NodeJS.Timeout | null = null;
   #hardEnd: NodeJS.Timeout | null = null;
@@ -129,8 +129,8 @@ export class Upstream implements AttemptTarget {
   }
 
   /**
-   * Since when the circuit breaker ejects the upstream; null: it does not, or the health check does. Ejections by the health
-   * check do not count for the largest share.
+   * When the circuit breaker ejected the upstream; null if it has not, or if the health check fails. Ejections by the health
+   * check do not count towards the maximum ejected share.
    */
   get ejectedSince(): InstantMs | null {
     return isOpen(this.#breaker) && this.#checked.isHealthy ? this.#breaker.turnedAt : null;
@@ -150,7 +150,7 @@ export class Upstream implements AttemptTarget {
     return 0 < this.inFlight || this.#predecessors.some(({ inFlight }) => 0 < inFlight);
   }
 
-  /** Takes over the streams of the upstream that had its address before, so that they are not cut at that one's hard end. */
+  /** Takes over the streams of a retired upstream with the same address, so that its drain deadline does not close them. */
   adopt(retired: Upstream): void {
     retired.returned();
     this.#predecessors = [retired, ...retired.#predecessors].filter(({ inFlight }) => 0 < inFlight);
@@ -165,7 +165,7 @@ export class Upstream implements AttemptTarget {
     return this.#mayTake && mayEnter(this.#limit.limit, this.working, priority);
   }
 
-  /** PACE-2. Whether a request of this kind needs no room. */
+  /** PACE-2. Whether a request of this kind is admitted outside the adaptive concurrency limit. */
   takesAside(kind: string): boolean {
     return this.#mayTake && (this.#paces.get(kind)?.isLeisurely ?? false);
   }
@@ -193,14 +193,14 @@ export class Upstream implements AttemptTarget {
     return rampAt(this.#returnedAt, this.#rules.slowStartMs, now);
   }
 
-  /** Begins the slow start after the region has come back, and cancels its hard end. */
+  /** Begins the slow start after the region has returned to service, and cancels the drain deadline. */
   returned(): void {
     if (this.#hardEnd) clearTimeout(this.#hardEnd);
     this.#hardEnd = null;
     this.#returnedAt = monotonicNow();
   }
 
-  /** Lets requests in flight finish until the hard end, because the region is drained. */
+  /** Gives requests in flight `hardEndMs` to finish, and then closes their connections. */
   drain(hardEndMs: number): void {
     this.#hardEnd ??= setTimeout(() => {
       for (const { pool } of [this, ...this.#predecessors]) pool.cut();
@@ -215,7 +215,7 @@ export class Upstream implements AttemptTarget {
 
   #ask(leastMs = 0): Promise<CheckResult> {
     const { path, timeoutMs = healthTimeoutMs } = this.#rules.checks ?? {};
-    // Services that share the upstream may ask at once, and there is one connection for it.
+    // Concurrent callers share one check, because there is only one connection for it.
     this.#asking ??= this.#check
       .ask(path ?? this.#healthPath, Math.max(leastMs, timeoutMs))
       .then((result) => {
@@ -249,7 +249,10 @@ export class Upstream implements AttemptTarget {
     return costOf(this.#latency, this.working, now);
   }
 
-  /** `inFlight`: tries that the upstream worked on when this one began, itself included. `dropped`: the upstream refused it or did not answer. */
+  /**
+   * Updates the latency and the concurrency limit. `inFlight`: the upstream's active tries when this one began, including
+   * itself. `dropped`: the upstream refused the try or did not respond.
+   */
   learn(tookMs: number, inFlight: number, dropped: boolean): void {
     if (this.#rules.learnsLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
     // A dead upstream says nothing about its capacity; the circuit breaker handles it.
@@ -276,7 +279,7 @@ export class Upstream implements AttemptTarget {
     this.#turn(afterFailure(this.#breaker, monotonicNow(), this.#rules.breaker));
   }
 
-  /** The upstream has left the table: stops the checks, and closes the connections when they are idle or at the hard end. */
+  /** Called when the upstream leaves the table. Stops the checks, and closes connections when idle or after `hardEndMs`. */
   retire(hardEndMs: number): void {
     this.#stopAsking();
     this.pool.retire();
