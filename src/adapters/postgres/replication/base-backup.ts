@@ -1,4 +1,4 @@
-/** Takes a base backup over the replication protocol. It leaves a complete and synced folder, or an error. */
+/** Takes a base backup over the replication protocol. The result is a complete, synced directory, or an error. */
 import { existsSync } from "node:fs";
 import { chmod, chown, type FileHandle, mkdir, open, rm, symlink } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
@@ -17,8 +17,8 @@ export interface BackupRequest {
   /** Must be empty except for a link named `pg_wal`, or missing. It holds a complete backup only after the call resolves. */
   readonly folder: string;
   /**
-   * The folder for the upstream's tablespaces, each in a folder named by its number, with links from `folder`. `pg_tblspc`
-   * inside `folder`: the tablespaces lie there without links.
+   * The directory for the upstream's tablespaces: one subdirectory per OID, linked from `folder`. If this is `pg_tblspc`
+   * inside `folder`, the tablespaces are stored there without links.
    */
   readonly tablespaces: string;
   readonly account: OsUser;
@@ -34,9 +34,9 @@ export interface BackupRequest {
 /** The longest silence before the backup fails. The upstream makes a checkpoint first, which takes less time than this. */
 const silentMs = 300_000;
 
-/** Where a base backup goes, piece after piece. */
+/** Receives a base backup, chunk by chunk. */
 export interface BackupSink {
-  /** `base.tar`, or the number of a tablespace. */
+  /** `name` is `base.tar`, or is derived from a tablespace's OID. */
   beginArchive(name: string): Promise<void>;
   /** The manifest follows the archives, outside of them. */
   beginManifest(): Promise<void>;
@@ -50,12 +50,12 @@ export interface BackupStream {
   readonly withManifest: boolean;
   /** Whether the backup contains the WAL that it needs, and depends on no archive. */
   readonly withWal: boolean;
-  /** Called with the position from which on it needs WAL, before the first data. May throw. */
+  /** Called before the first data with the LSN from which the backup needs WAL. May throw. */
   readonly onBegin?: (lsn: Lsn) => void;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Where the WAL begins and ends that a backup needs. */
+/** The range of WAL that a backup needs. */
 export interface BackupEnds {
   readonly begin: Lsn;
   readonly end: Lsn;
@@ -113,7 +113,7 @@ export async function streamBaseBackup(
       options.push(`MAX_RATE ${Math.min(1024 * 1024, Math.max(32, Math.floor(maxBytesPerSecond / 1024)))}`);
     await connection.copy(`BASE_BACKUP (${options.join(", ")})`, {
       onRow: (fields, resultSet) => {
-        // The start, the tablespaces, and the end.
+        // The three result sets contain the start LSN, the tablespaces and the end LSN.
         if (resultSet === 1) totalBytes += Number(fields[2] ?? 0) * 1024;
         else ends.push(parseLsn(fields[0] ?? ""));
       },
@@ -147,13 +147,13 @@ function adviceFor(code: string | undefined): string {
   return "";
 }
 
-/** Unpacks the archives into folders. */
+/** Unpacks the tar archives into directories. */
 export class FolderSink implements BackupSink {
   readonly #root: string;
   readonly #tablespaces: string;
   readonly #account: OsUser;
   #tar = new TarReader();
-  /** The folder for files of the current archive. */
+  /** The directory for files of the current archive. */
   #folder: string;
   readonly #withManifest: boolean;
   #file: FileHandle | null = null;
@@ -162,7 +162,7 @@ export class FolderSink implements BackupSink {
   #abandoned = false;
   #skipping = false;
   #sawControl = false;
-  /** An interrupted call has written some of it: entries may be there, and are written anew. */
+  /** True when resuming an interrupted run: existing entries are overwritten. */
   readonly #isAgain: boolean;
 
   constructor(root: string, tablespaces: string, account: OsUser, withManifest: boolean, isAgain = false) {
@@ -179,13 +179,12 @@ export class FolderSink implements BackupSink {
     await this.#makeFolder(this.#root);
   }
 
-  /** `base.tar`, or the number of a tablespace. */
   async beginArchive(name: string): Promise<void> {
     if (!this.#tar.isWhole) throw new RangeError("an archive ended within a file");
     this.#tar = new TarReader();
     const [, number] = /^(\d+)\.tar$/.exec(name) ?? [];
     this.#folder = number === undefined ? this.#root : this.#placeOf(number);
-    // PostgreSQL's user must be able to enter each of these folders.
+    // PostgreSQL's user must be able to traverse each of these directories.
     if (number !== undefined)
       for (const folder of [dirname(this.#tablespaces), this.#tablespaces]) await this.#makeFolder(folder);
     await this.#makeFolder(this.#folder);
@@ -195,19 +194,18 @@ export class FolderSink implements BackupSink {
     return join(this.#tablespaces, number);
   }
 
-  /** The manifest follows the archives, outside of them. */
   async beginManifest(): Promise<void> {
     await this.#closeFile();
     this.#inManifest = true;
     this.#file = await open(join(this.#root, manifestFile), this.#isAgain ? "w" : "wx", 0o600);
   }
 
-  /** Bytes of the current archive before the first entry that is not whole yet. */
+  /** The offset of the first incomplete entry in the current archive. */
   get wholeBytes(): number {
     return this.#tar.wholeBytes;
   }
 
-  /** Writes one piece after another. After `abandon`, later pieces are dropped. */
+  /** Writes the next chunk. Chunks that arrive after `abandon` are dropped. */
   async write(bytes: Buffer): Promise<void> {
     if (this.#abandoned) return;
     this.#work = this.#store(bytes);
@@ -226,7 +224,8 @@ export class FolderSink implements BackupSink {
         continue;
       }
       const { entry } = event;
-      // Files of one member or of its disk stay behind. A backup with a manifest keeps every file that the manifest names.
+      // Skip files that are specific to the source member or its disk. A backup with a manifest keeps every file that the
+      // manifest lists.
       const isIts = entry.name === markerFile || /^lost\+found(\/|$)/.test(entry.name);
       this.#skipping = (isIts && !this.#withManifest) || entry.name === "postmaster.pid";
       if (this.#skipping) continue;
@@ -243,7 +242,7 @@ export class FolderSink implements BackupSink {
     }
   }
 
-  /** The upstream's folder for a tablespace exists only on its own host. */
+  /** Redirects tablespace links to local directories, because the upstream's paths exist only on its host. */
   #targetOf({ name, linkTarget }: TarEntry): string {
     const [, number] = /^(?:\.\/)?pg_tblspc\/(\d+)\/?$/.exec(name) ?? [];
     return number === undefined ? linkTarget : this.#placeOf(number);
@@ -271,7 +270,7 @@ export class FolderSink implements BackupSink {
     await syncFolder(dirname(this.#root));
   }
 
-  /** Ends it before it is whole, and leaves what was written. */
+  /** Stops before the backup is complete, and keeps the files written so far. */
   async close(): Promise<void> {
     this.#abandoned = true;
     await this.#work.catch(() => undefined);

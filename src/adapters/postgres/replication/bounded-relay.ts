@@ -9,9 +9,7 @@ export interface BoundedRelay {
   close(): Promise<void>;
 }
 
-/**
- * `bytesPerSecond`: the limit for data from `target`, on each connection. If the upstream fails, the client's connection ends.
- */
+/** `bytesPerSecond` limits the data from `target` on each connection. If the upstream fails, the client's connection is closed. */
 export async function openBoundedRelay(target: Address, bytesPerSecond: number): Promise<BoundedRelay> {
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
@@ -31,7 +29,7 @@ export async function openBoundedRelay(target: Address, bytesPerSecond: number):
     upstream.on("end", () => client.end());
     upstream.on("data", (chunk) => {
       client.write(chunk);
-      // Reading pauses for as long as the last piece may take. Meanwhile, TCP's flow control holds the upstream back.
+      // Pause for the time that this chunk takes at the rate limit. TCP flow control slows the upstream meanwhile.
       upstream.pause();
       setTimeout(() => upstream.resume(), (chunk.length / bytesPerSecond) * 1000);
     });

@@ -38,17 +38,17 @@ const whatClientsDo: Prepared = {
  * How PostgreSQL 15 to 18 confirms commits (syncrep.c), and what follows from it:
  *
  * COMMIT-1. A committing backend waits if the shared flag "synchronous standbys are defined" is set. The checkpointer sets it
- *     at its next reload, which a checkpoint may delay by seconds. So a probe commit confirms the flag by waiting.
+ *   at its next reload, which a checkpoint may delay by seconds. So a probe commit confirms the flag by waiting.
  * COMMIT-2. A WAL sender releases waiting backends according to its own copy of the setting. It updates `sync_priority` in
- *     pg_stat_replication when it has read a new setting; with 0 it releases none.
- * COMMIT-3. The priority is the same for `ANY 1 (a, b)` and `ANY 2 (a, b)`. So each change passes through the frozen state (all
- *     at 0).
- * COMMIT-4. A backend that was released just before a freeze may not have told its client yet. Such a backend is awake, because
- *     a release makes it runnable before the sender continues. So the freeze waits until each backend was seen asleep in the
- *     wait, or waiting for its client's next message with nothing left to say. A backend that was seen in neither state in
- *     time is ended, because a running statement looks like a running commit.
+ *   pg_stat_replication when it has read a new setting; with 0 it releases none.
+ * COMMIT-3. The priority is the same for `ANY 1 (a, b)` and `ANY 2 (a, b)`. So each change passes through the frozen state
+ *   (all at 0).
+ * COMMIT-4. A backend that was released just before a freeze may not have responded to its client yet. Such a backend is
+ *   awake, because a release makes it runnable before the sender continues. So the freeze waits until each backend was seen
+ *   asleep in the SyncRep wait, or waiting for its client's next message with nothing left to send. A backend that was seen
+ *   in neither state in time is terminated, because a running statement looks like a running commit.
  * COMMIT-5. After a thaw, the next reply of a standby releases the waiting commits. Writing a little WAL causes that reply at
- *     once.
+ *   once.
  */
 export class Commits {
   readonly #server: Server;
@@ -78,7 +78,7 @@ export class Commits {
     await this.#probe.query("set synchronous_commit = on", [], 2000).catch(() => undefined);
   }
 
-  /** The same for a standby that may be promoted later, after all clients that waited for the failover have reconnected. */
+  /** Schedules `warmUp` on a standby that may be promoted later, once the clients that waited for the failover have reconnected. */
   warmUpLater(): void {
     clearTimeout(this.#warmingUp);
     this.#warmingUp = setTimeout(() => void this.warmUp(), warmUpAfterMs).unref();
@@ -96,7 +96,7 @@ export class Commits {
     return rows[0]?.names ?? "";
   }
 
-  /** From its end until `thaw`, no commit is confirmed. */
+  /** Once this resolves, no commit is acknowledged until `thaw`. */
   async freeze(signal: AbortSignal): Promise<void> {
     await this.hold(signal);
     await this.#settle(signal);
@@ -104,7 +104,7 @@ export class Commits {
 
   /** Like `freeze`, for a primary without clients. */
   async hold(signal: AbortSignal): Promise<void> {
-    // Somebody may have cleared it, and the flag with it.
+    // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
     if (this.#isDefined && (await this.names()) === "") this.#isDefined = false;
     await this.#goBy(frozenNames, new Set(), signal);
     if (!this.#isDefined) await this.#confirmDefined(signal);
@@ -156,7 +156,7 @@ export class Commits {
             row.names === names &&
             (row.name === null || bearers.has(row.name) === (row.priority as number) > 0),
         );
-        // ALTER SYSTEM has precedence over the role file until that is taken back.
+        // ALTER SYSTEM overrides the role file until it is reverted.
         if (!all && readBy < performance.now()) {
           await this.#server.files.restore();
           readBy = Number.POSITIVE_INFINITY;
@@ -256,7 +256,7 @@ export class Commits {
         const unsettled = rows
           .filter((row) => !row.idle && !(row.waits && isAsleep(row.pid)))
           .map((row) => row.pid);
-        // Backends that appeared after the first look began under the freeze.
+        // Backends that appeared after the first poll started under the freeze.
         const before: ReadonlySet<number> = suspects ?? new Set(unsettled);
         suspects = new Set(unsettled.filter((pid) => before.has(pid)));
         if (suspects.size === 0) return true;

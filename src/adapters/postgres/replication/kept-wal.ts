@@ -29,7 +29,7 @@ export class KeptWal {
   #currentAt: Lsn | null = null;
   #laggedAt: InstantMs;
   #isNeeded: boolean;
-  /** What the role file should say, in MB; null: it is right. */
+  /** The `wal_keep_size` to write to the role file, in MB; null if no change is needed. */
   wanted: number | null = null;
   /** The default `max_slot_wal_keep_size` no longer fits the free space. */
   isLimitOutdated = false;
@@ -43,7 +43,7 @@ export class KeptWal {
     this.#isNeeded = server.files.keptWalMb > 0;
   }
 
-  /** Runs beside each inspection. `primary`: null on a standby. */
+  /** Called with each inspection, and measures in the background. `primary` is null on a standby. */
   look(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
     const isNeeded = primary !== null && this.#needsWal(primary);
     if (primary === null) this.#currentAt = null;
@@ -61,7 +61,7 @@ export class KeptWal {
     const isAbsent = store.members.some(
       ({ name }) => name !== own.name && confirming.every(({ member }) => member !== name),
     );
-    // A position of 0 is older than all that the inspections remember.
+    // A flush position of 0 means that it is older than every position that recent inspections recorded.
     const isLagging = isAbsent || confirming.some(({ flushed }) => flushed + behindMinBytes < inserted);
     if (isLagging) this.#laggedAt = this.#now();
     else this.#currentAt = Math.min(inserted, ...confirming.map(({ flushed }) => flushed));

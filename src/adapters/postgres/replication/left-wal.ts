@@ -1,12 +1,13 @@
 /**
- * WAL that a former primary had not archived when it ended. PostgreSQL archives nothing on a standby, and removes such files there. So
- * the users' archive would have a gap, and a restore would end before it.
+ * Archives WAL that a former primary had not archived when it stopped. A standby archives nothing and removes such files, so
+ * the user's archive would have a gap that no restore could pass.
  *
- * - LEFTWAL-1. Before the member starts as a standby, the files get a second name beside its data, or beside its WAL if that is elsewhere:
- *     copies could fill the disk of the data.
- * - LEFTWAL-2. The users' own command archives them. Each one stays until the command has taken it, and delays no other: the archive may
- *     have it already, and many commands take no file twice.
- * - LEFTWAL-3. Both names are of one file, so PostgreSQL must not write new WAL into it (`Server`'s role file has `wal_recycle`).
+ * - LEFTWAL-1. Before the member starts as a standby, the files are hard-linked next to its data, or next to its WAL if that
+ *   is stored elsewhere. Copying them could fill the data disk.
+ * - LEFTWAL-2. The user's `archive_command` archives them. Each file stays until the command succeeds, and a failure does not
+ *   block other files: the archive may already have the file, and many commands reject duplicates.
+ * - LEFTWAL-3. Both links refer to the same file, so PostgreSQL must not recycle it (`Server`'s role file sets
+ *   `wal_recycle`).
  */
 
 import { existsSync } from "node:fs";
@@ -22,9 +23,9 @@ import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.
 import { asideName, findLinkedWal } from "../server/storage/occupied.ts";
 
 const everyMs: SpanMs = 5000;
-/** As PostgreSQL does after a failure. */
+/** The same delay as PostgreSQL's archiver uses after a failure. */
 const retryMs: SpanMs = 60_000;
-/** The upload of a segment over a slow link. */
+/** Long enough to upload a segment over a slow link. */
 const archivedWithinMs: SpanMs = 300_000;
 
 const folderOf = ({ place }: Server) => unarchivedIn(place.stateDir);
@@ -39,7 +40,7 @@ function commandOf({ place }: Server): string {
 export async function keepLeftWal(server: Server): Promise<void> {
   if (commandOf(server) === "") return;
   const walDir = join(server.dataDir, "pg_wal");
-  // PostgreSQL makes the folder if it is missing.
+  // The directory may be missing: PostgreSQL recreates it.
   const known = await readdir(join(walDir, "archive_status")).catch(() => []);
   const ready = known.filter((name) => name.endsWith(".ready"));
   if (ready.length === 0) return;
@@ -47,7 +48,7 @@ export async function keepLeftWal(server: Server): Promise<void> {
   const folder = folderOf(server);
   await makePrivateFolder(join(stateDir, "unarchived"), account);
   if (!existsSync(folder)) {
-    // It may lead to a disk that was replaced.
+    // The path may be a dangling symlink to a disk that was replaced.
     await rm(folder, { force: true });
     const wal = await findLinkedWal(server.dataDir);
     if (wal !== null) {
@@ -63,7 +64,7 @@ export async function keepLeftWal(server: Server): Promise<void> {
     // After a crash, PostgreSQL may have the status of a file that is gone.
     if (!existsSync(from)) continue;
     await link(from, to).catch(async (error: NodeJS.ErrnoException) => {
-      // A disk may be mounted at `pg_wal`. An interrupted call has made the second name already.
+      // EXDEV: `pg_wal` may be a mount point. EEXIST: an interrupted call has already created the link.
       if (error.code === "EXDEV") await writeDurable(to, await readFile(from), account);
       else if (error.code !== "EEXIST") throw error;
     });
@@ -76,7 +77,7 @@ export async function keepLeftWal(server: Server): Promise<void> {
 export class LeftWal {
   readonly #server: Server;
   readonly #beside = new Beside();
-  /** Why files are still waiting; empty: none is, or the command takes them. */
+  /** Why files are still unarchived; empty if there are none, or the command succeeds. */
   problem = "";
 
   constructor(server: Server) {

@@ -86,7 +86,7 @@ function readHistoryFile(walDir: string, timeline: number): string {
   return readFileSync(join(walDir, historyFileName(timeline)), "utf8");
 }
 
-/** The timeline of a member, cached for ten reads a second. The folder is read again when a file appears or disappears. */
+/** Caches a member's timeline, which is read ten times a second. Rescans pg_wal when a file is added or removed. */
 export class LocalTimeline {
   readonly #dataDir: string;
   #changedAt = -1n;
@@ -133,7 +133,10 @@ export function walAlong(walDir: string, history: readonly Stretch[]): WalSource
   };
 }
 
-/** What is before `end`, from `from` on, in one segment: that of the last timeline also has what its parents wrote there. */
+/**
+ * Reads [`from`, `end`) within one segment. It uses the last timeline's file, which also contains its parents' WAL in that
+ * segment.
+ */
 export function readEnd(walDir: string, history: readonly Stretch[], from: Lsn, end: Lsn): Buffer {
   return walAlong(walDir, cutHistory(history, end).slice(-1)).read(from, end - from);
 }
@@ -164,7 +167,7 @@ export function parseHistory(timeline: number, text: string): readonly Stretch[]
   return [...stretches, { timeline, begin, end: Number.POSITIVE_INFINITY }];
 }
 
-/** What the history file of `timeline` says, according to that of a later one. */
+/** Derives the history file of `timeline` from `text`, the history file of a later timeline. */
 export function historyOf(timeline: number, text: string): string {
   const isLater = (line: string) => timeline <= Number.parseInt(line, 10);
   return text
@@ -196,7 +199,7 @@ export function compareHistories(own: readonly Stretch[], upstream: readonly Str
       return { common, forkedAt: Math.min(mine.begin, theirs?.begin ?? mine.begin) };
     common = { ...mine, end: Math.min(mine.end, theirs.end) };
     if (theirs.end < mine.end) return { common, forkedAt: theirs.end };
-    // The own history changes to another timeline, while the upstream's stays on this one beyond that point.
+    // The member's history switches to another timeline, while the upstream's stays on this one beyond that point.
     if (mine.end < theirs.end && index + 1 < own.length) return { common, forkedAt: mine.end };
   }
   return { common, forkedAt: null };

@@ -1,4 +1,4 @@
-/** Rows of text, as an upstream answers the requests of a WAL receiver. */
+/** Encodes and decodes the text rows with which an upstream responds to a WAL receiver. */
 import { int32, type Message, message } from "../../../host/postgres-messages.ts";
 
 const textOid = 25;
@@ -19,7 +19,7 @@ export function fieldsOf({ body }: Message): (string | null)[] {
 /** A result with one row of text fields. */
 export function textRow(row: Readonly<Record<string, string>>): Buffer {
   const entries = Object.entries(row);
-  // Of no table, of any length, as text.
+  // RowDescription fields: no source table, variable length, text format.
   const described = entries.flatMap(([name]) => [
     ...[`${name}\0`, int32(0), 0, int32(textOid), 0xffff, int32(-1), 0],
   ]);

@@ -1,11 +1,12 @@
 /**
- * Physical replication slots that people made, such as one through which a backup tool receives WAL. PostgreSQL keeps them on one
- * server, and a tool that follows the writes would find none after a change of primary.
+ * Makes user-created physical replication slots, such as a backup tool's, available on every member. PostgreSQL stores a slot
+ * on one server only, so the tool would not find it after a change of primary.
  *
- * - MOVING-1. The primary says which there are. Each standby makes those that it lacks, and they keep nothing until somebody uses them.
- * - MOVING-2. What a former primary still keeps WAL for is made again there. A slot that was read since its time as the primary is
- *     somebody's on purpose, and stays.
- * - A slot that a person drops on the primary goes everywhere, unless it keeps WAL.
+ * - MOVING-1. The primary publishes the slot names. Each standby creates the slots that it lacks, which retain no WAL until a
+ *   client uses them.
+ * - MOVING-2. A slot that still retains WAL on a former primary is recreated there. A slot that has been read since that
+ *   member was primary is in deliberate use, and is left alone.
+ * - A slot that a user drops on the primary is dropped on every standby where it retains no WAL.
  */
 import { parseLsn } from "../../../core/model/database/lsn.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
@@ -14,7 +15,7 @@ import { isOurSlot } from "../server/settings/slot-settings.ts";
 import { readOwnHistory } from "./local-timeline.ts";
 import { changeSlots, type PhysicalSlot, type SlotAct } from "./slot-plan.ts";
 
-/** Names of those that move. */
+/** The names of the user-created physical slots. */
 export function movingSlots(slots: readonly PhysicalSlot[]): readonly string[] {
   return slots.filter(({ name, isLogical }) => !isLogical && !isOurSlot(name)).map(({ name }) => name);
 }

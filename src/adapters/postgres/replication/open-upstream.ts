@@ -1,4 +1,4 @@
-/** Connects to an upstream that is certainly the primary of its epoch. */
+/** Connects to an upstream, and verifies that it is the primary of its epoch. */
 
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import type { Upstream } from "../../../ports/database.ts";
@@ -10,14 +10,14 @@ import { ReplicationConnection } from "./replication.ts";
 
 const connectTimeoutMs = 3000;
 
-/** Who follows: a member's server, or a copy of the WAL. */
+/** The replication client: a member's server, or a WAL copy. */
 export interface Follower {
   readonly place: {
     readonly conf: { readonly database: string };
     readonly secrets: { readonly replicator: string };
   };
   readonly files: {
-    /** The password that was valid last. */
+    /** The last password known to be valid. */
     readonly replicatorPassword: string;
     readonly replicationTls: Credentials | undefined;
     useReplicatorPassword(password: string): Promise<void>;
@@ -30,7 +30,7 @@ export async function openUpstream(
   signal: AbortSignal,
 ): Promise<ReplicationConnection> {
   let because: unknown;
-  // A primary before 0.3 has Holdfast's tables only in the second, and lets its standbys in nowhere else.
+  // A primary before 0.3 has Holdfast's tables only in the second database, and admits its standbys only there.
   for (const database of homes(server.place.conf.database)) {
     try {
       return await openDatabase(server, upstream, database, signal);
@@ -44,9 +44,9 @@ export async function openUpstream(
   throw because;
 }
 
-/** `cause`: the server's reason why it did not let us in; undefined: it has a row of another epoch there. */
+/** Whether to try the next database. `cause` is the server's error, or undefined if the canary row has another epoch. */
 function mayBeInNext(database: string, cause: unknown): boolean {
-  // Only a later version keeps the first one current.
+  // Only later Holdfast versions update the canary in the first database.
   if (cause === undefined) return database === adoptedDatabase;
   return /^\d\w{4}$/.test(String((cause as { code?: unknown }).code));
 }
@@ -68,7 +68,7 @@ async function openDatabase(
     const { replicator } = server.place.secrets;
     if (!isRefusedLogin((error as Error).cause) || server.files.replicatorPassword === replicator)
       throw error;
-    // The passwords were changed while this member was away.
+    // The passwords were rotated while this member was offline.
     const again = await ReplicationConnection.open({ ...target, password: replicator }, "database", signal);
     await server.files.useReplicatorPassword(replicator);
     return again;

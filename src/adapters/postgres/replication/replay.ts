@@ -1,8 +1,8 @@
 /**
- * Finds what blocks the replay of a standby, so that a person can end it, and removes it before a seal or a promotion.
+ * Finds what blocks a standby's replay, reports it to operators, and removes it before a seal or a promotion.
  *
- * Received WAL is safe, and the standby can confirm it. But the startup process must replay WAL before it can seal the standby,
- * promote it or change its upstream, and it does nothing else while a reader, a pause or a delay blocks it.
+ * Received WAL is durable, and the standby can acknowledge it. But the startup process must replay WAL before the standby can
+ * be sealed, promoted or given a new upstream, and it does nothing else while a query, a pause or an apply delay blocks it.
  */
 import { coupledNames } from "../../../core/model/database/postgres.ts";
 import type { ReplayLag } from "../../../core/model/record.ts";
@@ -30,7 +30,7 @@ interface HoldRow {
   readonly waits: string | null;
   readonly pause: string | null;
   readonly delay: string;
-  /** Whether it may ask an archive. The startup process learns that it may not only after its current question. */
+  /** Whether `restore_command` is set. The startup process notices its removal only after the running command returns. */
   readonly restores: boolean;
   readonly coupled: CoupledSettings;
   readonly readers: readonly Reader[] | null;
@@ -38,8 +38,8 @@ interface HoldRow {
 
 /**
  * The sessions that the startup process waits for. For a lock, these are its holders, which pg_blocking_pids does not report
- * for this process. For an old snapshot, PostgreSQL names none, and the oldest one is ended first. For a pinned page, it is the
- * session that is reading.
+ * for this process. For a snapshot conflict, PostgreSQL names none, so the oldest snapshot is terminated first. For a buffer
+ * pin, it is the session that is reading.
  */
 const lookAtHold: Prepared = {
   name: "replay-hold",
@@ -116,8 +116,8 @@ function isPaused({ pause }: HoldRow): boolean {
 }
 
 /**
- * Ends only what the startup process is waiting for: sessions, or a question to an archive that does not answer. PostgreSQL
- * would cancel sessions itself if it had received the new setting before the wait began, but it reads no settings while it waits.
+ * Terminates only what the startup process is waiting for: sessions, or a hung `restore_command`. PostgreSQL would cancel the
+ * sessions itself if it had read the new setting before the wait began, but it does not reload while it waits.
  */
 export async function endHolders(server: Server): Promise<void> {
   const [row] = await server.query<HoldRow>(lookAtHold);
@@ -125,7 +125,7 @@ export async function endHolders(server: Server): Promise<void> {
   if (row?.waits === "RestoreCommand" && !row.restores && row.startup !== null)
     endCommandOf(row.startup, treePlace(server.dataDir));
   if (!row || !first || row.startup === null) return;
-  // All holders of a lock are ended at once. Other readers are ended one by one, for as long as the process waits.
+  // Terminate all holders of a lock at once. Terminate other sessions one per call, for as long as the startup process waits.
   const isLock = row.waits !== null && !/^(RecoveryConflict|BufferPin)/.test(row.waits);
   for (const reader of isLock ? [first, ...others] : [first]) {
     await server.query("select pg_terminate_backend($1)", [reader.pid]);
@@ -138,8 +138,8 @@ export async function endHolders(server: Server): Promise<void> {
 }
 
 /**
- * Ends a command of people that keeps the checkpointer from its work. Only the checkpointer makes commits wait for standbys
- * (COMMIT-1), and a primary starts no such command any more.
+ * Kills a user's `archive_cleanup_command` that blocks the checkpointer. Only the checkpointer makes commits wait for
+ * standbys (COMMIT-1), and a primary does not run the command again.
  */
 export async function freeCheckpointer(server: Server): Promise<void> {
   if (!givenIn(server.place.conf).archive_cleanup_command) return;
@@ -198,14 +198,14 @@ export async function whatToRaise(server: Server, timeoutMs: number): Promise<st
   return [...highest.values()].map(({ name, is, needed }) => `${name} from ${is} to ${needed}`).join(", ");
 }
 
-/** Watches how far a standby has replayed what it received, and what keeps it from that. */
+/** Tracks a standby's replay lag and its cause. */
 
-/** How long a standby may lag in replay before it is asked for the cause, and how often it is asked again. */
+/** How long replay may lag before the cause is queried, and the interval between such queries. */
 const holdEveryMs: SpanMs = 900;
 
 export class ReplayWatch {
   readonly #server: Server;
-  /** When a standby that lags in replay is next asked for the cause; null: it has replayed everything. */
+  /** When to query the cause of the lag next; null if the standby has replayed everything. */
   #askAt: number | null = null;
   #hold: Hold = { heldBy: "" };
   /** When it was last seen to have replayed all that it had received. */
@@ -215,7 +215,7 @@ export class ReplayWatch {
     this.#server = server;
   }
 
-  /** undefined: it has replayed everything, and nothing keeps it from more. `replayedMsAgo`: the last transaction that it replayed. */
+  /** Returns undefined if replay is current and not paused. `replayedMsAgo` is the age of the last replayed transaction. */
   async look(
     { behindBytes, isPaused, replayedMsAgo }: Replayed,
     timeoutMs: SpanMs,
@@ -232,7 +232,7 @@ export class ReplayWatch {
       this.#hold = await whyHeld(this.#server, timeoutMs);
       this.#askAt = now + holdEveryMs;
     }
-    // After a time without writes the last transaction is old, although nothing has waited.
+    // After a period without writes, the last replayed transaction is old even though replay has not lagged.
     const ageMs = replayedMsAgo === null ? null : Math.min(replayedMsAgo, Math.round(now - this.#wholeAt));
     const behindMs = behindBytes <= 0 ? 0 : ageMs;
     return { behindBytes, behindMs, ...this.#hold };

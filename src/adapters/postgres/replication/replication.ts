@@ -15,15 +15,15 @@ export interface ReplicationTarget {
   readonly address: Address;
   /** Default: `replicator`, as on every member. */
   readonly user?: string;
-  /** The application_name that the member sees. Absent: one that no commit waits for. */
+  /** The application_name that the member sees. The default is a name that no commit waits for. */
   readonly name?: string;
-  /** TLS with a server that is no member. Absent: as `tls` says. */
+  /** TLS options for a server that is not a member. If omitted, `tls` applies. */
   readonly ssl?: ConnectionOptions | false;
   readonly password: string;
   readonly database: string;
-  /** The longest wait for a connection, and for the answer to a statement. */
+  /** The timeout for connecting, and for each statement. */
   readonly timeoutMs: SpanMs;
-  /** Absent: in plain text. */
+  /** If omitted, the connection is unencrypted. */
   readonly tls?: Credentials | undefined;
 }
 
@@ -36,7 +36,7 @@ export interface Identity {
 
 export interface CopySink {
   onRow(fields: readonly (string | null)[], resultSet: number): void;
-  /** Called in order, one piece after another; the stream pauses meanwhile. */
+  /** Called with each chunk in order; the stream pauses meanwhile. */
   onCopy(bytes: Buffer): Promise<void>;
 }
 
@@ -58,7 +58,7 @@ export function replicationClient(
     ...(ssl !== undefined && { ssl }),
     application_name: name,
     connectionTimeoutMillis: timeoutMs,
-    // By the authority alone, as standbys do (`verify-ca`): a member may have another name for each of its peers.
+    // Verify only the CA, as standbys do (`verify-ca`): each peer may know a member by a different name.
     ...(tls && { ssl: { secureContext: tls.context, checkServerIdentity: () => undefined } }),
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveAfterMs,
@@ -83,7 +83,7 @@ export class ReplicationConnection {
     signal.addEventListener("abort", this.#abort);
   }
 
-  /** `database` also accepts SQL, and `physical` also accepts BASE_BACKUP. The connection ends when the signal aborts. */
+  /** `database` also accepts SQL, and `physical` also accepts BASE_BACKUP. The connection closes when the signal aborts. */
   static async open(
     target: ReplicationTarget,
     kind: "database" | "physical",
@@ -145,7 +145,7 @@ export class ReplicationConnection {
 
   /** Runs one simple statement, in SQL (kind `database`) or in the replication protocol. */
   async sql(text: string, timeoutMs = this.#timeoutMs): Promise<readonly Record<string, unknown>[]> {
-    // TCP alone would wait a quarter of an hour for a missing answer.
+    // TCP alone would wait 15 minutes for a missing response.
     let isLate = false;
     const late = setTimeout(() => {
       isLate = true;
@@ -187,8 +187,8 @@ export class ReplicationConnection {
   }
 
   /**
-   * Streams the WAL of `timeline` from `from` on, one message of the protocol after another. Resolves where another timeline goes on, and
-   * rejects when the connection ends.
+   * Streams the WAL of `timeline`, starting at `from`, one protocol message at a time. Resolves at the switch to the next
+   * timeline, and rejects when the connection closes.
    */
   async stream(timeline: number, from: Lsn, onMessage: (message: Buffer) => Promise<void>): Promise<void> {
     const { connection } = this.#client as unknown as { readonly connection: CopyConnection };
@@ -204,7 +204,7 @@ export class ReplicationConnection {
     }
   }
 
-  /** Sends a message to the member that streams. */
+  /** Sends a CopyData message to the upstream during streaming. */
   send(message: Buffer): void {
     const { connection } = this.#client as unknown as { readonly connection: CopyConnection };
     connection.sendCopyFromChunk(message);
@@ -229,7 +229,7 @@ export class ReplicationConnection {
   }
 }
 
-/** What `pg` has and its types lack. */
+/** Methods of `pg` that its type declarations omit. */
 interface CopyConnection extends NodeJS.EventEmitter {
   sendCopyFromChunk(chunk: Buffer): void;
   endCopyFrom(): void;

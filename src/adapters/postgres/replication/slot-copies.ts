@@ -1,14 +1,15 @@
 /**
- * Copies of the primary's logical replication slots on a standby, for PostgreSQL 15 and 16. Later versions keep them by themselves.
+ * Synchronizes the primary's logical replication slots to a standby on PostgreSQL 15 and 16. Later versions do this
+ * themselves.
  *
- * - SLOTCOPY-1. A copy begins as the state file of the primary's slot. PostgreSQL reads such files only when it starts, so the
- *     standby restarts once for a new slot.
+ * - SLOTCOPY-1. A slot copy is created from the state file of the primary's slot. PostgreSQL reads such files only at
+ *   startup, so the standby restarts once for a new slot.
  * - SLOTCOPY-2. The position of a copy is never ahead of what the consumer has confirmed to the primary.
- * - SLOTCOPY-3. A copy counts only if the primary has kept all catalog rows that it needs: since the standby's physical slot there
- *     protects them, the copy has reached the place where the primary's own slot was at that time. A gap in streaming starts this
- *     over. Copies that do not count are dropped when the standby is promoted, because they would miss changes.
- * - SLOTCOPY-4. After the loss of a primary, the new primary leaves out some WAL before its first write. A consumer may have confirmed
- *     positions that only the lost primary had, and PostgreSQL skips every transaction that commits before them.
+ * - SLOTCOPY-3. A copy is complete only if the primary has retained all catalog rows that it needs: the copy has reached the
+ *   `catalog_xmin` that the primary's slot had when the standby's physical slot began to protect those rows. A gap in
+ *   streaming resets this. Incomplete copies are dropped at promotion, because they would miss changes.
+ * - SLOTCOPY-4. After a failover, the new primary skips a range of WAL positions before its first write. A consumer may have
+ *   confirmed positions that only the lost primary had, and PostgreSQL skips every transaction that commits before them.
  */
 import { readdirSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
@@ -44,7 +45,7 @@ const advanceWithinMs = 60_000;
 
 export class SlotCopies {
   readonly #server: Server;
-  /** Slot -> where the primary's was when the rows for the copy were first certain to stay (SLOTCOPY-3). */
+  /** Slot -> its `catalog_xmin` on the primary when the catalog rows for the copy were first protected (SLOTCOPY-3). */
   readonly #floors = new Map<string, number>();
   /** Slots that the standby lacks and can copy by a restart. */
   missing: readonly string[] = [];
@@ -53,14 +54,14 @@ export class SlotCopies {
     this.#server = server;
   }
 
-  /** The primary may have removed rows that the copies need. */
+  /** Marks all copies incomplete, because the primary may have removed catalog rows that they need. */
   forget(): void {
     this.#floors.clear();
     this.missing = [];
     this.#server.slotCopies = new Set();
   }
 
-  /** Moves the copies after their slots; resolves with those that count. */
+  /** Advances each copy towards the primary's slot. Resolves with the names of the complete copies. */
   async keep(upstream: Upstream, names: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const theirs = await askPrimary(this.#server, upstream, signal);
     const ours = await this.#server.query<LogicalSlot>(
@@ -85,8 +86,7 @@ export class SlotCopies {
         await this.#server.query("select pg_drop_replication_slot($1)", [name]);
         continue;
       }
-      // SLOTCOPY-3
-      // The standby's slot was made again, and the primary may have removed rows in between.
+      // SLOTCOPY-3: if the standby's physical slot was recreated, the primary may have removed catalog rows in between.
       if (!guard || !isUpTo(guard, copy.xmin)) this.#floors.delete(name);
       else if (!this.#floors.has(name)) this.#floors.set(name, slot.xmin);
       const floor = this.#floors.get(name);
@@ -126,7 +126,7 @@ export class SlotCopies {
 
 const advancer = "holdfast-slots";
 
-/** Transaction numbers are counted in a circle. */
+/** Compares transaction IDs, allowing for wraparound. */
 function isUpTo(a: number, b: number): boolean {
   return ((a - b) | 0) <= 0;
 }
@@ -170,7 +170,7 @@ export async function copySlots(
   await raiseSettings(server, signal, async () => {
     await remove();
     for (const { name, state } of states) {
-      // PostgreSQL removes unfinished folders of this name.
+      // PostgreSQL removes leftover directories with this suffix.
       const made = join(folder, `${name}.tmp`);
       await rm(made, { recursive: true, force: true });
       await makePrivateFolder(made, account);
@@ -189,7 +189,7 @@ export async function copySlots(
 /** How much WAL a consumer may have confirmed that the new primary never had. */
 const leapBytes = 8 * 1024 * 1024;
 
-/** Runs on a new primary before its clients write. `isLoss`: the last primary did not hand over. */
+/** Runs on a new primary before clients write. `isLoss` is true after a failover, and false after a switchover. */
 export async function settleCopies(server: Server, isLoss: boolean): Promise<void> {
   const names = readdirSync(join(server.dataDir, "pg_replslot")).filter(
     (name) => !isOurSlot(name) && !name.endsWith(".tmp"),

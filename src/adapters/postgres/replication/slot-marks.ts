@@ -1,4 +1,4 @@
-/** Turns on `failover` for logical slots that were created without it, since PostgreSQL from 17 on copies no others. */
+/** Enables `failover` on logical slots that were created without it, because PostgreSQL 17 and later synchronize only such slots. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../server/server.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
@@ -6,7 +6,7 @@ import { ReplicationConnection } from "./replication.ts";
 import type { Slot } from "./slot-plan.ts";
 
 const markWithinMs = 5000;
-/** By then our command waits for the slot, ahead of a consumer that reconnects. */
+/** After this delay, ALTER_REPLICATION_SLOT is waiting for the slot, ahead of a consumer that reconnects. */
 const inLineAfterMs = 200;
 
 export class SlotMarks {
@@ -21,7 +21,7 @@ export class SlotMarks {
     this.#closing = closing;
   }
 
-  /** One of them, if another is not under way. Resolves when that is done. */
+  /** Enables `failover` on one slot, unless another change is in progress. */
   async markNext(slots: readonly Slot[]): Promise<void> {
     const next = slots.find(
       ({ name, pid, failover, status }) =>
@@ -39,10 +39,10 @@ export class SlotMarks {
     }
   }
 
-  /** PostgreSQL changes only an unused slot. So this ends its consumer's connection, as a change of primary does, while our command waits. */
+  /** PostgreSQL alters only inactive slots, so this disconnects the consumer while the command waits, as a change of primary would. */
   async #mark({ name, pid }: Slot): Promise<void> {
     const { conf, secrets } = this.#server.place;
-    // Through the socket, whose rules and encryption nobody changes.
+    // Use the Unix socket, whose authentication rules and encryption never change.
     const target = {
       address: { host: conf.socketDir, port: conf.member.address.port },
       user: "holdfast",

@@ -1,10 +1,11 @@
 /**
- * Which slots a member makes and drops so that standbys keep copies of logical ones, found out from what PostgreSQL shows. Without a
- * connection.
+ * Decides from pg_replication_slots which physical slots a member creates and drops, so that standbys can synchronize logical
+ * slots. The decisions need no connection.
  *
- * - SLOT-1. Each standby uses a physical slot on its upstream, which keeps the catalog rows that a copy needs. Every member creates these
- *     slots before a standby uses them, standbys included, because any of them may be the next primary.
- * - SLOT-4. The slot of an absent standby is created again after a while, and then keeps neither WAL nor old rows.
+ * - SLOT-1. Each standby uses a physical slot on its upstream, which retains the catalog rows that synchronized slots need.
+ *   Every member creates these slots before a standby uses them, standbys included, because any of them may be the next
+ *   primary.
+ * - SLOT-4. The slot of an absent standby is recreated after a while, and then retains neither WAL nor old rows.
  */
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Server } from "../server/server.ts";
@@ -14,33 +15,33 @@ export interface PhysicalSlot {
   readonly name: string;
   readonly isLogical: boolean;
   readonly isActive: boolean;
-  /** From where on it keeps WAL; null: it keeps none. */
+  /** The slot's `restart_lsn`; null if it retains no WAL. */
   readonly keepsFrom: string | null;
 }
 
 export interface Slot extends PhysicalSlot {
-  /** Process that sends to its consumer. */
+  /** The WAL sender that serves the slot's consumer. */
   readonly pid: number | null;
   /** PostgreSQL's `wal_status`. A slot with `lost` is no longer usable. */
   readonly status: string | null;
-  /** Whether standbys keep a copy. */
+  /** Whether the slot is synchronized to standbys. */
   readonly failover: boolean | null;
-  /** Whether it is such a copy. */
+  /** Whether the slot was synchronized from a primary. */
   readonly synced: boolean | null;
 }
 
-/** Only physical slots are made, and a new one keeps nothing until somebody uses it. */
+/** A change to a slot. Only physical slots are created, and a new one retains nothing until a client uses it. */
 export interface SlotAct {
   readonly kind: "make" | "drop" | "make-again";
   readonly name: string;
 }
 
-/** What a member is for the slots of its data store, at one look. */
+/** A member's role in slot management at one inspection. */
 export type SlotRole =
   | "leads"
-  /** It streams from the primary of its epoch. */
+  /** A standby that streams from the primary of its epoch. */
   | "follows"
-  /** Sealed, it may be the next primary: what it has stays as it is. */
+  /** A sealed standby may be the next primary, so its slots are left unchanged. */
   | "waits";
 
 export function slotRoleOf(epoch: number, isStandby: boolean, streams: boolean): SlotRole {
@@ -53,10 +54,13 @@ const awaitedForMs = 20_000;
 /** How long WAL and rows are kept for an absent standby; `wal_keep_size` then bounds what it can miss. */
 const keptForMs = 60_000;
 
-/** Physical slot -> since when it was not found in use. */
+/** Physical slot -> when it was first seen inactive. */
 export type IdleSlots = ReadonlyMap<string, InstantMs>;
 
-/** On a primary that has logical slots. `others`: the slots of all other members. `awaited`: those that consumers wait for. */
+/**
+ * Plans the slots of a primary that has logical slots. `others` are the slots of all other members, and `awaited` those that
+ * consumers wait for.
+ */
 export function slotsForStandbys(
   slots: readonly Slot[],
   others: readonly string[],
@@ -79,7 +83,7 @@ export function slotsForStandbys(
   return { acts, idle, awaited };
 }
 
-/** SLOT-1, SLOT-4. On a standby, which may be a former primary that still keeps WAL for its own. */
+/** SLOT-1, SLOT-4. Plans the slots of a standby, which may be a former primary that still retains WAL for its old standbys. */
 export function slotsOfStandby(slots: readonly Slot[], others: readonly string[]): readonly SlotAct[] {
   return others.flatMap((name): readonly SlotAct[] => {
     const slot = physicalIn(slots, name);
@@ -88,7 +92,7 @@ export function slotsOfStandby(slots: readonly Slot[], others: readonly string[]
   });
 }
 
-/** There is no logical slot: nobody needs those of standbys. */
+/** Drops the standbys' physical slots, which are unnecessary when there is no logical slot. */
 export function slotsOfNobody(slots: readonly Slot[]): readonly SlotAct[] {
   return slots
     .filter(({ name, isLogical, isActive }) => !isLogical && !isActive && isOurSlot(name))

@@ -1,16 +1,17 @@
 /**
- * Keeps logical replication slots across a change of primary, so that their consumers continue and miss no change.
+ * Preserves logical replication slots across a change of primary, so that their consumers continue and miss no change.
  *
- * Standbys keep copies of such slots: PostgreSQL from 17 on, Holdfast before (`slot-copies.ts`). That needs the settings below, and
- * physical slots (`slot-plan.ts`). They are there only while the primary has a logical slot: other clusters pay nothing.
+ * The slots are synchronized to standbys: by PostgreSQL 17 and later, otherwise by Holdfast (`slot-copies.ts`). That needs
+ * the settings below and physical slots (`slot-plan.ts`). Both exist only while the primary has a logical slot, so other
+ * clusters have no overhead.
  *
- * - SLOT-2. From 17 on, the primary sends a change to a consumer only after the standbys that commits wait for have it (`slotSettings`).
- *     So a consumer is never ahead of the next primary.
- * - SLOT-3. The primary publishes the names of its slots and its epoch in the database. A former primary drops its own slot of such a
- *     name, because the slot blocks the copy, and keeps every other.
+ * - SLOT-2. On PostgreSQL 17 and later, the primary sends a change to a consumer only after the synchronous standbys have it
+ *   (`slotSettings`). So a consumer is never ahead of the next primary.
+ * - SLOT-3. The primary publishes its slot names and its epoch in the database. A former primary drops its own slots with
+ *   those names, because they block synchronization, and keeps all others.
  *
- * Slots of a former primary that the new one lacks are left over. With PostgreSQL 15 they are dropped: a standby cannot serve them,
- * and their WAL would fill its disk. With 16 a consumer can finish reading there.
+ * A former primary may have slots that the new one lacks. On PostgreSQL 15 they are dropped: a standby cannot serve them, and
+ * their WAL would fill its disk. On 16 a consumer can finish reading them there.
  */
 
 import type { Epoch } from "../../../core/model/id.ts";
@@ -57,40 +58,40 @@ const look: Prepared = {
       from pg_replication_slots as s where not temporary) as slots`,
 };
 
-/** A standby serves logical slots, and a primary can be asked for `pg_log_standby_snapshot`. */
+/** The first version with logical decoding on standbys, and with `pg_log_standby_snapshot`. */
 const serveOnStandbysFrom = 160_000;
 const copiedFrom = 170_000;
 /** The most names in an agent's record and in messages. Further slots are only counted. */
 const namesMax = 10;
 
 const lookEveryMs = 3000;
-/** While copies of new slots, or on the standbys of a new primary, are not complete: at most for `soonForMs`. */
+/** The faster polling interval while slots are synchronized after their creation or a promotion, for at most `soonForMs`. */
 const lookSoonMs = 1000;
 const soonForMs = 30_000;
-/** A standby reconnects to use its slot: not while the first commits of a new primary wait for it. */
+/** A standby must reconnect to use its slot. This delay avoids doing so while a new primary's first commits wait for it. */
 const settledAfterMs = 2000;
-/** How long the agent helps copies of new slots, or copies on the standbys of a new primary, to become complete. */
+/** How long the agent speeds up synchronization after a slot is created or a standby is promoted. */
 const hurriedForMs = 120_000;
 /** A standby that did not stream for this long may lack rows that its copies need. Its slot keeps them for longer. */
 const interruptedAfterMs = 20_000;
-/** By then a new primary has said which slots it has. */
+/** A new primary has published its slot names within this time. */
 const toldAfterMs = 5000;
-/** Standbys restart one after the other. */
+/** Staggers the restarts of standbys. */
 const copyApartMs = 5000;
-/** A standby does not restart again and again for a slot that it cannot keep. */
+/** Prevents a restart loop for a slot that the standby cannot synchronize. */
 const copyAgainAfterMs = 300_000;
 
-/** Slots for the first copy of a subscribed table. They end with it, and an interrupted copy starts over. */
+/** Matches a subscription's table synchronization slots. They exist only during the initial copy, which restarts if interrupted. */
 const isOfFirstCopy = (name: string) => /^pg_\d+_sync_\d+_\d+$/.test(name);
 
-/** What is known of an epoch's slots, and counts no longer in the next one. */
+/** Slot state that is valid for one epoch only. */
 interface Tenure {
   readonly epoch: Epoch;
   readonly since: InstantMs;
   idle: IdleSlots;
-  /** The logical slots of its primary, and since when they have been the same; null: it has none. */
+  /** The primary's logical slot names, and when they last changed; null if it has none. */
   led: { readonly names: string; readonly since: InstantMs } | null;
-  /** Logical slots that its primary has had. */
+  /** All logical slots that the primary has had in this epoch. */
   readonly followed: Set<string>;
   /** Since when this standby has lacked slots that it could copy. */
   lacksSince: InstantMs | null;
@@ -121,15 +122,15 @@ export class Slots {
   #complaint: string | undefined;
   /** The names as last found; none while the server is not running. */
   #found: readonly string[] = [];
-  /** On a standby: the slots of its primary, as last told. What has such a name here is a copy. */
+  /** On a standby: the slot names that the primary last published. A local slot with such a name is a copy. */
   #ofPrimary: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
   lost: readonly string[] = [];
-  /** On a primary: that a slot keeps much WAL for nobody. */
+  /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
   unread: Remark | null = null;
   /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
   copies: readonly string[] | null = null;
-  /** The slot that the role file should name, and the database through which a standby copies slots; null: the file is right. */
+  /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */
   wanted: { readonly epoch: Epoch; readonly slot: string; readonly database: string } | null = null;
   /** Slots that a restart of this standby would copy; null: none. */
   toCopy: { readonly upstream: Upstream; readonly names: readonly string[] } | null = null;
@@ -143,12 +144,12 @@ export class Slots {
     this.#now = now;
   }
 
-  /** Logical slots of its own. */
+  /** The member's own logical slots, excluding copies. */
   get known(): readonly string[] {
     return this.#found.filter((name) => !this.#ofPrimary.includes(name));
   }
 
-  /** Runs beside the inspection. `epoch`: the epoch that the member follows or leads; 0: none. */
+  /** Called with each inspection, and works in the background. `epoch` is the member's current epoch, or 0 if it has none. */
   refresh({ epoch, role }: Pick<MemberMemory, "epoch" | "role">, streams: boolean, timeoutMs: number): void {
     const now = this.#now();
     if (streams && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
@@ -240,7 +241,7 @@ export class Slots {
     const told = await readToldHere(this.#server);
     if (told?.epoch === tenure.epoch) await this.#moving.follow(told.physical, slots);
     this.copies = isLogical ? await this.#keepCopies(tenure, slots, version) : null;
-    // A person dropped them on the primary.
+    // Drop the copies of slots that a user has dropped on the primary.
     await this.#dropKnown((name) => tenure.followed.has(name));
     if (serveOnStandbysFrom <= version || this.#now() - tenure.since < toldAfterMs) return;
     const lost = await this.#dropKnown(() => true);
@@ -254,7 +255,7 @@ export class Slots {
     return dropped;
   }
 
-  /** null: its primary has no logical slots. */
+  /** Resolves with the names of the complete copies, or null if the primary has no logical slots. */
   async #keepCopies(
     tenure: Tenure,
     slots: readonly Slot[],
@@ -295,16 +296,16 @@ export class Slots {
       .map(({ name }) => name);
   }
 
-  /** Before PostgreSQL 17. */
+  /** Holdfast's own slot synchronization, for PostgreSQL before 17. */
   async #copiesOfOwn(tenure: Tenure, names: readonly string[]): Promise<readonly string[]> {
     const { store, member } = this.#server.place.conf;
     const leader = await leaderOf(this.#server, tenure.epoch);
     const primary = store.members.find(({ name }) => name === leader);
     if (primary === undefined) return [];
     const { conninfo, slot } = this.#server.files.role();
-    // It was sealed or promoted since this look began.
+    // The standby was sealed or promoted after this check began.
     if (conninfo === "") return this.copies ?? [];
-    // Until it uses its slot there, the primary keeps no rows for it.
+    // The primary retains no catalog rows for this standby until the standby uses its physical slot.
     if (slot !== slotOf(member.name)) this.#own.forget();
     const upstream = { member: primary.name, address: primary.address, epoch: tenure.epoch };
     const copies = await this.#own.keep(upstream, names, this.#closing.signal);

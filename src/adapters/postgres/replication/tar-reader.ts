@@ -23,7 +23,7 @@ export class TarReader {
   #paddingBytes = 0;
   #inEntry = false;
   #takenBytes = 0;
-  /** Before the first entry that is not whole yet. */
+  /** The offset of the first incomplete entry. */
   wholeBytes = 0;
 
   /** The events that `chunk` completes, in order. Throws a RangeError if the data is not tar. */

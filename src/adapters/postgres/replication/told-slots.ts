@@ -1,7 +1,7 @@
 /**
- * What the primary says of its logical replication slots: their names, and the epoch in which it said so. Standbys receive it with
- * the catalog, as a comment on Holdfast's table. A table of its own would also reach consumers, and stop those that subscribe to
- * all tables.
+ * Publishes and reads the primary's replication slot names, with the epoch of publication. They replicate to standbys in the
+ * catalog, as a comment on Holdfast's table. A separate table would also reach logical consumers, and break those that
+ * subscribe to all tables.
  */
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
 import { type Ask, alsoInCopy, readCanary } from "../server/canary.ts";
@@ -13,27 +13,27 @@ const table = "holdfast.epoch";
 
 export interface ToldSlots {
   readonly epoch: Epoch;
-  /** Logical ones. */
+  /** Logical slots. */
   readonly slots: readonly string[];
-  /** Physical ones that people made (`moving-slots.ts`). */
+  /** User-created physical slots (`moving-slots.ts`). */
   readonly physical: readonly string[];
-  /** Where it says so: there, its standbys may log in. */
+  /** The database in which the list was found. Standbys may log in to it on the primary. */
   readonly database: string;
 }
 
-/** `atLeast`: older ones may not be the newest. */
+/** Reads the newest list. If its epoch is below `atLeast`, the database with the canary's copy is checked too. */
 export async function readTold(
   server: Server,
   atLeast = Number.POSITIVE_INFINITY,
 ): Promise<ToldSlots | null> {
   const own = await readToldHere(server);
   if (own !== null && atLeast <= own.epoch) return own;
-  // A primary before 0.3 says it only there (CANARY-2).
+  // A primary before 0.3 publishes the list only in that database (CANARY-2).
   const copy = await alsoInCopy(server, read);
   return copy !== null && (own === null || own.epoch < copy.epoch) ? copy : own;
 }
 
-/** Only what a primary from 0.3 on says. */
+/** Reads only the location that primaries of 0.3 and later publish to. */
 export function readToldHere(server: Server): Promise<ToldSlots | null> {
   return read((text) => server.query(text));
 }
@@ -57,7 +57,7 @@ export async function tell(server: Server, told: Omit<ToldSlots, "database">): P
   await Promise.all([server.query(text), alsoInCopy(server, (ask) => ask(text))]);
 }
 
-/** The member that leads `epoch`, as far as its data have arrived here. */
+/** The primary of `epoch` according to the local canary row; null if the row has another epoch. */
 export async function leaderOf(server: Server, epoch: Epoch): Promise<MemberName | null> {
   const canary = await readCanary(server, epoch);
   return canary?.epoch === epoch ? canary.member : null;

@@ -1,14 +1,14 @@
-/** Names a replication slot of people that keeps much WAL and has no reader: a consumer that is down, or one that was forgotten. */
+/** Reports a user's inactive replication slot that retains much WAL, because its consumer is down or was forgotten. */
 import type { Remark } from "../../../core/model/remark.ts";
 import { byHand } from "../server/checks/psql-command.ts";
 import type { Server } from "../server/server.ts";
 import { isOurSlot } from "../server/settings/slot-settings.ts";
 import type { Slot } from "./slot-plan.ts";
 
-/** PostgreSQL's words for a slot that needs more WAL than `max_wal_size`, and still has it. */
+/** The `wal_status` values of a slot that needs more WAL than `max_wal_size`, and still has it. */
 const keepingMuch = ["extended", "unreserved"];
 
-/** Of the first one; null: there is none. */
+/** The diagnostic for the first such slot; null if there is none. */
 export function unreadRemark(server: Server, slots: readonly Slot[]): Remark | null {
   const slot = slots.find(
     ({ name, isActive, status }) => !isActive && !isOurSlot(name) && keepingMuch.includes(status ?? ""),

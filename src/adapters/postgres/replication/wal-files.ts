@@ -86,7 +86,7 @@ export class RecordEnds {
     this.#ends = [];
   }
 
-  /** The last one that is flushed if everything up to `flushed` is; 0: none is known. */
+  /** The last known record end at or before `flushed`; 0 if there is none. */
   upTo(flushed: Lsn): Lsn {
     return this.#ends.findLast((end) => end <= flushed) ?? 0;
   }

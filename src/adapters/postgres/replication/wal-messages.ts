@@ -2,7 +2,7 @@
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { headerBytes, type Message, message } from "../../../host/postgres-messages.ts";
 
-/** As it came, or cut. */
+/** A message as received, or trimmed by `walFrom`. */
 export type WalMessage = Pick<Message, "type" | "bytes">;
 
 /** XLogData: 'd', length, 'w', begin, end, time; then WAL. */

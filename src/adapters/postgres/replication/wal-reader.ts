@@ -14,7 +14,7 @@ const magics: ReadonlyMap<number, number> = new Map([
 
 const pageBytes = 8192;
 const recordHeaderBytes = 24;
-/** Of the first page of a segment; of others 24. */
+/** The header size of a segment's first page. Other pages have 24 bytes. */
 const longHeaderBytes = 40;
 /** PostgreSQL's own limit (XLogRecordMaxSize). */
 const recordMaxBytes = 1020 * 1024 * 1024;
@@ -82,7 +82,10 @@ export function* readRecords(source: WalSource, start: Lsn): Generator<WalRecord
   }
 }
 
-/** Whether nothing that could be read lies between `at`, where a record may begin, and `end`: at most a record that goes on after it. */
+/**
+ * Whether there is no complete record between the record boundary `at` and `end`: at most the start of one that extends past
+ * `end`.
+ */
 export function isEndOfWal(source: WalSource, at: Lsn, end: Lsn): boolean {
   const page = at - (at % pageBytes);
   const header = at < end ? readPageHeader(source, page) : null;
@@ -110,7 +113,7 @@ function readRecord(source: WalSource, start: Lsn): WalRecord | null {
     if (header === null) return null;
     major = header.major;
     if (inPage === 0) {
-      // PostgreSQL has crashed within the record before, and went on here after its recovery.
+      // PostgreSQL crashed while writing the previous record, and resumed on this page after recovery.
       if (have > 0 && header.overwrites) return readRecord(source, page);
       // The WAL also ends if a page does not continue the record before it.
       if (have > 0 && (!header.continues || header.continuedBytes !== total - have)) return null;
@@ -162,7 +165,7 @@ interface PageHeader {
   readonly bytes: number;
   readonly continues: boolean;
   readonly continuedBytes: number;
-  /** In place of the rest of a record that will never come (XLP_FIRST_IS_OVERWRITE_CONTRECORD). */
+  /** The page replaces the missing rest of a partial record (XLP_FIRST_IS_OVERWRITE_CONTRECORD). */
   readonly overwrites: boolean;
   readonly major: number;
 }
@@ -227,7 +230,7 @@ export interface ChangedPage {
 
 const heapManagers = [9, 10];
 
-/** Where this record writes rows, by the first block that it names (XLogRecordBlockHeader); null: nowhere. */
+/** The heap page that this record modifies, from its first block reference (XLogRecordBlockHeader); null if there is none. */
 export function readChangedPage({ resourceManager, bytes }: WalRecord): ChangedPage | null {
   if (!heapManagers.includes(resourceManager) || bytes.length < recordHeaderBytes + 20) return null;
   let at = recordHeaderBytes;
@@ -236,7 +239,7 @@ export function readChangedPage({ resourceManager, bytes }: WalRecord): ChangedP
   at += 4;
   if (flags & 0x10) {
     const image = bytes[at + 4] as number;
-    // A compressed page with a hole says how long the hole is.
+    // The header of a compressed page image with a hole also contains the hole's length.
     at += (image & 0x01) !== 0 && (image & 0x1c) !== 0 ? 7 : 5;
   }
   return {
@@ -249,7 +252,7 @@ export function readChangedPage({ resourceManager, bytes }: WalRecord): ChangedP
 
 const tablespaceManager = 5;
 
-/** The folder of the tablespace that this record creates (xl_tblspc_create_rec); empty: it creates none. */
+/** The location of the tablespace that this record creates (xl_tblspc_create_rec); empty for other records. */
 export function readNewTablespace(record: WalRecord): readonly string[] {
   if (record.resourceManager !== tablespaceManager || (record.info & 0xf0) !== 0) return [];
   const data = mainData(record.bytes);
@@ -258,7 +261,7 @@ export function readNewTablespace(record: WalRecord): readonly string[] {
 
 const messageManager = 21;
 
-/** A message that Holdfast has written to make standbys answer (`commits.ts`). */
+/** Whether this is a logical message that Holdfast wrote to make standbys reply (`commits.ts`). */
 export function isOwnMessage({ resourceManager, bytes }: WalRecord): boolean {
   return resourceManager === messageManager && bytes.includes("holdfast\0");
 }

@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { type Message, MessageReader } from "../../../host/postgres-messages.ts";
 
-/** Reads the requests of a WAL receiver that takes the agent for its upstream, one after another. */
+/** Reads, in order, the requests of a WAL receiver for which the agent acts as the upstream. */
 export class WalReceiverSession {
   readonly #receiver: Socket;
   readonly #reader = new MessageReader();

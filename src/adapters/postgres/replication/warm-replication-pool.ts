@@ -12,7 +12,7 @@ import { readOwnHistory } from "./local-timeline.ts";
 import { readSegment, segmentSize } from "./wal-files.ts";
 import { WarmReplication } from "./warm-replication.ts";
 
-/** To a nearer member, a receiver connects faster than an agent decides. */
+/** The minimum round-trip time for a warm connection. To a nearer member, a WAL receiver connects faster than an agent decides. */
 const farMs: SpanMs = 10;
 const connectTimeoutMs = 3000;
 /**
@@ -57,7 +57,7 @@ export class WarmReplicationPool {
     let waitMs = retryMs;
     while (!signal.aborted) {
       try {
-        // Passwords and certificates change meanwhile.
+        // Read the password and certificates for each attempt, because they may be rotated.
         const target = {
           address: member.address,
           password: this.#server.files.replicatorPassword,
@@ -101,7 +101,7 @@ export class WarmReplicationPool {
     one.runAhead({ timeline, segment, end, wal });
   }
 
-  /** The connection that has run ahead to `upstream`, if there is one. The caller has to use it or close it. */
+  /** The connection that is prefetching WAL from `upstream`, if there is one. The caller must use it or close it. */
   take(upstream: Upstream): WarmReplication | null {
     const one = this.#ready.get(upstream.member);
     if (one === undefined || upstream.epoch !== this.#epoch + 1 || !one.isAhead) return null;

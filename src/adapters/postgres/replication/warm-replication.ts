@@ -1,16 +1,16 @@
 /**
- * A warm replication connection from a standby to a member that may be promoted. It is connected and authenticated in advance.
- * At a claim it runs ahead, and reads the new timeline into memory.
+ * A warm replication connection from a standby to a member that may be promoted. It is connected and authenticated in
+ * advance. When that member claims the lease, the connection prefetches the new timeline into memory ("runs ahead").
  *
- * Between distant regions, a failover waits longest for this. A WAL receiver connects, authenticates, asks for the identity,
- * requests the WAL, and receives a segment from its beginning: at least six round trips, one after another, while every commit
- * waits. With a warm connection, it finds the answers on its own machine.
+ * Between distant regions, reconnecting is the slowest part of a failover. A WAL receiver connects, authenticates, sends
+ * IDENTIFY_SYSTEM, requests WAL, and receives a segment from its beginning: at least six sequential round trips, while every
+ * commit waits. With a warm connection, the responses are already on its own host.
  *
  * WARM-1. The standby receives nothing before it is ordered to follow. Until then, no primary of the epoch has committed
- *     (FOLLOWER-2).
- * - The agent confirms no WAL itself. The upstream only receives the flush positions that the standby's own receiver
- *     sends.
- * - Any mismatch ends the connection. The receiver then connects as it would without it.
+ *   (FOLLOWER-2).
+ * - The agent acknowledges no WAL itself. The upstream only receives the flush positions that the standby's own receiver
+ *   sends.
+ * - Any mismatch closes the connection. The receiver then connects directly.
  */
 import { once } from "node:events";
 import { chown, rm } from "node:fs/promises";
@@ -29,13 +29,13 @@ import { type ReplicationTarget, replicationClient } from "./replication.ts";
 import { isWal, type OwnEnd, ownMessages, type WalMessage, walAt, walFrom } from "./wal-messages.ts";
 import { WalReceiverSession } from "./wal-receiver-session.ts";
 
-/** How often the upstream is asked whether it is promoted, after it has claimed the lease. */
+/** How often the upstream is polled for its promotion, after it has claimed the lease. */
 const askEveryMs = 20;
-/** The most questions that may wait for an answer. */
+/** The maximum number of outstanding requests. */
 const questionsMax = 32;
 /** How long a connection that runs ahead waits for a promotion before it closes. */
 const aheadMaxMs = 10_000;
-/** The most WAL in memory. Further WAL stays in the network. */
+/** The limit for buffered WAL. Above it, the socket is paused. */
 const heldMaxBytes = 32 * 1024 * 1024;
 /**
  * How much WAL that the standby already has is requested again, and dropped. It speeds the connection up: after an idle time,
@@ -43,10 +43,10 @@ const heldMaxBytes = 32 * 1024 * 1024;
  * they write whole pages.
  */
 const warmUpBytes = 64 * 1024;
-/** How long a receiver waits for an answer that the upstream has not sent yet. */
+/** How long a receiver waits for a response that the upstream has not sent yet. */
 const readyWithinMs = 1000;
 /**
- * This connection passes through the agent, which may end or stall. So it closes when no WAL arrives for a while, and the
+ * This connection passes through the agent, which may exit or stall. So it closes when no WAL arrives for a while, and the
  * receiver connects directly.
  */
 const quietMs = 500;
@@ -66,7 +66,7 @@ export class WarmReplication {
   readonly #socket: Socket;
   readonly #parameters: Buffer;
   readonly #reader = new MessageReader();
-  /** Answers that are still expected, in order. */
+  /** Outstanding responses, in order. */
   readonly #replies: Reply[] = [];
   #asking: NodeJS.Timeout | undefined;
   #inVain: NodeJS.Timeout | undefined;
@@ -107,7 +107,7 @@ export class WarmReplication {
     socket.on("close", () => this.close());
   }
 
-  /** `name`: the application_name that the upstream sees. Rejects if the upstream does not answer. */
+  /** `name` is the application_name that the upstream sees. Rejects if the upstream does not respond. */
   static async open(target: ReplicationTarget, name: string, signal: AbortSignal): Promise<WarmReplication> {
     const client = replicationClient(target, "physical", name);
     const { connection } = client as unknown as { connection: NodeJS.EventEmitter & { stream: Socket } };
@@ -131,7 +131,7 @@ export class WarmReplication {
     }
   }
 
-  /** Measures the time for one question and its answer. */
+  /** Measures the round-trip time of one request. */
   async roundTrip(): Promise<SpanMs> {
     const askedAt = performance.now();
     await new Promise<void>((resolve, reject) => {
@@ -178,7 +178,7 @@ export class WarmReplication {
     this.#ask("start", `START_REPLICATION ${formatLsn(from)} TIMELINE ${timeline}`);
   }
 
-  /** The request came too early. The upstream's answers show its new timeline as soon as it is promoted. */
+  /** Polls IDENTIFY_SYSTEM after a premature request. The response shows the new timeline as soon as the upstream is promoted. */
   #askAgain(): void {
     this.#timeline = 0;
     this.#history = null;
@@ -249,8 +249,8 @@ export class WarmReplication {
   }
 
   /**
-   * Opens a socket for one connection of the standby's receiver. When the receiver connects again, the socket is gone, and it
-   * uses the next of its hosts. Only the standby's own user may enter the folder.
+   * Opens a Unix socket for one connection from the standby's receiver. When the receiver reconnects, the socket is gone, so
+   * it tries the next host in its connection string. Only the standby's OS user may access the directory.
    */
   async offer(folder: string, account: OsUser): Promise<Address> {
     const path = join(folder, `.s.PGSQL.${socketPort}`);
@@ -269,7 +269,7 @@ export class WarmReplication {
     return { host: folder, port: socketPort };
   }
 
-  /** Gives the receiver the upstream's answers, up to the start of the stream, and then connects both directly. */
+  /** Replays the upstream's responses to the receiver up to the start of the stream, then relays in both directions. */
   async #serve(receiver: Socket): Promise<void> {
     receiver.on("error", () => undefined);
     receiver.on("close", () => this.close());
@@ -284,7 +284,7 @@ export class WarmReplication {
       const told = /^TIMELINE_HISTORY (\d+)/.exec(text);
       const start = /^START_REPLICATION (?:PHYSICAL )?([0-9A-F]+\/[0-9A-F]+) TIMELINE (\d+)/.exec(text);
       await this.#until(() => this.#start !== null);
-      // The connection may have ended during the wait.
+      // The connection may have closed during the wait.
       if (this.#isClosed) throw new Error("the upstream is gone");
       if (text.startsWith("IDENTIFY_SYSTEM")) receiver.write(this.#identity());
       else if (told && Number(told[1]) === this.#timeline) receiver.write(this.#require(this.#history));
@@ -332,7 +332,7 @@ export class WarmReplication {
     const since = performance.now();
     let lastAt = since;
     this.#takes = (chunk) => {
-      // A message without WAL is only a sign of life, and no commit waits for it.
+      // A message without WAL is a keepalive, and no commit waits for it.
       if (chunk.length > 64) lastAt = performance.now();
       if (!receiver.write(chunk)) this.#socket.pause();
     };
@@ -351,7 +351,7 @@ export class WarmReplication {
     this.#closing.push(() => clearInterval(leaving));
   }
 
-  /** Rejects if the answer does not arrive in time, or the connection has closed. */
+  /** Rejects if the response does not arrive in time, or the connection has closed. */
   async #until(isThere: () => boolean): Promise<void> {
     const over = AbortSignal.timeout(readyWithinMs);
     while (!isThere()) {
@@ -364,7 +364,7 @@ export class WarmReplication {
     }
   }
 
-  /** The upstream's own answer may date from before its promotion. */
+  /** Builds the IDENTIFY_SYSTEM response, because the upstream's own may predate its promotion. */
   #identity(): Buffer {
     const { end } = this.#from as OwnEnd;
     const row = { systemid: this.#systemId, timeline: String(this.#timeline), xlogpos: formatLsn(end) };

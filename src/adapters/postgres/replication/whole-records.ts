@@ -1,4 +1,4 @@
-/** Finds where the last whole record ends that a standby has received. */
+/** Finds the end of the last complete WAL record that a standby has received. */
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { positionOf, type StandbyRow } from "../server/checks/standby-status.ts";
@@ -7,7 +7,7 @@ import { findFirstRecord, readRecords } from "./wal-reader.ts";
 
 const pageBytes = 8192;
 
-/** A primary that is killed leaves its standbys a part of its last record. They do not replay that, and the next primary writes over it. */
+/** A killed primary may leave its standbys with a partial last record. They do not replay it, and the next primary overwrites it. */
 export function endOfRecords(dataDir: string, row: StandbyRow): Lsn {
   const replayed = parseLsn(row.replayed);
   const received = positionOf(row);
@@ -19,7 +19,7 @@ export function endOfRecords(dataDir: string, row: StandbyRow): Lsn {
     if (first === null || received < first) continue;
     let end = first;
     for (const record of readRecords(wal, first)) {
-      // A segment file that is used again has older records behind the newest.
+      // A recycled segment file contains old records after the newest one.
       if (received < record.end) break;
       end = record.end;
     }
