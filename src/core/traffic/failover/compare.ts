@@ -183,7 +183,9 @@ export function isWorseElsewhere(samples: readonly RequestSample[], region: Regi
     const ages = elsewhere.filter(isBad).map(({ ageMs }) => ageMs);
     return toLeave.lastsMs <= Math.max(...ages) - Math.min(...ages);
   };
-  return isWorseBy(({ outcome }) => outcome === "failed", harmEvidence) || isWorseBy(isLost, toLeave.evidence);
+  return (
+    isWorseBy(({ outcome }) => outcome === "failed", harmEvidence) || isWorseBy(isLost, toLeave.evidence)
+  );
 }
 
 /** An edge records a timeout in another region as `rejected`, since the link may be at fault. */

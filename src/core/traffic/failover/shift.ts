@@ -145,7 +145,9 @@ function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory):
   if (saved < gainMin * allOf(outcome).total && excess < 0.1 * percent * perPoint) return null;
   if (excess < gainMin * allOf(outcome).total) return null;
   // The better the region serves, the less it costs to send too many back.
-  const points = Math.ceil(Math.max(((2 - failsHere) * excess) / perPoint, failsHere < facts.rules.errorRate ? percent / 3 : 0));
+  const points = Math.ceil(
+    Math.max(((2 - failsHere) * excess) / perPoint, failsHere < facts.rules.errorRate ? percent / 3 : 0),
+  );
   const lower = Math.max(Math.ceil(percent / 4), percent - points);
   const because = `the other regions may be overloaded: ${describe(elsewhere)} there`;
   return step(lower, because, {
