@@ -170,6 +170,8 @@ export class Recovery {
     yield* this.#prepareAgain(replayed);
     if (!this.#tracker.isIdle || (needsBlock && (yield* this.#exchange(run("begin"))) === null))
       return closed("its replay could not be rolled back");
+    // ReadyForQuery must keep reporting a block that had already failed.
+    if (transaction.isAborted) yield* this.#exchange(failingParse + sync);
     execution.transaction.isRetry = true;
     this.#tracker.abort(serializationFailure.toString("latin1"), isMidResponse);
     // The client must learn which of its statements were prepared.

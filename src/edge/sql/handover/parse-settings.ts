@@ -35,13 +35,17 @@ export class ParseSettings {
   readonly #changedIn = new Map<Aspect, number>();
   /** The end of the transaction may undo these. */
   readonly #changedInTransaction = new Set<Aspect>();
+  /** The loss of the transaction undoes these, without a ParameterStatus. */
+  readonly #reportedInTransaction = new Set<Aspect>();
   /** RESET ALL undoes these. */
   readonly #assigned = new Set<Aspect>();
 
   /** A ParameterStatus has arrived. */
   reported(name: string): void {
     const aspect = reported.get(name.toLowerCase());
-    if (aspect !== undefined) this.#change(aspect);
+    if (aspect === undefined) return;
+    this.#change(aspect);
+    this.#reportedInTransaction.add(aspect);
   }
 
   /** A statement with this assignment may have run. */
@@ -64,6 +68,10 @@ export class ParseSettings {
     if (this.#newNames.size > 0) {
       if (!isLost) for (const name of this.#newNames) this.customNames.add(name);
       this.#newNames.clear();
+    }
+    if (this.#reportedInTransaction.size > 0) {
+      if (isLost) for (const aspect of this.#reportedInTransaction) this.#change(aspect);
+      this.#reportedInTransaction.clear();
     }
     if (this.#changedInTransaction.size === 0) return;
     for (const aspect of this.#changedInTransaction) this.#change(aspect);

@@ -52,7 +52,7 @@ export async function judge(
   const partial = open[0]?.response ?? [];
   for (const last of possibleEndings(open)) {
     const direct = await openDirect();
-    const differs = await compare(direct, entries, fault === "none");
+    const differs = await compare(direct, entries, fault !== "none");
     const rest = await direct.session.close([...last, { kind: "flush" }]);
     const { rows } = await direct.finish();
     if (differs) return differs;
@@ -78,11 +78,11 @@ function possibleEndings(open: readonly Exchange[]): ClientMessage[][] {
 async function compare(
   direct: Sandbox,
   entries: readonly Entry[],
-  withNotices: boolean,
+  hasFault: boolean,
 ): Promise<Violation | null> {
   const comparable = (response: Response) =>
     response
-      .filter((line) => withNotices || line[0] !== "N")
+      .filter((line) => !hasFault || line[0] !== "N")
       .map((line) => (line.startsWith("D ~") ? "D ~" : line));
   for (const [at, entry] of entries.entries()) {
     if (entry.kind === "migrate") await direct.migrate(entry.change);
@@ -91,7 +91,7 @@ async function compare(
     else {
       const expected = comparable((await direct.session.send(entry.request)).flat());
       const received = comparable(entry.response);
-      if (received.join() !== expected.join())
+      if (received.join() !== expected.join() && !(hasFault && isStaleStatement(received, expected)))
         return {
           code: differenceOf(received, expected),
           because: `entry ${at + 1} directly: ${expected.join(", ")}`,
@@ -99,6 +99,14 @@ async function compare(
     }
   }
   return null;
+}
+
+/** A prepared statement that has become invalid fails at the same message in the next session, but as stale or missing. */
+function isStaleStatement(received: Response, expected: Response): boolean {
+  const isInvalid = (line = "") => line.startsWith("E 42") || line === "E 0A000";
+  return received.every(
+    (line, at) => line === expected[at] || (["E 0A000", "E 26000"].includes(line) && isInvalid(expected[at])),
+  );
 }
 
 function differenceOf(received: Response, expected: Response): Violation["code"] {

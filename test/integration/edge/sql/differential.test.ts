@@ -1,0 +1,25 @@
+/** A short run of the differential test. `npm run bench -- differential` searches longer, and shrinks failures. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { hearLog } from "../../../edge/parts/hear-log.ts";
+import { batchSize, Differential, describeFailure } from "../../../edge/sql/differential/differential.ts";
+import { generateScripts } from "../../../edge/sql/differential/script.ts";
+
+const differential = new Differential();
+hearLog();
+before(() => differential.start());
+after(() => differential[Symbol.asyncDispose]());
+
+// Each of these batches gets wrong results from 0.4.0.
+for (const [seed, fault] of [
+  [6, "none"],
+  [8, "switchover"],
+  [11, "failover"],
+  [4, "two-failovers"],
+] as const)
+  test(`generated sessions get the results of a direct connection or an honest error (fault: ${fault})`, async () => {
+    const results = await differential.run(generateScripts(seed, batchSize), fault);
+    assert.deepEqual(results.filter(({ violation }) => violation !== null).map(describeFailure), []);
+    const unaffected = results.filter(({ outcome }) => outcome === "unaffected").length;
+    assert.ok(batchSize / 4 <= unaffected, `only ${unaffected} sessions were unaffected`);
+  });
