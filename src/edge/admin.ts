@@ -46,7 +46,7 @@ export interface AdminWorld {
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
   countOrder(member: string, outcome: "obeyed" | "refused"): void;
-  /** Why the edge is not ready; empty: it is. */
+  /** Why the edge is not ready; empty if it is ready. */
   whyNotReady(): string;
 }
 
@@ -150,7 +150,7 @@ export class AdminServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // Node leaves out the body of an answer to HEAD.
+    // Node omits the body of a response to HEAD.
     const route = `${request.method === "HEAD" ? "GET" : request.method} ${request.url}`;
     if (route === "GET /metrics") {
       const text = await this.#world.metrics();
@@ -256,7 +256,7 @@ export class AdminServer {
     });
   }
 
-  /** What the gate of a member answers to an order; `T`: the order, checked. */
+  /** Runs a validated order on the member's gate, and maps the result to an HTTP response. */
   async #atGate<T extends { readonly member: string }>(
     order: T,
     act: (gate: GateControl, order: T) => object | Promise<object>,

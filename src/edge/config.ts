@@ -11,7 +11,7 @@ import { ConfigError } from "./config-error.ts";
 import { dnsConfig } from "./dns/dns-config.ts";
 import { certificateConfig } from "./own-certificate.ts";
 
-/** At 64 processes the reports that each sends to the first every second still cost little. */
+/** With 64 workers, the reports that each sends to the main process every second are still cheap. */
 export const processesMax = 64;
 
 const address = z.strictObject({ host: z.string().min(1), port: z.number().int().min(0).max(65535) });
@@ -39,7 +39,7 @@ const certificates = {
     .array(z.strictObject({ certFile: z.string().min(1), keyFile: z.string().min(1) }))
     .readonly()
     .default([]),
-  /** A certificate that the edge orders by itself. */
+  /** A certificate that the edge obtains through ACME. */
   acme: acme.optional(),
   minVersion: z.enum(["TLSv1.2", "TLSv1.3"]).default("TLSv1.2"),
   /** Interval at which the files are checked for changes. SIGHUP checks at once. */
@@ -52,7 +52,7 @@ const without = { path: ["certificates"], message: "there is neither a certifica
 
 const tls = z.strictObject({ listen: address, ...certificates }).refine(hasCertificate, without);
 
-/** TLS for SQL clients, on the addresses of `tcp` and `gates`. Without a certificate it shows that of `processTls`. */
+/** TLS for SQL clients, on the addresses of `tcp` and `gates`. The default certificate is that of `processTls`. */
 const tcpTls = z.strictObject({
   ...certificates,
   /** Whether the addresses of `tcp` refuse clients without TLS. */
@@ -83,14 +83,14 @@ const network = z.string().refine(isNetwork, "neither an address nor a network s
 const edgeConfig = z.strictObject({
   name: z.string().min(1),
   region: z.string().min(1),
-  /** Absent: the host with the name of the region. */
+  /** The host that this edge runs on. Default: the host named after the region. */
   host: z.string().min(1).optional(),
   /** Number of processes that serve clients; `auto`: one per core. */
   processes: z.union([z.literal("auto"), z.number().int().min(1).max(processesMax)]).default(1),
   /** Address for HTTP clients without TLS; null: no such listener. */
   http: address.nullable().default(null),
   admin: address,
-  /** Data store -> address on which its SQL clients connect. `or`: data stores that they get while it has no writer. */
+  /** Data store -> listen address for its SQL clients. `or`: fallback data stores while it has no primary. */
   tcp: z.record(z.string(), address.extend({ or: z.array(z.string()).readonly().optional() })).default({}),
   /** Data store -> address for its SQL clients that only read, and the members that may serve them, the nearest first. */
   tcpReads: z
@@ -132,34 +132,34 @@ const edgeConfig = z.strictObject({
   /** Key id -> Ed25519 public key (SPKI, DER, base64). */
   keys: z.record(z.string(), z.string()),
   adminToken: z.string().min(16).optional(),
-  /** Certificates towards agents and other edges. Absent: an older version wrote this file, and the edge speaks plain text. */
+  /** Certificates for connections with agents and other edges. Files of older versions lack it; the edge then uses plain text. */
   processTls: certificateConfig.optional(),
   /** File with the token, read once at start. White space around the token is ignored. */
   adminTokenFile: z.string().optional(),
-  /** How long a TCP client waits for a writer. Shorter: clients notice a failover; longer: connection pools fill up. */
+  /** How long a TCP client waits for a primary. Shorter: clients notice a failover; longer: connection pools fill up. */
   tcpHoldMaxMs: z.number().positive().default(15_000),
   /** TLS for SQL clients. Without it they connect in plain text. */
   tcpTls: tcpTls.optional(),
-  /** Private key of the account at the authorities of `acme`, PEM. All edges have the same (ACME-1). */
+  /** Private key of the ACME account, in PEM. All edges share it (ACME-1). */
   acmeAccount: z.string().optional(),
   limits: clientLimits.prefault({}),
   /** The TLS listener for HTTP clients. Without it there is only the plain one. */
   tls: tls.optional(),
   http2: http2.prefault({}),
-  /** Most client connections open at once, idle ones included; the edge refuses more. What each costs: docs/reference/edge.md. */
+  /** Maximum open client connections, including idle ones; the edge refuses more. For their cost, see docs/reference/edge.md. */
   connectionsMax: z.number().int().positive().default(20_000),
-  /** Most WebSockets open at once; the edge refuses more. */
+  /** Maximum open WebSockets; the edge refuses more. */
   webSocketsMax: z.number().int().nonnegative().default(10_000),
-  /** Networks of trusted balancers. The edge believes their `Forwarded` and `X-Forwarded-*`, and replaces those of all others. */
+  /** Networks of trusted load balancers. The edge keeps their `Forwarded` and `X-Forwarded-*`, and replaces those of other peers. */
   trustedProxies: z.array(network).default([]),
   /** What the edge does with a request without `traceparent`: pass it on as it is, or begin a trace. */
   traceparent: z.enum(["pass", "begin"]).default("pass"),
-  /** An OpenTelemetry collector, and the share of requests without a trace that it gets. Absent: no spans. */
+  /** An OpenTelemetry collector, and the sampling rate for requests without a trace. Absent: no spans are exported. */
   tracing: z.strictObject({ collector: z.url(), share: z.number().min(0).max(1) }).optional(),
   /** An OpenTelemetry collector that gets what `/metrics` shows. */
   metrics: z.strictObject({ collector: z.url(), everyMs: z.number().min(1000) }).optional(),
   accessLog: accessLog.optional(),
-  /** Form of what the edge says of itself on standard error. Default: `text`. */
+  /** Format of the edge's own log on standard error. Default: `text`. */
   log: z.enum(["text", "json"]).optional(),
   /** Whether the edge serves cached responses while they are fresh, as a shared cache. Needs `staleMaxMs` of the service above 0. */
   cache: z.boolean().default(false),
@@ -175,7 +175,7 @@ const edgeConfig = z.strictObject({
   dns: dnsConfig.optional(),
   /** How long requests in flight may still take when the edge stops. */
   graceMs: z.number().nonnegative().default(5000),
-  /** The same for a drained region: for clients of its edges, and for requests in flight to its services. */
+  /** Grace period in a drained region, for clients of its edges and for requests in flight to its services. */
   drainMs: z.number().positive().default(30_000),
 });
 

@@ -38,19 +38,19 @@ export interface RunningEdge extends ServingAddresses {
   readonly gates: Readonly<Record<string, Address>>;
   /** null: the edge serves no DNS itself, but may update other servers. */
   readonly dns?: Address | null;
-  /** Looks at the configuration file, reloads the certificates and reopens the access log. */
+  /** Rereads the configuration file, reloads the certificates and reopens the access log. */
   reload(): Promise<void>;
-  /** Stops accepting, lets requests in flight finish within `graceMs`, then ends everything. */
+  /** Stops accepting, lets requests in flight finish within `graceMs`, then closes everything. */
   close(): Promise<void>;
 }
 
 /** Time for the last lines of the access log, because the disk may be slow. */
 const logEndsWithinMs = 1000;
-/** Tools that renew certificates do it days before their end. */
+/** Frequent enough, because renewal tools replace a certificate days before it expires. */
 const lookAtCertificateEveryMs = 10_000;
 const metricsEndWithinMs = 500;
 
-/** `file`: where this configuration was read; the edge follows its changes. null: it keeps what it has. */
+/** Starts an edge. `file`: the configuration file to watch for changes; null keeps the initial configuration. */
 export async function startEdge(started: EdgeConfig, file: string | null = null): Promise<RunningEdge> {
   const { adminToken, ...config } = started;
   const metrics = new Metrics();
@@ -127,14 +127,14 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   );
 
   const epochs = new Map<string, number>();
-  /** With the ids of the change of primary, which the logs and spans of agents have too. */
+  /** Logs each change of primary, with the same ids as the agents' logs and spans. */
   const tellWriters = ({ stores }: RoutingTable): void => {
     const topology = config.processTls?.topology;
     for (const [dataStore, { epoch, writer }] of Object.entries(stores)) {
       const before = epochs.get(dataStore) ?? epoch;
       epochs.set(dataStore, epoch);
       if (epoch <= before) continue;
-      // A table has the digest of the topology, and the ids are made of its name.
+      // The ids derive from the topology's name, and the table has only its digest.
       const ids = topology === undefined ? {} : failoverFields(topology, dataStore, epoch, config.region);
       announce({ event: "writer-changed", dataStore, epoch, writer: writer?.member ?? null, ...ids });
     }
@@ -143,7 +143,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     const { table, bytes } = holder;
     if (!table) return;
     tellWriters(table);
-    // Sessions to the old writer end before any request reaches the new one (SAFE-4).
+    // Sessions to the old primary close before any request reaches the new one (SAFE-4).
     for (const gate of gates.byMember.values()) tellGate(gate, table);
     routes.follow(table);
     front.follow(table, bytes);
@@ -269,7 +269,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       ...(names && { dns: await names.listen() }),
       gates: await gates.listen(),
     };
-    // A route whose port is taken must not cost the region its gates. With a file, the edge tries again every second.
+    // A route whose port is in use must not keep the region's gates from starting. With a configuration file, the edge
+    // retries every second.
     for (const trouble of await routes.change(config.tcpRoutes)) complain(trouble);
     live?.start();
     void orders.start();

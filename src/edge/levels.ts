@@ -6,9 +6,9 @@ import { monotonicNow } from "../host/monotonic.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 import type { ServicePlan } from "./upstreams/service-plan.ts";
 
-/** Interval between two looks at the load. Shorter: the edge takes bursts for load; longer: a lost region hurts for longer. */
+/** Interval between load samples. Shorter: the edge mistakes bursts for load; longer: it reacts later to a lost region. */
 const lookEveryMs = 1000;
-/** Weight of the newest look in the mean of the offered load: two looks forget half of it. */
+/** Weight of the newest sample in the moving average of the offered load, for a half-life of two samples. */
 const newest = 0.3;
 
 /** The level of one service and the load that it is derived from. Lives as long as the service is in the table. */
@@ -17,10 +17,10 @@ export class ServiceLevel {
   #route: ServicePlan["route"] | null = null;
   #stand: Stand | null = null;
   #automatic: Automatic = unraised;
-  /** Counted since the last look. */
+  /** Counted since the last sample. */
   #requests = 0;
   #turnedAway = 0;
-  /** Offered requests per second, as a mean over some three seconds. */
+  /** Offered requests per second, averaged over about three seconds. */
   offeredRps = 0;
 
   constructor(plan: ServicePlan) {
@@ -40,7 +40,7 @@ export class ServiceLevel {
     return this.#automatic.level;
   }
 
-  /** Counts only while the service has levels, or all earlier requests would look like the load of the first second with them. */
+  /** Counts a request, but only while the service has levels. Otherwise all earlier requests would fall into the first sample. */
   came(): void {
     if (this.plan.route.levels !== undefined) this.#requests++;
   }
@@ -49,13 +49,13 @@ export class ServiceLevel {
     if (this.plan.route.levels !== undefined) this.#turnedAway++;
   }
 
-  /** `beside`: requests per second that the other processes of the edge are offered. True: the level has changed. */
+  /** Samples the load, and returns whether the level changed. `beside`: requests per second offered to the other workers. */
   look(now: number, tookMs: number, beside = 0): boolean {
     const { route, picker } = this.plan;
     const rps = (this.#requests * 1000) / tookMs;
     this.offeredRps += newest * (rps - this.offeredRps);
     const sight = {
-      // The mean, because a burst within one look is not load, and neither is a load that has just ended.
+      // Use the average, because a single sample may show only a burst, or a load that has just ended.
       offeredRps: this.offeredRps + beside,
       entitledRps: entitledRps(
         route.capacity,

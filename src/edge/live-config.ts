@@ -1,22 +1,21 @@
 /**
- * Follows the configuration file while the edge runs: what can change without a restart does, and the rest is named.
- *
- * - A file that is not valid changes nothing.
+ * Watches the configuration file while the edge runs. Applies the changes that need no restart, and reports the others.
+ * An invalid file changes nothing.
  */
 import { stat } from "node:fs/promises";
 import { type EdgeConfig, readConfig } from "./config.ts";
 import { announce } from "./telemetry/own-log.ts";
 
-/** Taken without a restart. */
+/** Fields that are applied without a restart. */
 const liveFields = ["tcp", "tcpReads", "tcpRoutes", "gates"] as const satisfies readonly (keyof EdgeConfig)[];
 export type LiveFields = Pick<EdgeConfig, (typeof liveFields)[number]>;
 
 const lookEveryMs = 1000;
 
 export interface ConfigView {
-  /** Why the file, or a part of it, is not in effect; empty: it is, but for `needsRestart`. */
+  /** Why the file, or a part of it, is not in effect; empty if everything except `needsRestart` is. */
   readonly problem: string;
-  /** Fields that have changed and count from the next start on. */
+  /** Changed fields that take effect at the next start. */
   readonly needsRestart: readonly string[];
 }
 
@@ -26,14 +25,14 @@ export class LiveConfig {
   readonly #take: (next: LiveFields) => Promise<string>;
   #timer: NodeJS.Timeout | null = null;
   #looking: Promise<void> | null = null;
-  /** Of the file when it was read last. */
+  /** The file's fingerprint when it was last read. */
   #mark = "";
   #live: LiveFields;
-  /** Not all of `#live` could be taken: it is tried again. */
+  /** Whether a part of `#live` could not be applied and must be retried. */
   #isUnfinished = false;
   view: ConfigView = { problem: "", needsRestart: [] };
 
-  /** `started`: what the edge has read at its start. `take` resolves with what could not be changed yet; empty: nothing is left. */
+  /** `started`: the configuration at startup. `take` applies changes, and resolves with an error message, or "" on success. */
   constructor(file: string, started: EdgeConfig, take: (next: LiveFields) => Promise<string>) {
     this.#file = file;
     this.#started = started;
@@ -58,7 +57,7 @@ export class LiveConfig {
   }
 
   async #look(): Promise<void> {
-    // A disk that hangs stops no request: the file is read only when this has answered.
+    // The synchronous read follows only after this asynchronous stat, so that a hung disk blocks no request.
     const mark = await markOf(this.#file);
     if (this.#timer === null) return;
     const isNew = mark !== "" && mark !== this.#mark;
@@ -75,7 +74,7 @@ export class LiveConfig {
     try {
       next = readConfig(this.#file);
     } catch (error) {
-      // The reason may lie in another file, such as that of the token: the next look reads again.
+      // The cause may be in another file, such as the token file, so the next poll reads the configuration again.
       this.#mark = "";
       this.#isUnfinished = false;
       return this.#tell({ ...this.view, problem: `${(error as Error).message}; the edge goes on as it is` });
@@ -100,7 +99,7 @@ export class LiveConfig {
   }
 }
 
-/** Another one after each change; empty: it cannot be looked at. */
+/** A fingerprint that changes with the file; empty if stat fails. */
 async function markOf(file: string): Promise<string> {
   try {
     const { ino, size, mtimeMs } = await stat(file);

@@ -1,4 +1,4 @@
-/** `node src/edge/main.ts --config FILE.json`: runs one edge. It prints its addresses and stops in order on SIGTERM. */
+/** `node src/edge/main.ts --config FILE.json`: runs one edge. It prints its addresses and shuts down gracefully on SIGTERM. */
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../core/model/version.ts";
@@ -13,7 +13,7 @@ import { tooFewFiles } from "./open-files.ts";
 import { setUpCollector } from "./processes/gc-flags.ts";
 import { announce, complain, exitAfterLog, setUpLog } from "./telemetry/own-log.ts";
 
-/** Before PostgreSQL beside it, whose sessions would have an edge wait for each of them; behind agents and fencers. */
+/** Nice value: ahead of a local PostgreSQL, whose sessions would each delay the edge, but behind agents and fencers. */
 const besideMember = -5;
 
 async function start(): Promise<RunningEdge> {

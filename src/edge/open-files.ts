@@ -1,10 +1,10 @@
-/** Warns of a limit of open files that is reached before the edge's own limits: then the kernel refuses clients, and no log says why. */
+/** Warns if the open file limit is below the edge's own limits, because the kernel then refuses clients without a log entry. */
 import { readFileSync } from "node:fs";
 
-/** The connection of a client, and the one to its service. */
+/** File descriptors per client: its own connection, and the one to its service. */
 const perClient = 2;
 
-/** `limits`: /proc/self/limits. Empty: there is room, or the system tells no limit. */
+/** Returns a warning, or "" if the limit is sufficient or unknown. `limits`: the content of /proc/self/limits. */
 export function tooFewFiles(connectionsMax: number, limits = limitsHere()): string {
   const files = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   if (perClient * connectionsMax <= files) return "";

@@ -1,10 +1,11 @@
 /**
- * The certificate of this edge, and whose orders it takes over TLS. Its key never leaves it: an agent signs the public half.
- *
- * - A notice counts only with the signature of an accepted key, and if no later change of the shared secrets is known:
- *     hosts may have wrong clocks.
- * - OWN-CERTIFICATE-2. It takes effect at once, and is on disk as soon as that is possible: a full disk keeps no revoked process in.
- * - A key whose certificate was revoked gets no other one: the edge makes a new key.
+ * Manages this edge's certificate, and authorizes admin requests over TLS. The private key never leaves the edge: an agent
+ * signs the public key.
+ * - A certificate update needs the signature of a trusted key, and must not predate the last known change of the shared
+ *   secrets. Updates are ordered by that change's number, because hosts may have wrong clocks.
+ * - OWN-CERTIFICATE-2. An update takes effect at once and is saved as soon as possible, so that a full disk cannot delay a
+ *   revocation.
+ * - A key whose certificate was revoked is never certified again: the edge generates a new key.
  */
 
 import { createPublicKey, generateKeyPairSync } from "node:crypto";
@@ -28,11 +29,11 @@ import { announce } from "./telemetry/own-log.ts";
 
 const file = "certificate.json";
 
-/** PEM texts. */
+/** The leaf with its key, the CA certificates and the revocation lists, in PEM. */
 const shown = z.object({ leaf: z.string(), authorities: z.string(), revoked: z.string() });
 const kept = shown.extend({ number: z.number().default(0), isRequired: z.boolean() });
 const notice = z.object({
-  /** Of the last change of the shared secrets that the agent has. */
+  /** The number of the last change of the shared secrets that the agent knows. */
   number: z.int().nonnegative(),
   certificate: z.string(),
   authorities: z.string(),
@@ -40,14 +41,14 @@ const notice = z.object({
   isRequired: z.boolean(),
 });
 
-/** In the edge's configuration. */
+/** The `processTls` section of the edge's configuration. */
 export const certificateConfig = z.strictObject({
   topology: z.string(),
-  /** Regions whose agents order this edge. */
+  /** Regions whose agents may control this edge. */
   agents: z.array(z.string()),
-  /** What it begins with; absent: its agent brings it a certificate. */
+  /** The initial certificate. If absent, the edge's agent delivers one. */
   first: shown.optional(),
-  /** Paths of the same three, which people or their own tools replace. Absent: the agent brings the next one. */
+  /** Paths of the three PEM files, if operators or their tools renew them. If absent, the agent renews the certificate. */
   files: shown.optional(),
 });
 type CertificateConfig = z.infer<typeof certificateConfig>;
@@ -59,12 +60,12 @@ export class OwnCertificate {
   #key = "";
   #number = 0;
   #offered = "";
-  /** What is not on disk yet; null: all is. */
+  /** The update that is not on disk yet, or null. */
   #unsaved: z.infer<typeof kept> | null = null;
-  /** One after another: an older one never takes the place of a newer one. */
+  /** Serializes writes, so that an older update never overwrites a newer one. */
   #saving: Promise<void> = Promise.resolve();
   #diskTrouble = "";
-  /** The texts of `files` as they were read last, and why they were refused. */
+  /** The last contents read from `files`, and why they were rejected. */
   #read = "";
   #trouble = "";
 
@@ -78,7 +79,7 @@ export class OwnCertificate {
     if (config === null) return own;
     const bytes = await readIfThere(join(folder, file));
     const found = bytes && kept.safeParse(jsonIfAny(textOf(bytes))).data;
-    // That of the configuration is newer where the edge was away for long.
+    // The configured certificate is newer than the stored one if the edge was down for a long time.
     const isKeptBest = found && (!config.first || endOf(config.first) <= endOf(found));
     const texts = isKeptBest ? found : config.first;
     if (texts) own.#use(texts, found?.isRequired ?? false);
@@ -87,7 +88,7 @@ export class OwnCertificate {
     return own;
   }
 
-  /** What an agent needs to know to bring the next certificate. */
+  /** The data that an agent needs to issue the next certificate. */
   get view(): object {
     const { credentials, isRequired } = this.live;
     if (this.#key === "") this.#key = makeKey();
@@ -102,8 +103,8 @@ export class OwnCertificate {
   }
 
   /**
-   * Takes what people have put into `files` since, and writes what the disk did not take. Never rejects: what is in use stays so while a file
-   * is unusable.
+   * Loads changes to `files`, and retries a failed save. Never rejects: the current certificate stays in use while a file is
+   * unusable.
    */
   async look(): Promise<void> {
     await this.#save();
@@ -119,7 +120,7 @@ export class OwnCertificate {
       };
       const read = JSON.stringify(texts);
       if (read === this.#read) return;
-      // At the start they are in the configuration too, and may be older than what an agent has brought.
+      // Skip the first read: the configuration has the same contents, which may be older than what an agent has delivered.
       if (this.#read !== "") this.#use(texts, this.live.isRequired);
       this.#read = read;
       this.#trouble = "";
@@ -131,7 +132,7 @@ export class OwnCertificate {
     }
   }
 
-  /** Why the notice was refused; empty: it is in effect. */
+  /** Applies a signed certificate update. Resolves with the reason for a refusal, or "" once it is in effect. */
   async take({ trust: text, keyId, signature }: SignedTrust, keys: PublicKeys): Promise<string> {
     if (this.#config === null) return "this edge was configured by an older version: start it again";
     const invalid = verifyText(text, keyId, signature, keys);
@@ -146,7 +147,7 @@ export class OwnCertificate {
       this.#key = makeKey();
       return "its key was revoked, and it has another one now";
     }
-    // Without one it keeps its own, which people have made.
+    // If the update has no certificate, the edge keeps the one that the operator provided.
     const kept = told.certificate === "" ? credentials?.texts.leaf : undefined;
     const texts = { leaf: kept ?? this.#key + told.certificate, authorities, revoked };
     try {
@@ -161,7 +162,7 @@ export class OwnCertificate {
     return "";
   }
 
-  /** Listeners run in other processes too, and reload their files. */
+  /** Writes the key and certificate to a file, because listeners also run in other processes and reload them from there. */
   async #offerToListeners(): Promise<void> {
     const { texts } = this.live.credentials ?? {};
     const pair = texts && `${texts.leaf}\n${texts.authorities}`;
@@ -171,7 +172,7 @@ export class OwnCertificate {
       await replaceFileLater(ownPairFile(this.#folder), pair);
       this.#offered = pair;
     } catch {
-      // The next look tries again. A disk that takes nothing is reported with the certificate itself.
+      // The next poll retries. `#write` already reports a failing disk.
     }
   }
 
@@ -197,7 +198,7 @@ export class OwnCertificate {
     this.#diskTrouble = trouble;
   }
 
-  /** Why this request is not answered, whatever its token; empty: it is. */
+  /** Why the request is refused regardless of its token; empty if it is allowed. */
   whyRefused({ socket, method }: IncomingMessage): string {
     const { credentials } = this.live;
     if (credentials === null || this.#config === null) return "";

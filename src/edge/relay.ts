@@ -22,7 +22,7 @@ import { whyNot } from "../host/trust/peer.ts";
 import { askerOf } from "../host/trust/serve-both.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
-/** Shorter than the client of the relay waits, so that it can tell a silent instance from a silent edge. */
+/** Connect timeout. It is shorter than the relay client's, which can thus distinguish a silent instance from a silent edge. */
 const withinMs: SpanMs = 1000;
 
 export class Relay {
@@ -33,7 +33,7 @@ export class Relay {
   readonly #tunnels = new Set<Socket>();
   #table: RoutingTable | null = null;
   #destinations: ReadonlyMap<string, Destination> | null = null;
-  /** By path. */
+  /** This region's private endpoints, by URL path. */
   #groups = new Map<string, Target>();
   /** `host:port` of all instances; null: it must be computed again. */
   #allowed: ReadonlySet<string> | null = null;
