@@ -1,4 +1,4 @@
-/** Fits a cached response to a request: whole, as a byte range, or as a 304. */
+/** Adapts a cached response to a request: in full, as a byte range, or as a 304. */
 import { parseHttpDate } from "../../core/traffic/freshness.ts";
 import { valuesOf, without } from "../clients/fields.ts";
 
@@ -9,7 +9,7 @@ export interface KeptAnswer {
   readonly region: string;
 }
 
-/** Header fields of a client that has a copy of its own, or wants only a part. */
+/** The header fields of conditional and range requests. */
 const conditional = ["if-none-match", "if-modified-since", "if-match", "if-unmodified-since", "range"];
 /** RFC 9111 section 3.2 and RFC 9110 section 8: these fields describe the cached body, so a 304 does not update them. */
 const ofTheBody = ["content-length", "content-encoding", "content-range", "content-md5", "etag"];
@@ -40,7 +40,7 @@ export function updateFields(kept: readonly string[], news: readonly string[]): 
   return [...without(kept, ...names), ...told];
 }
 
-/** null: the service has to answer this request itself. */
+/** Returns null if the request must go to the service. */
 export function fitToRequest(
   answer: KeptAnswer,
   request: readonly string[],
@@ -78,7 +78,7 @@ function weak(tag: string): string {
   return tag.startsWith("W/") ? tag.slice(2) : tag;
 }
 
-/** Serves a single byte range. For anything else it returns null, and the service answers. */
+/** Serves a single byte range. For anything else it returns null, and the request goes to the service. */
 function partOf(answer: KeptAnswer, range: string, request: readonly string[]): KeptAnswer | null {
   const match = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(range);
   const { body } = answer;

@@ -1,9 +1,9 @@
 /**
- * The cache of responses. The edge serves old ones when no service answers (TABLE-5: stale content is better than an error), and
- * fresh ones to save a request, if `cache` is on.
+ * The response cache. The edge serves stale responses when no service responds (TABLE-5: stale content is better than an
+ * error), and fresh ones to save a request, if `cache` is on.
  *
- * The cache is limited in bytes and drops the least recently used entry first. The core decides what may be stored and served
- * (`core/traffic/stale`, `core/traffic/freshness`).
+ * The cache is limited in bytes and evicts the least recently used entry first. The core decides what may be stored and
+ * served (`core/traffic/stale`, `core/traffic/freshness`).
  */
 import { type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshness.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
@@ -20,13 +20,13 @@ import { fitToRequest, isConditional, type KeptAnswer, updateFields, validatorsO
 
 /** 64 MiB: a thousand responses of the largest size that arrives in one piece. */
 export const staleBytesMax = 64 * 1024 * 1024;
-/** Memory of one entry without its texts: the map, objects and the like. */
+/** Memory overhead of one entry beyond its strings, such as its map slot and objects. */
 const entryBytes = 512;
 /** Responses per path that vary by request headers. A response with more variants varies by too many values to be worth caching. */
 const variantsMax = 16;
-/** Slots for change numbers. Two keys may share one; the cost is that one response is not stored once. */
+/** Hash slots for invalidation numbers. A collision only causes one response not to be stored. */
 const changePlaces = 16_384;
-/** Responses that replace no cached one: parts, failed conditions, and 304. */
+/** Statuses that never replace a cached response: range responses, failed preconditions, and 304. */
 const partialStatuses: ReadonlySet<number> = new Set([206, 304, 412, 416]);
 
 /** RFC 9111 section 3.5: directives that let a shared cache store the response to a request with `Authorization`. */
@@ -55,7 +55,7 @@ export interface AskedFor {
   readonly method: string;
   readonly path: string;
   readonly headers: readonly string[];
-  /** `changes` of the store before the request was sent. */
+  /** The cache's invalidation count (`changes`) before the request was sent. */
   readonly since: number;
 }
 
@@ -83,12 +83,12 @@ export interface Conditions {
 
 export class StaleStore {
   readonly #edge: string;
-  /** Whether the cache also answers while the service is healthy. */
+  /** Whether the cache also serves responses while the service is healthy. */
   readonly #reuses: boolean;
   readonly #bytesMax: number;
   readonly #kept = new Map<string, readonly Kept[]>();
   readonly #refreshing = new Set<Kept>();
-  /** Number of the last change, at the index that the hash of the key gives. */
+  /** The number of the last invalidation, indexed by the hash of the key. */
   readonly #changedAt = new Float64Array(changePlaces);
   #changes = 0;
   #bytes = 0;
@@ -105,7 +105,7 @@ export class StaleStore {
     return this.#bytes;
   }
 
-  /** Number of changes so far. */
+  /** The number of invalidations so far. */
   get changes(): number {
     return this.#changes;
   }
@@ -190,7 +190,7 @@ export class StaleStore {
         refresh: refreshes ? { kept, conditions } : null,
       };
     }
-    // The service answers conditional and partial requests itself.
+    // Conditional and range requests go to the service unchanged.
     if (conditions.length === 0 || asked.method !== "GET" || isConditional(asked.headers)) return null;
     return { kind: "validate", region: kept.region, kept, conditions };
   }
