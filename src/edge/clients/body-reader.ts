@@ -6,13 +6,13 @@ import { kept } from "./slab.ts";
 export class BodyReader {
   #chunked: ChunkedReader | null = null;
   #contentLength = 0;
-  /** Bytes of the body that are read. */
+  /** Bytes of the body read so far. */
   bytes = 0;
   isAtEnd = true;
   /** Bytes of the last piece that came after the end of the body. */
   surplusBytes = 0;
 
-  /** Expects the body of another request, which has one. */
+  /** Resets the reader for the next request, which must have a body. */
   begin({ chunked, contentLength }: RequestHead): void {
     this.#chunked = chunked ? new ChunkedReader() : null;
     this.#contentLength = contentLength ?? 0;
@@ -21,8 +21,7 @@ export class BodyReader {
   }
 
   /**
-   * Returns the part of the body in `piece`. null: the body is not well chunked.
-   *
+   * Returns the body bytes in `piece`, or null if the chunked encoding is invalid.
    * The chunks are copied into one buffer, because chunks of one byte would take a hundred times their size.
    */
   take(piece: Buffer): Buffer | null {

@@ -35,7 +35,7 @@ export class CallBody {
     source.on("data", (bytes: Buffer) => this.#take(bytes));
   }
 
-  /** The client has half-closed its stream. A reset is no such end. */
+  /** Called when the client half-closes its stream, but not when it resets it. */
   complete(): void {
     this.completeAt = monotonicNow();
     this.#sink?.end();
@@ -59,7 +59,7 @@ export class CallBody {
     if (this.#sink === sink) this.#sink = null;
   }
 
-  /** No other try will follow. */
+  /** Frees the buffered messages once no further try can follow. */
   release(): void {
     this.isReplayable = false;
     this.#pieces = [];

@@ -19,7 +19,7 @@ import { announce, complain } from "../telemetry/own-log.ts";
 export const ownPairFile = (stateDir: string) => join(stateDir, "own.pem");
 
 export interface CertificateFiles {
-  /** PEM: the certificate and its intermediate authorities, in any order. */
+  /** PEM: the certificate and its intermediate CAs, in any order. */
   readonly certFile: string;
   /** PEM, without a passphrase. */
   readonly keyFile: string;
@@ -28,7 +28,7 @@ export interface CertificateFiles {
 export interface CertificateOptions {
   /** The first is the default for clients that send no server name, or one that no certificate has. */
   readonly certificates: readonly CertificateFiles[];
-  /** A file with certificate and key that the edge orders by itself, and that may not be there yet. */
+  /** The file with the certificate and key obtained through ACME. It may not exist yet. */
   readonly ordered?: string | undefined;
   readonly minVersion: SecureVersion;
   readonly reloadEveryMs: number;
@@ -40,7 +40,7 @@ interface Shown extends Pick<CertificatePair, "cert" | "key" | "certificate" | "
 }
 
 const namesKeptMax = 1000;
-/** Most server names without a certificate to report, once each. Limited, because clients can send any name. */
+/** Maximum number of unknown server names to log, once each. Limited, because clients can send any name. */
 const namesToldMax = 20;
 const code = "HOLDFAST_EDGE_CERTIFICATE";
 
@@ -48,7 +48,7 @@ export class Certificates {
   readonly #options: CertificateOptions;
   readonly #metrics: Metrics;
   readonly #files: readonly CertificateFiles[];
-  /** null: the edge has ordered it, and does not have it yet. */
+  /** The loaded certificates; null for an ACME certificate that has not been issued yet. */
   readonly #shown: (Shown | null)[];
   /** Digest of the files that could not be used; empty: the certificate on disk is in use. */
   readonly #refused: string[];
@@ -69,7 +69,7 @@ export class Certificates {
         tellDoubts(certFile, shown);
         return shown;
       } catch (error) {
-        // The edge orders another one, and meanwhile serves clients without TLS.
+        // The edge orders a new ACME certificate, and keeps serving plain-text clients meanwhile.
         if (certFile === ordered) return null;
         throw new ConfigError(`cannot use ${certFile} with ${keyFile}: ${reasonOf(error)}`, {
           cause: error,
@@ -110,7 +110,7 @@ export class Certificates {
   /** Reads the files again. Does nothing if their bytes are the same. */
   async reload(): Promise<void> {
     const changed = await Promise.all(this.#files.map((files, at) => this.#look(files, at)));
-    // Also without a change: one may have expired.
+    // Clear the cache even without a change, because a certificate may have expired.
     this.#byName.clear();
     if (changed.includes(true)) this.onChange();
   }
@@ -170,7 +170,7 @@ export class Certificates {
     }
   }
 
-  /** Reports a server name without a certificate, because its clients get another one's and refuse it. */
+  /** Logs a server name without a certificate, because its clients get the default certificate and reject it. */
   #tellUnknown(name: string): void {
     if (name === "" || this.#told.has(name) || this.#told.size >= namesToldMax) return;
     this.#told.add(name);
@@ -205,19 +205,22 @@ function take(cert: Buffer, key: Buffer, minVersion: SecureVersion): Shown {
   return { ...pair, digest: digestOf(cert, key), context };
 }
 
-/** Reports doubts about a certificate and uses it all the same, because some clients accept it. */
+/** Logs warnings about a certificate. The edge still uses it, because some clients accept it. */
 function tellDoubts(certFile: string, { doubts }: Shown): void {
   for (const { message, hint } of doubts(Date.now())) complain(`${code}: ${certFile}: ${message}; ${hint}`);
 }
 
-/** The gravest counts most. Node shows one certificate for a name, whatever the client offers, and every client takes RSA. */
+/**
+ * Ranks a certificate for a name; lower is better, and the worst drawback weighs most. RSA is preferred because Node presents
+ * one certificate per name, whatever the client offers, and every client supports RSA.
+ */
 function drawbacksOf(shown: Shown, name: string): number {
   const isWildcard = shown.certificate.checkHost(name, { wildcards: false }) === undefined;
   const isRsa = shown.certificate.publicKey.asymmetricKeyType === "rsa";
   return (isValid(shown) ? 0 : 4) + (isWildcard ? 2 : 0) + (isRsa ? 0 : 1);
 }
 
-/** Renewal tools run as root, and let nobody else read a key. */
+/** Adds a hint to EACCES, because renewal tools run as root and make keys unreadable to other users. */
 function reasonOf(error: unknown): string {
   const { code, message, path } = error as NodeJS.ErrnoException;
   return code === "EACCES"

@@ -75,7 +75,7 @@ export class ClientConnection implements Responder {
   #unsent = "";
   #head: RequestHead | null = null;
   #chunks: Buffer[] = [];
-  /** Made for the first request with a body, because most connections have none. */
+  /** Created for the first request with a body, because most connections have none. */
   #body: BodyReader | null = null;
   #stream: PassThrough | null = null;
   #isReadToEnd = true;
@@ -84,7 +84,7 @@ export class ClientConnection implements Responder {
   #hasBegun = false;
   /** How the client recognizes the end of a streamed response. */
   #endsBy: "length" | "last-chunk" | "closing" = "length";
-  /** As the response header says. */
+  /** Whether the response headers announced a persistent connection. */
   #keepsAlive = false;
   #isLingering = false;
   #lingersUntil = 0;
@@ -115,7 +115,7 @@ export class ClientConnection implements Responder {
     return socket;
   }
 
-  /** So that HTTP/1.1 costs no more on a listener that takes HTTP/2 too. */
+  /** Switches to the shared read buffer, so that HTTP/1.1 costs no more on a listener that also accepts HTTP/2. */
   #takeSlab(): void {
     this.#awaitsSlab = false;
     const accepted = this.#socket;
@@ -153,7 +153,7 @@ export class ClientConnection implements Responder {
     if (this.#phase === "head" && this.#unread !== null)
       this.#refuse(408, `its head was not complete within ${headWithinMs} ms`);
     else if (this.#phase !== "body" && (this.#phase !== "stream" || this.#hasBegun)) this.destroy();
-    // The service does not read, so the client cannot go on.
+    // The service is applying backpressure, so the stall is not the client's fault.
     else if (this.#stream?.writableNeedDrain) this.#bodyMoves();
     else {
       const gone = this.onGone;
@@ -238,7 +238,7 @@ export class ClientConnection implements Responder {
     else if (this.#unread !== null) this.#readBody();
   }
 
-  /** A balancer may name the client first. False: there is more to come. */
+  /** Reads a load balancer's optional PROXY protocol header. Returns false if more bytes are needed. */
   #readOpening(): boolean {
     const all = this.#unread as Buffer;
     const opening = readOpening(all);
@@ -300,7 +300,7 @@ export class ClientConnection implements Responder {
     stream.end();
     this.#stream = null;
     this.#phase = "answer";
-    // The deadline of the body is over, but not that of a client that does not read.
+    // The body timeout no longer applies, but the timeout for a client that does not read still does.
     if (!this.#socket.writableNeedDrain)
       this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.quietForMs);
     this.#socket.resume();
@@ -455,7 +455,7 @@ export class ClientConnection implements Responder {
     const { takenWithinMs, idleForMs } = this.#owner.limits;
     // A client that does not know yet that the edge is stopping may send one more request, and learns it from the response.
     const waitMs = this.#owner.isEnding ? lingerMs : idleForMs;
-    // TLS has written nothing yet here, so the longer of the two counts.
+    // With TLS the response is always still buffered at this point, so the longer timeout applies.
     const toTakeMs = this.#socket.writableLength > 0 ? takenWithinMs : 0;
     this.deadline = this.#owner.roughNow + Math.max(toTakeMs, waitMs);
     // In a later turn of the event loop, so that many pipelined requests do not deepen the stack.
@@ -470,7 +470,7 @@ export class ClientConnection implements Responder {
     this.#readHead();
   }
 
-  /** CLIENT-2. Half-closes and reads on for a moment, because a reset could take the response away from the client. */
+  /** CLIENT-2. Lingering close: half-closes and keeps reading briefly, because a reset could make the client lose the response. */
   #linger(): void {
     this.#isLingering = true;
     this.#lingersUntil = this.#owner.roughNow + lingerMaxMs;

@@ -1,8 +1,8 @@
-/** How much and for how long a client may occupy the edge, over HTTP/1.1 and HTTP/2 alike. */
+/** Size limits and timeouts for clients, for both HTTP/1.1 and HTTP/2. */
 
-/** As nginx takes. Cookies of a whole domain and tokens with many roles reach 20 KB. */
+/** The same limit as nginx. Cookies of a whole domain and tokens with many roles reach 20 KB. */
 export const headMaxBytes = 32 * 1024;
-/** Node's servers pass over all fields behind the first 2000, and those that the edge adds come last. */
+/** Node's servers ignore all fields after the first 2000, and those that the edge adds come last. */
 export const fieldsMax = 1900;
 /** Bodies up to this size are buffered, so that they can be sent again. Memory must hold this for every held request. */
 export const bodyWholeUpToBytes = 1024 * 1024;
@@ -11,7 +11,7 @@ export const bodyWholeUpToBytes = 1024 * 1024;
 export interface ClientLimits {
   /** From the first byte of a head, or from the start of the connection, to the end of the head. */
   readonly headWithinMs: number;
-  /** Between two pieces of a body. An upload may take as long as it likes while it goes on. */
+  /** Between two reads of a request body. An upload has no total time limit while it makes progress. */
   readonly bodyWithinMs: number;
   /** Between requests. Longer than the usual 60 s of balancers, so that the client closes first. */
   readonly idleForMs: number;

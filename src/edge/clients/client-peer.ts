@@ -56,7 +56,7 @@ export function isNetwork(text: string): boolean {
   return prefix === undefined || (/^\d{1,3}$/.test(prefix) && Number(prefix) <= bits);
 }
 
-/** The address of this edge that the client has connected to, as a Host field has it. */
+/** The local address that the client connected to, formatted for a Host header. */
 export function localEndOf({ localAddress = "localhost", localPort = 80 }: Socket): string {
   const address = plain(localAddress);
   return `${address.includes(":") ? `[${address}]` : address}:${localPort}`;

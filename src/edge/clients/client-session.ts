@@ -1,13 +1,13 @@
 /**
- * One client's HTTP/2 connection. `node:http2` (nghttp2) handles the frames, and the edge the requests.
+ * One client's HTTP/2 connection. `node:http2` (nghttp2) handles the frames, and the edge handles the requests.
  *
- * What a client could send without end, and what limits it:
- * - heads: `maxHeaderListPairs` and `maxHeaderListSize`, 32 KiB as with HTTP/1.1;
- * - CONTINUATION frames (CVE-2024-27316): nghttp2 takes eight a head (`NGHTTP2_DEFAULT_MAX_CONTINUATIONS`), and Node ends
- *   the session when a head outgrows `maxHeaderListPairs` or the session's memory (CVE-2024-27983);
- * - streams opened and reset (CVE-2023-44487): `streamResetBurst` and `streamResetRate`, beyond which nghttp2 says GOAWAY;
- * - SETTINGS: 32 entries a frame (`maxSettings`), and acknowledgements that nobody reads (1000, nghttp2's outbound queue);
- * - PING: the same queue; frames that make no sense: `maxSessionInvalidFrames`;
+ * Limits against resource exhaustion by a client:
+ * - headers: `maxHeaderListPairs` and `maxHeaderListSize`, 32 KiB as with HTTP/1.1;
+ * - CONTINUATION frames (CVE-2024-27316): nghttp2 accepts eight per header block (`NGHTTP2_DEFAULT_MAX_CONTINUATIONS`), and
+ *   Node closes the session when a block exceeds `maxHeaderListPairs` or the session's memory (CVE-2024-27983);
+ * - rapid reset (CVE-2023-44487): `streamResetBurst` and `streamResetRate`, beyond which nghttp2 sends GOAWAY;
+ * - SETTINGS: 32 entries per frame (`maxSettings`), and 1000 unread acknowledgements (nghttp2's outbound queue);
+ * - PING: the same queue; invalid frames: `maxSessionInvalidFrames`;
  * - memory: `maxSessionMemory`, beyond which new streams are refused, and the budget for bodies below;
  * - time: CLIENT-3 of `client-connection.ts`, for the session and for each stream.
  */
@@ -26,7 +26,7 @@ import type { RequestHead } from "./request-head.ts";
 import type { RequestHandler, Responder } from "./responder.ts";
 
 export interface Http2Limits {
-  /** More: a client gets more done on one connection; fewer: it can occupy less. */
+  /** Maximum concurrent streams. Higher: more throughput per connection; lower: one client can tie up fewer resources. */
   readonly streamsMax: number;
   /** Streams that a client may reset at once, and then per second. Browsers that leave a page reset dozens. */
   readonly resetBurst: number;
@@ -45,8 +45,8 @@ const pseudoFields = 4;
 /** Buffered bodies per connection. Further ones are streamed, and can be sent only once. */
 const bodiesMaxBytes = 4 * 1024 * 1024;
 /**
- * Bytes that a client may send ahead: on one stream, which makes 20 MB/s at a round trip of 50 ms, and on all together, so that an upload
- * that its service does not read leaves room for others. Less: slow uploads over long links; more: memory.
+ * Flow-control windows. The stream window allows 20 MB/s at a round trip of 50 ms. The connection window is larger, so that
+ * one stalled upload does not block the others. Smaller: slow uploads over long links; larger: more memory.
  */
 const streamWindowBytes = 1024 * 1024;
 const windowBytes = 4 * streamWindowBytes;

@@ -41,7 +41,7 @@ export class ClientStream implements Responder {
     stream.on("drain", () => this.#drained()).on("close", () => this.#closed());
   }
 
-  /** `fields`: names and values in turn, pseudo-header fields included. */
+  /** `fields`: alternating names and values, including pseudo-header fields. */
   read(fields: readonly string[], hasBody: boolean): void {
     const text = headTextOf(fields);
     const head = typeof text === "string" ? parseRequestHead(text, this.peer, "2.0") : text;
@@ -54,7 +54,7 @@ export class ClientStream implements Responder {
     else this.#readBody(head);
   }
 
-  /** With an error, because `close` would first end the response as if it were complete. */
+  /** Resets the stream with an error, because `close` would first end the response as if it were complete. */
   destroy(): void {
     this.#stream.destroy(new Error("not brought to its end"));
   }
@@ -62,7 +62,7 @@ export class ClientStream implements Responder {
   expire(): void {
     const isComplete = this.#stream.readableEnded || this.#stream.headersSent;
     if (isComplete || this.#isCut || this.call !== null) this.destroy();
-    // The service does not read, so the client cannot go on.
+    // The service is applying backpressure, so the stall is not the client's fault.
     else if (this.#body?.writableNeedDrain) this.#bodyMoves();
     else {
       const gone = this.onGone;
@@ -142,7 +142,7 @@ export class ClientStream implements Responder {
       return;
     }
     body.end();
-    // The deadline of the body is over, but not that of a client that does not read.
+    // The body timeout no longer applies, but the timeout for a client that does not read still does.
     if (this.#isAnswering && !this.#stream.writableNeedDrain) this.#quiet();
   }
 
@@ -179,7 +179,7 @@ export class ClientStream implements Responder {
     this.#stream.once("wantTrailers", () => this.#sendTrailers());
   }
 
-  /** Without any, Node ends the stream with an empty DATA frame. */
+  /** If there are no trailers, Node ends the stream with an empty DATA frame. */
   #sendTrailers(): void {
     const stream = this.#stream;
     try {

@@ -1,4 +1,4 @@
-/** Header fields as the edge stores them: names and values in turn. */
+/** Functions on header fields, which the edge stores as a flat array of alternating names and values. */
 import { STATUS_CODES } from "../../host/network/http.ts";
 
 /** The status line and the fields of an HTTP/1.1 head, without the empty line. */

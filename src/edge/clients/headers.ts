@@ -1,7 +1,7 @@
 /** The rules for header fields that pass through the edge: which it strips, adds and refuses (RFC 9110 section 7.6). */
 import { copied } from "./fields.ts";
 
-/** Fields for this hop only, and fields that the edge sets itself. It never trusts `x-holdfast-*` from clients. */
+/** Hop-by-hop fields, and fields that the edge sets itself. It never trusts `x-holdfast-*` from clients. */
 const stripped: ReadonlySet<string> = new Set([
   "proxy-connection",
   "proxy-authenticate",
@@ -66,7 +66,7 @@ function isDisguised(lower: string): boolean {
 /** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
 const known = new Map<string, Kind>();
 
-/** null: the name is no token. */
+/** Classifies a field name; null if it is not a valid token. */
 export function kindOf(name: string): Kind | null {
   const found = known.get(name);
   if (found !== undefined) return found;

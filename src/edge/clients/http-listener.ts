@@ -1,4 +1,4 @@
-/** The listeners for HTTP clients, plain and over TLS: they accept connections, limit their number and time, and close them in order. */
+/** The plain and TLS listeners for HTTP clients. They accept connections, enforce limits and timeouts, and shut down gracefully. */
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { Readable } from "node:stream";
@@ -40,7 +40,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
   readonly #handler: RequestHandler;
   readonly #connections = new Set<ClientConnection>();
   readonly #sessions = new Set<ClientSession>();
-  /** The clients of connections below TLS that balancers have named. */
+  /** Client addresses from PROXY protocol headers, by the TCP socket underneath TLS. */
   readonly #named = new WeakMap<Socket, string>();
   readonly #sweeper: NodeJS.Timeout;
   readonly #options: ListenerOptions;
@@ -50,7 +50,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
   #isRefusing = false;
   #hardEnd: NodeJS.Timeout | null = null;
   readonly limits: ClientLimits;
-  /** Clients of such a service speak HTTP/2 without TLS too, whatever `http2.cleartext` says. */
+  /** If any service uses HTTP/2, the plain listener accepts HTTP/2 regardless of `http2.cleartext`. */
   hasHttp2Service = false;
   readonly networks: TrustedNetworks;
   roughNow = monotonicNow();
@@ -144,7 +144,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
     }
   }
 
-  /** A balancer that passes on TLS names the client before the handshake. */
+  /** Reads the PROXY protocol header that a load balancer in TLS passthrough mode sends before the handshake. */
   #hearBalancers(server: TlsServer): void {
     const [shakeHands] = server.listeners("connection") as [(this: TlsServer, socket: Socket) => void];
     server.off("connection", shakeHands).on("connection", (socket: Socket) => {
@@ -176,22 +176,22 @@ export class HttpListener implements RequestOwner, SessionOwner {
     this.#sessions.add(new ClientSession(socket, peer, this));
   }
 
-  /** `state`: what the routing table says of the edge's own region. */
+  /** `state`: the state of the edge's own region in the routing table. */
   follow(state: RegionState | undefined, hardEndMs: number): void {
     if (state === "draining" || state === "drained") this.#drain(hardEndMs);
     else if (!this.#isRefusing) this.#stay();
   }
 
   /**
-   * Moves clients to another edge: each open connection closes with its next response, or at the hard end. New connections are
-   * served as usual, because resolvers keep names for longer than they should.
+   * Moves clients to another edge: each open connection closes with its next response, or after `hardEndMs`. New connections
+   * are served as usual, because resolvers cache DNS records beyond their TTL.
    */
   #drain(hardEndMs: number): void {
     if (this.#hardEnd !== null) return;
     const leaving = [...this.#connections];
     const sessions = [...this.#sessions];
     for (const connection of leaving) connection.isLeaving = true;
-    // A GOAWAY cannot be taken back. The client opens another connection, which is served.
+    // A GOAWAY cannot be revoked. The client opens another connection, which is served.
     for (const session of sessions) session.end();
     this.#hardEnd = setTimeout(() => {
       for (const connection of leaving) if (connection.isLeaving) connection.destroy();

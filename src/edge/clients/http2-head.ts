@@ -1,11 +1,10 @@
 /**
- * Translates HTTP/2 heads: those of requests to HTTP/1.1 text, and those of responses to the form that `node:http2` takes.
- *
- * - HTTP2-1. There is one parser for requests: an HTTP/2 head is written as HTTP/1.1 and parsed by `parseRequestHead`. So it can
- *   become only what an HTTP/1.1 client could have sent.
- * - HTTP2-2. What HTTP/1.1 text cannot express safely is refused before: line ends, names that are no tokens or have capitals,
- *   fields that belong to one connection (RFC 9113 section 8.2.2), an authority beside another host. (nghttp2 drops fields with
- *   such names or values, but the edge does not rely on it.)
+ * Translates HTTP/2 headers: those of requests to HTTP/1.1 text, and those of responses to the form that `node:http2` takes.
+ * - HTTP2-1. There is one parser for requests: HTTP/2 headers are serialized as HTTP/1.1 and parsed by `parseRequestHead`.
+ *   The result is always a request that an HTTP/1.1 client could have sent.
+ * - HTTP2-2. Anything that HTTP/1.1 cannot express safely is rejected first: line breaks, names that are not lower-case
+ *   tokens, connection-specific fields (RFC 9113 section 8.2.2), and an `:authority` that differs from `Host`. (nghttp2 drops
+ *   fields with such names or values, but the edge does not rely on it.)
  */
 import type { OutgoingHttpHeaders } from "node:http2";
 import { headMaxBytes } from "./client-limits.ts";
@@ -15,7 +14,7 @@ import type { RefusedHead } from "./request-head.ts";
 /** The only pseudo-header fields of a request (RFC 9113 section 8.3.1). */
 const pseudoNames: ReadonlySet<string> = new Set([":method", ":scheme", ":authority", ":path"]);
 
-/** Fields for a single connection, which HTTP/2 does not allow. */
+/** Connection-specific fields, which HTTP/2 does not allow. */
 const ofOneConnection: ReadonlySet<string> = new Set([
   "connection",
   "proxy-connection",

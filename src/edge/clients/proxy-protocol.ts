@@ -1,7 +1,8 @@
 /**
- * The PROXY protocol, versions 1 and 2: a balancer that passes on bytes names the client before the client's first byte.
- *
- * Only balancers that the topology trusts are heard, and they may leave it out. No HTTP client and no TLS client begins so.
+ * Parses the PROXY protocol, versions 1 and 2, in which a TCP load balancer sends the client's address before the client's
+ * data.
+ * The header is optional, and accepted only from load balancers that the topology trusts. It cannot be mistaken for HTTP or
+ * TLS.
  */
 import type { Socket } from "node:net";
 
@@ -11,11 +12,11 @@ const firstMaxBytes = 107;
 const firstLine = /^PROXY (?:UNKNOWN(?: .*)?|TCP[46] ([0-9A-Fa-f.:]+) [0-9A-Fa-f.:]+ \d+ \d+)$/;
 const second = Buffer.from("\r\n\r\n\0\r\nQUIT\n", "latin1");
 const secondHeadBytes = 16;
-/** Of the family in the upper half of a byte: 1 is IPv4, 2 is IPv6. */
+/** Address length by address family, which is the high nibble of its byte: 1 is IPv4, 2 is IPv6. */
 const addressBytes: Readonly<Record<number, number>> = { 1: 4, 2: 16 };
 
 export type Opening =
-  /** `client`: null: the balancer speaks for itself, as in its health checks. */
+  /** `client` is null for the load balancer's own connections, such as health checks. */
   | { readonly kind: "named"; readonly client: string | null; readonly bytes: number }
   | { readonly kind: "none" }
   | { readonly kind: "more" };
@@ -25,7 +26,7 @@ export function readOpening(bytes: Buffer): Opening {
   return begins(bytes, second) ? readSecond(bytes) : { kind: "none" };
 }
 
-/** Calls `onward` once the first bytes are there, with the client that they name, or null. What came behind the header is read again. */
+/** Reads an optional PROXY header, and calls `onward` with the client's address or null. Later bytes go back to the socket. */
 export function readBefore(socket: Socket, withinMs: number, onward: (client: string | null) => void): void {
   let read = Buffer.alloc(0);
   const onReadable = (): void => {

@@ -1,9 +1,10 @@
 /**
- * Parses the head of a client's request strictly (RFC 9112), and refuses what an upstream could parse differently.
+ * Parses the head of a client's request strictly (RFC 9112), and rejects what an upstream could parse differently.
  *
- * Request smuggling needs two parsers that disagree on where a request ends. So the edge refuses everything that some parser is
- * known to read differently: bare line feeds, folded lines, space before a colon, two lengths (equal ones too), a length beside a
- * transfer coding, codings but `chunked`, codings in HTTP/1.0, two hosts, also one in the target and another one in `Host`.
+ * Request smuggling needs two parsers that disagree on where a request ends. The edge therefore rejects every known
+ * ambiguity: bare line feeds, folded lines, space before a colon, duplicate Content-Length (even if equal), Content-Length
+ * with Transfer-Encoding, codings other than `chunked`, codings in HTTP/1.0, duplicate `Host`, and a target whose host
+ * differs from `Host`.
  */
 import { isUtf8 } from "node:buffer";
 import { fieldsMax } from "./client-limits.ts";
@@ -15,9 +16,9 @@ export interface RequestHead {
   readonly method: string;
   readonly path: string;
   readonly host: string;
-  /** Fields for the upstream: the end-to-end ones and the forwarding ones, names and values in turn. */
+  /** The end-to-end and forwarding fields for the upstream, as alternating names and values. */
   readonly headers: string[];
-  /** null: the head has none. */
+  /** null if there is no Content-Length. */
   readonly contentLength: number | null;
   readonly chunked: boolean;
   /** Whether the connection stays open: HTTP/1.1 without `close`, or HTTP/1.0 with `keep-alive`. */
@@ -32,7 +33,7 @@ export interface RequestHead {
   readonly forwardedFor: string;
   /** `traceparent` as the client sent it. */
   readonly trace: string | null;
-  /** The key of a valid WebSocket upgrade (RFC 6455); null: the request is none. */
+  /** The key of a valid WebSocket upgrade (RFC 6455); null for any other request. */
   readonly webSocketKey: string | null;
 }
 
@@ -41,11 +42,12 @@ export interface RefusedHead {
   readonly because: string;
 }
 
-/** Of those that are passed on, the ones that every service knows. */
+/** The common methods among those that the edge forwards. */
 export const usualMethods = "GET, HEAD, OPTIONS, PUT, DELETE, POST, PATCH";
 /**
- * Others belong to WebDAV, caches and applications. A list, because what is left of a broken request would often pass for a method.
- * Without CONNECT, which would make the edge an open relay, and TRACE, which returns headers meant only for the upstream.
+ * The forwarded methods, including those of WebDAV, caches and applications. It is an allowlist, because the remains of a
+ * broken request would often parse as a method. It excludes CONNECT, which would make the edge an open relay, and TRACE,
+ * which returns headers meant only for the upstream.
  */
 const methods: ReadonlySet<string> = new Set([
   ...usualMethods.split(", "),
@@ -69,7 +71,7 @@ const methods: ReadonlySet<string> = new Set([
 const requestLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]{1,24}) ([!-\xff]+) HTTP\/(\d)\.(\d)$/;
 /** Printable ASCII without `#`: clients never send a fragment, and attackers have used one to bypass access rules. */
 const originForm = /^\/[\x21\x22\x24-\x7e]*$/;
-/** How clients write to a proxy (RFC 9112 section 3.2.2): every server has to take it. */
+/** The absolute form that clients send to proxies. Every server must accept it (RFC 9112 section 3.2.2). */
 const absoluteForm = /^https?:\/\/([^/?#]+)(.*)$/i;
 const digits = /^\d{1,15}$/;
 /** 8 to 128 characters that are harmless in logs and headers. The edge replaces any other id. */
@@ -185,13 +187,13 @@ export function parseRequestHead(
         headers.push(name, value);
         break;
       default:
-        // Fields for this hop only, or that clients may not set.
+        // Drop hop-by-hop fields, and fields that clients may not set.
         break;
     }
   }
   if (host === null) {
     if (!isOld) return bad("no host");
-    // HTTP/1.0 has no such field, and balancers ask for an edge's health without one.
+    // HTTP/1.0 does not require Host, and load balancers send health checks without it.
     host = authority !== undefined && saneHost.test(authority) ? authority : localEnd();
     headers.push("host", host);
   }
@@ -203,7 +205,7 @@ export function parseRequestHead(
     upgrade !== null && method === "GET" && !isOld && !hasBody && (named?.has("upgrade") ?? false)
       ? webSocketKeyOf(upgrade, headers)
       : null;
-  // After the idempotency key was read, because it decides whether the request may be repeated.
+  // This runs after the idempotency key was read, because the key decides whether the request may be retried.
   if (named !== null) removeNamed(headers, named);
   headers.push("x-forwarded-for", forwardedFor + peer.address, "x-forwarded-proto", forwardedProto);
   // RFC 9110 section 7.6.3. Entries of earlier proxies come first.
@@ -228,7 +230,7 @@ export function parseRequestHead(
   };
 }
 
-/** Behind scheme and host the path may be missing: then it is `/`, and with OPTIONS the server as a whole. */
+/** The path of an absolute-form target. An empty path means `/`, or `*` for OPTIONS. */
 function pathOf(method: string, rest: string): string {
   if (rest === "" && method === "OPTIONS") return "*";
   return rest.startsWith("/") ? rest : `/${rest}`;
@@ -247,7 +249,7 @@ export function hasBareLineFeed(bytes: Buffer): boolean {
 
 const aboveAscii = /[\x80-\xff]/g;
 
-/** curl and scripts send UTF-8 as it was typed. Services get it as a browser sends it: parsers disagree on such bytes. */
+/** Percent-encodes the raw UTF-8 that curl and scripts send, as a browser would, because parsers disagree on such bytes. */
 function withEscapes(target: string): string {
   if (target.search(aboveAscii) < 0 || !isUtf8(Buffer.from(target, "latin1"))) return target;
   return target.replace(aboveAscii, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`);

@@ -1,8 +1,8 @@
 /**
  * The interface between clients and exchanges: a client that waits for one response, over HTTP/1.1 or on an HTTP/2 stream.
  *
- * An exchange knows nothing of connections, and a connection nothing of services. So every rule (classes, holding, repeating,
- * circuit breakers, cached responses) is the same for both protocols.
+ * Exchanges are independent of connections, and connections of services. So every rule (classes, holding, retries, circuit
+ * breakers, caching) is the same for both protocols.
  */
 
 import type { Readable } from "node:stream";
@@ -19,7 +19,7 @@ export interface Switched {
 export interface Responder {
   readonly peer: ClientPeer;
   readonly protocol: "HTTP/1.1" | "HTTP/2";
-  /** The messages of a gRPC call; absent or null: the request is none. */
+  /** The messages of a gRPC call; absent or null for any other request. */
   readonly call?: CallBody | null;
   /** Called once if the client goes away before its response is complete. */
   onGone: (() => void) | null;
@@ -27,9 +27,9 @@ export interface Responder {
   onTaken: (() => void) | null;
   /** Sends an interim response (a status below 200). Clients whose protocol has none do not get it. */
   interim(status: number, headers: readonly string[]): void;
-  /** Sends a complete response. `headers` (names and values in turn) contain its length if it has one. */
+  /** Sends a complete response. `headers` (alternating names and values) contain its length if it has one. */
   whole(status: number, headers: readonly string[], body: Buffer | null): void;
-  /** Sends a gRPC response that consists of its status. Only for a `call`. */
+  /** Sends a trailers-only gRPC response. Only for a `call`. */
   status?(fields: readonly string[]): void;
   /** Begins a streamed response. */
   begin(status: number, headers: readonly string[], hasLength: boolean): void;
@@ -37,11 +37,11 @@ export interface Responder {
   chunk(bytes: Buffer): boolean;
   /** Only HTTP/2 clients get `trailers`. */
   end(trailers?: readonly string[]): void;
-  /** Breaks off the response, so that the client sees that it is incomplete. */
+  /** Aborts the response, so that the client sees that it is incomplete. */
   destroy(): void;
   /**
-   * Answers 101 and hands over the socket, with the bytes that the client has already sent. null: the client cannot switch, or
-   * has gone.
+   * Sends a 101 and hands over the socket, with the bytes that the client has already sent. Returns null if the client cannot
+   * upgrade or has disconnected.
    */
   switchProtocols(headers: readonly string[]): Switched | null;
 }
@@ -49,6 +49,6 @@ export interface Responder {
 export interface RequestHandler {
   /** `body`: null, a complete buffer, or a stream that can be read once. */
   serve(head: RequestHead, body: Buffer | Readable | null, responder: Responder): void;
-  /** Answers an invalid request, or one that the edge does not forward. */
+  /** Responds to an invalid request, or to one that the edge does not forward. */
   refuse(status: number, because: string, responder: Responder): void;
 }

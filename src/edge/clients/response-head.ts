@@ -1,17 +1,17 @@
 /**
  * Parses the head of an upstream's response strictly (RFC 9112). An ambiguous head is an error.
  *
- * If the edge and the client parsed a head differently, one response could hide another. So the edge refuses folded lines, two
- * lengths, a length beside a transfer coding, and codings other than `chunked`.
+ * If the edge and the client parsed a head differently, one response could hide another. So the edge rejects folded lines,
+ * duplicate Content-Length, Content-Length with Transfer-Encoding, and codings other than `chunked`.
  */
 import type { RetryHint } from "../../core/traffic/repeat.ts";
 import { isServicesOwn, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
 
 export interface ParsedHead {
   readonly status: number;
-  /** End-to-end fields for the client, names and values in turn. */
+  /** End-to-end fields for the client, as alternating names and values. */
   readonly headers: string[];
-  /** null: the head has none. */
+  /** null if there is no Content-Length. */
   readonly contentLength: number | null;
   readonly chunked: boolean;
   /** Whether the connection can be reused. */
@@ -19,7 +19,7 @@ export interface ParsedHead {
   /** How long the upstream keeps an idle connection open, in milliseconds; null: unknown. */
   readonly keepAliveMs: number | null;
   readonly hint: RetryHint;
-  /** Of a gRPC response that consists of its status: the name of that. `status` then only stands for it. */
+  /** The status name of a trailers-only gRPC response. `status` is then its HTTP equivalent. */
   readonly grpcStatus?: string;
 }
 
@@ -53,7 +53,7 @@ export function parseResponseHead(text: string): ParsedHead | string {
       case "length":
         if (contentLength !== null || !digits.test(value)) return "two lengths, or one that is no number";
         contentLength = Number(value);
-        // These have no length (RFC 9110 section 8.6), and clients of HTTP/2 refuse them with one.
+        // 1xx and 204 must not have Content-Length (RFC 9110 section 8.6), and HTTP/2 clients reject them if they do.
         if (200 <= status && status !== 204) headers.push(name, value);
         break;
       case "coding":
@@ -92,7 +92,7 @@ export function parseResponseHead(text: string): ParsedHead | string {
     }
   }
   if (chunked && contentLength !== null) return "a length beside a transfer coding";
-  // The body that it claims may follow, and would be taken for the next response.
+  // The declared body may follow, and would be mistaken for the next response.
   if (status === 204 && 0 < (contentLength ?? 0)) keepAlive = false;
   if (named !== null) removeNamed(headers, named);
   const hint =

@@ -14,7 +14,10 @@ import { TLSSocket } from "node:tls";
 const slab = Buffer.allocUnsafeSlow(64 * 1024);
 /** Reading `buffer` is a call into C++. */
 const slabMemory = slab.buffer;
-/** Of the slab, by length, so that a short read allocates nothing. With the copy in `kept`, it saves 7 % of a point read's CPU time. */
+/**
+ * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `kept`, this saves 7 %
+ * of a point read's CPU time.
+ */
 const views = Array.from({ length: 1024 }, (_, length) => slab.subarray(0, length));
 /** Up to this size Node writes a string from its stack, while it would hold on to a buffer. */
 const asTextUpToBytes = 16 * 1024;
@@ -46,8 +49,8 @@ export function acceptWithSlab(accepted: Socket, allowHalfOpen: boolean, onBytes
 }
 
 /**
- * Reads what the kernel has received for a socket that Node is about to close. True: up to its end. Needs internals of Node, and
- * does nothing without them.
+ * Reads what the kernel has received for a socket that Node is about to close. Returns true at EOF. Needs internals of Node,
+ * and does nothing without them.
  */
 export function readReceived(socket: Socket, onBytes: OnBytes): boolean {
   const handle = (socket as unknown as Inside)._handle as Handle | null;
@@ -80,7 +83,7 @@ export function writeDirect(socket: Socket, text: string): void {
   if (written < text.length) socket.write(text.slice(written), "latin1");
 }
 
-/** Only while nothing waits in the socket's stream. Returns the number of bytes that were sent, which is 0 without internals of Node. */
+/** Writes to the descriptor; the socket's write buffer must be empty. Returns the bytes sent, or 0 without internals of Node. */
 export function writeToKernel(socket: Socket, piece: Piece): number {
   // Not a subclass: the descriptor of a TLS socket carries the encrypted bytes.
   if (socket.constructor !== Socket || socket.connecting) return 0;
@@ -94,7 +97,7 @@ export function writeToKernel(socket: Socket, piece: Piece): number {
       ? writeSync(fd, piece, null, "latin1")
       : writeSync(fd, piece, 0, piece.length);
   } catch {
-    // The stream waits for room, or reports the error.
+    // The socket's stream then waits for buffer space, or reports the error.
     return 0;
   }
 }
@@ -102,11 +105,11 @@ export function writeToKernel(socket: Socket, piece: Piece): number {
 /** A socket drops its handle when it closes the descriptor. */
 interface Handle {
   readonly fd?: number;
-  /** Ours, because reading `fd` is a call into C++. */
+  /** Our cached copy of `fd`, because reading `fd` is a call into C++. */
   knownFd?: number;
-  /** Of TLS: the connection below. */
+  /** TLS only: the underlying connection. */
   readonly _parent?: { readonly fd?: number };
-  /** Of TLS: takes encrypted bytes. */
+  /** TLS only: accepts encrypted bytes. */
   receive?(bytes: Buffer): void;
 }
 

@@ -14,7 +14,7 @@ const soundKey = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 /** RFC 6455 section 1.3. */
 const guid = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/** The key of a valid upgrade request; null: the request is invalid as one, and is forwarded as a plain GET. */
+/** The key of a valid upgrade request; null if the upgrade is invalid, in which case it is forwarded as a plain GET. */
 export function webSocketKeyOf(upgrade: string, headers: readonly string[]): string | null {
   if (upgrade.toLowerCase() !== "websocket") return null;
   const key = onlyValue(headers, "sec-websocket-key");
@@ -22,7 +22,7 @@ export function webSocketKeyOf(upgrade: string, headers: readonly string[]): str
   return key !== null && soundKey.test(key) && version === "13" ? key : null;
 }
 
-/** Whether the 101 answers this key, which proves that the service speaks WebSocket. */
+/** Whether the 101's `Sec-WebSocket-Accept` matches this key, which proves that the service speaks WebSocket. */
 export function isAcceptOf(key: string, headers: readonly string[]): boolean {
   const proof = createHash("sha1")
     .update(key + guid)

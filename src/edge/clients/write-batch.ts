@@ -4,7 +4,7 @@
  * Writes that follow each other wake their readers less often, and the kernel's code and ours displace each other less in the CPU's caches.
  */
 
-/** More: the peers have nothing to do while the edge fills a batch. Fewer: more CPU time per request. */
+/** Writes per batch. More: peers are idle while the edge fills a batch. Fewer: more CPU time per request. */
 const batchMax = 16;
 
 interface Writer {
