@@ -26,7 +26,7 @@ export interface Front {
   listen(): Promise<ServingAddresses>;
   /** Applies a table that is verified and on disk. `bytes`: the signed table as it arrived. */
   follow(table: RoutingTable, bytes: Uint8Array): void;
-  /** Lets clients log in to a member beside this edge before a table names it as the writer; null: no longer. */
+  /** Lets clients log in to a local member before a table names it as the primary; null cancels that. */
   expectWriter(store: string, expected: ExpectedWriter | null): void;
   /** Sets the roles with which sessions of a data store can move (LOGIN-1). */
   knowRoles(store: string, terms: MoveTerms): void;
@@ -37,12 +37,12 @@ export interface Front {
   checkServices(): Promise<readonly ServiceCheck[]>;
   /** Closes or reopens the HTTP listeners. */
   refuseClients(isRefusing: boolean): void;
-  /** Opens and closes addresses for SQL clients. Resolves with what could not be changed yet; empty: nothing is left. */
+  /** Opens and closes SQL listeners. Resolves with the changes that failed, or "" on success. */
   changeSql(addresses: SqlAddresses): Promise<string>;
   /** Resolves with the processes that may not use the newest table yet; empty: all do. */
   whatLags(): Promise<string> | string;
   state(): Promise<ServingState> | ServingState;
-  /** What the services did in the last seconds. */
+  /** Each service's traffic statistics for the last few seconds. */
   traffic(): Promise<readonly ServiceTraffic[]> | readonly ServiceTraffic[];
   /** In the Prometheus text format. */
   metrics(): Promise<string> | string;

@@ -28,13 +28,13 @@ export interface ServingState {
     readonly epoch: number;
     readonly writer: string | null;
   }[];
-  /** Why not all addresses for SQL clients are as configured; empty: they are. */
+  /** Why the SQL listeners differ from the configuration; empty if they match. */
   readonly sqlTrouble: string;
   readonly certificates: unknown;
   readonly traffic: readonly ServiceTraffic[];
 }
 
-/** Adds up the numbers. Of what each process finds out for itself the worst value counts. */
+/** Merges the workers' states: sums the counts, and takes the worst of the values that each worker determines separately. */
 export function together(states: readonly ServingState[]): ServingState {
   const all = <T>(of: (state: ServingState) => readonly T[], key: (one: T) => string): readonly T[][] => {
     const groups = groupBy(states.flatMap(of), key);

@@ -49,12 +49,12 @@ export interface ServingOptions {
   readonly lines: LineTaker | null;
   /** TLS for SQL clients; null: they connect in plain text. */
   readonly sqlTls: SqlTls | null;
-  /** Certificates towards gates; absent: plain text. */
+  /** Certificates for connections to gates; absent: plain text. */
   readonly trust?: LiveTrust;
   /** This process's share of the edge's limits. */
   readonly part?: Part;
   readonly localGates?: LocalGates;
-  /** Searches the edge's other processes. */
+  /** Looks for the session of a cancel request in the edge's other processes. */
   readonly cancelElsewhere?: CancelSession;
 }
 
@@ -183,7 +183,7 @@ export class Serving implements Front {
     this.#sql.follow(table);
     this.#plans.follow(table);
     this.#proxy.listener.hasHttp2Service = Object.values(table.services).some(isHttp2);
-    // Clients get longer than upstreams, because a request that an upstream loses is repeated elsewhere and still needs its
+    // Clients get longer than upstreams, because a request that an upstream loses is retried elsewhere and still needs its
     // client.
     this.#proxy.listener.follow(table.regions[region], drainMs + graceMs);
     const epochs = this.#epochs;
@@ -210,7 +210,7 @@ export class Serving implements Front {
     this.#sql.knowRoles(store, terms);
   }
 
-  /** Resolves with what could not be changed yet; empty: nothing is left. */
+  /** Resolves with the changes that failed, or "" on success. */
   async changeSql(addresses: SqlAddresses): Promise<string> {
     await this.#sql.change(addresses);
     return this.#sql.listenError;

@@ -2,7 +2,7 @@
 import type { SpanMs } from "../../core/model/time.ts";
 import type { WorkerProcess } from "./worker-process.ts";
 
-/** Shorter: on a busy host, cancel requests are dropped. */
+/** Timeout for a worker's response. A shorter one would drop cancel requests on a busy host. */
 const respondsWithinMs: SpanMs = 3000;
 
 /**

@@ -1,4 +1,4 @@
-/** Addresses that several processes of an edge can share: chosen and tried by the first one, before any worker listens there. */
+/** The listen addresses that workers share. The main process chooses and tests them before any worker listens. */
 import { createServer } from "node:net";
 import type { Address } from "../../core/model/topology.ts";
 import type { EdgeConfig } from "../config.ts";
@@ -8,8 +8,9 @@ import { isSame, overlaps, type SqlAddresses } from "../sql/proxy/sql-listeners.
 type Config = Omit<EdgeConfig, "adminToken">;
 
 /**
- * `next`, with the addresses of `now` where others cannot be opened. Tried here, because `node:cluster` shares no address that a worker has
- * tried in vain, and a worker could not begin with one that is in use.
+ * Returns `next`, but keeps the address from `now` wherever the new one cannot be bound. The main process tests them, because
+ * `node:cluster` does not share an address that a worker has failed to bind, and a worker cannot start with one that is in
+ * use.
  */
 export async function openable(
   now: SqlAddresses,
@@ -37,7 +38,7 @@ export async function openable(
         chosen[store] = one;
       } catch (error) {
         troubles.push((error as Error).message);
-        // Two may change places: both are closed first.
+        // Two listeners may swap addresses, in which case both are closed first.
         if (old !== undefined && !isWanted(at(old))) chosen[store] = old;
       }
     }
@@ -49,7 +50,7 @@ export async function openable(
   return { tcp, tcpReads, troubles };
 }
 
-/** Replaces port 0 by a free port, because workers that start later must listen on the same one. `chosen`: those of before. */
+/** Replaces port 0 by a free port, because workers that start later must listen on the same one. `chosen`: earlier choices. */
 export async function withPorts(config: Config, chosen: Map<string, Address>): Promise<Config> {
   const held: ReturnType<typeof createServer>[] = [];
   const fix = async (address: Address, what: string): Promise<Address> => {

@@ -34,7 +34,7 @@ type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
 
 /** Less than the 500 ms that an agent waits for its gate. */
 const respondsWithinMs: SpanMs = 400;
-/** Between the time that a gate takes for it and the time that an agent waits. */
+/** Longer than a gate needs to prepare session moves, and shorter than the agent's timeout. */
 const preparesWithinMs: SpanMs = 8000;
 
 export class SharedGate implements GateControl {
@@ -44,9 +44,9 @@ export class SharedGate implements GateControl {
   /** Has no listener and no sessions. It gets the same orders as the workers' gates, and so has their state. */
   readonly #model: MemberGate;
   readonly #workers: () => readonly WorkerProcess[];
-  /** Until the port is ours, a stopped worker of an earlier main process may still have it, and sessions. */
+  /** Resolves once the port could be bound. Until then, a stopped worker of an earlier main process may hold it and have sessions. */
   readonly #hasPort = deferred<void>();
-  /** Of the last order that was not a renewal. */
+  /** Resolves when the workers have applied the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
 
   /** `workers`: those that have begun and not exited. */
@@ -81,7 +81,7 @@ export class SharedGate implements GateControl {
   }
 
   async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
-    // The workers come first, because `onLogin` sends clients to their gates.
+    // Send to the workers first, because `onLogin` sends clients to their gates.
     if (isRenewal(this.state, command, monotonicNow())) this.#tell("order", [command, lostRegions]);
     else this.#applied = this.#enforce("order", [command, lostRegions]);
     const refusal = this.#model.order(command);
@@ -127,7 +127,7 @@ export class SharedGate implements GateControl {
     this.#tell("learn", [news], from);
   }
 
-  /** SHAREDGATE-3. null: it must not be forwarded. */
+  /** SHAREDGATE-3. Resolves with the cancel request to forward, or null if it must be dropped. */
   async redirect(request: Buffer): Promise<Buffer | null> {
     const call = { member: this.config.member, method: "cancel", args: [request] } as const;
     const found = await findSession(this.#workers(), (worker, withinMs) => worker.askGate(call, withinMs));

@@ -1,4 +1,4 @@
-/** One worker as the first process sees it: what was sent to it, what it reported, and its end. */
+/** The main process's handle on one worker: its pending requests, its reports and its exit. */
 
 import type { Worker } from "node:cluster";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
@@ -35,11 +35,11 @@ export class WorkerProcess {
   readonly #unconfirmed = new Set<{ looks: number }>();
   #ids = 0;
   #silentLooks = 0;
-  /** The order of the newest table that the worker uses; 0: none; null: it has not received `begin`. */
+  /** Sequence number of the newest table that the worker uses; 0: none; null: it has not received `begin`. */
   goesBy: number | null = null;
   isListening = false;
   hasEnded = false;
-  /** Why the worker could not begin. */
+  /** Why the worker could not start. */
   failure: WorkerFailure | null = null;
   last: Told | null = null;
   offered: Readonly<Record<string, number>> = {};
@@ -92,17 +92,17 @@ export class WorkerProcess {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
-  /** Resolves when it has responded, or after that time. */
+  /** Resolves when the worker has responded, or after `withinMs`. */
   async ask(kind: "tell" | "reload", withinMs: number): Promise<void> {
     if (this.isListening) await this.#request((id) => ({ kind, id }), withinMs);
   }
 
-  /** undefined: no response within that time. */
+  /** Resolves with undefined on timeout. */
   askGate(call: GateCall, withinMs: number): Promise<unknown> {
     return this.#request((id) => ({ kind: "gate-call", id, ...call }), withinMs);
   }
 
-  /** Resolves with a `CancelTarget`; null: it has no such session; undefined: no response within that time. */
+  /** Resolves with a `CancelTarget`, with null if the worker has no such session, or with undefined on timeout. */
   cancel(request: Buffer, withinMs: number): Promise<unknown> {
     return this.#request((id) => ({ kind: "cancel", id, request }), withinMs);
   }

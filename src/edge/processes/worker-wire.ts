@@ -1,4 +1,4 @@
-/** The messages between the first process of an edge and its workers. */
+/** The messages between the main process of an edge and its workers. */
 
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
@@ -17,13 +17,13 @@ import type { ServingState } from "./serving-state.ts";
 export interface OrderedTable {
   /** The signed table as it arrived. */
   readonly bytes: Uint8Array;
-  /** From 1; a newer table has a higher number. */
+  /** Sequence number, starting at 1. A newer table has a higher number. */
   readonly order: number;
 }
 
 /** A worker handles these one after the other. */
 export type ToWorker =
-  /** `config`: as the first process read it, because the file may have changed. `table`: already verified. */
+  /** `config`: as the main process read it, because the file may have changed. `table`: already verified. */
   | {
       readonly kind: "begin";
       readonly config: Omit<EdgeConfig, "adminToken">;
@@ -37,7 +37,7 @@ export type ToWorker =
   | { readonly kind: "beside"; readonly offered: Readonly<Record<string, number>> }
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "changed"; readonly keys: readonly string[] }
-  /** null: no writer is expected any more. */
+  /** `expected` is null when no new primary is expected any more. */
   | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedWriter | null }
   | { readonly kind: "roles"; readonly store: string; readonly terms: MoveTerms }
   | { readonly kind: "fault"; readonly fault: TimedFault }
@@ -45,11 +45,11 @@ export type ToWorker =
   | { readonly kind: "check-services"; readonly id: number }
   | { readonly kind: "refuse-clients"; readonly isRefusing: boolean }
   | { readonly kind: "sql"; readonly addresses: SqlAddresses }
-  /** Certificates towards gates. */
+  /** Certificates for connections to gates. */
   | { readonly kind: "trust"; readonly texts: TrustTexts; readonly isRequired: boolean }
   | { readonly kind: "close" };
 
-/** Of `MemberGate`. */
+/** The methods of `MemberGate` that the main process can call. */
 export type GateMethod =
   | "listen"
   | "order"
@@ -72,7 +72,7 @@ export interface GateCall {
 /** A worker handles these at once: the renewal of a lease must not wait until a big table is read. */
 export type ToGates =
   | { readonly kind: "gate-add"; readonly config: GateConfig; readonly orders: GateOrders }
-  /** `id`: for the result; null: none is wanted. */
+  /** `id` identifies the result message; null if no result is needed. */
   | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall);
 
 /** A worker handles these at once too: a table would release the statement that is to be cancelled. */
@@ -81,10 +81,10 @@ export type AboutCancel =
   /** The response to `find-session`. */
   | { readonly kind: "found"; readonly id: number; readonly value: unknown };
 
-/** For the other workers. */
+/** Messages that the main process relays to the other workers. */
 export type ToSiblings =
   | { readonly kind: "gate-news"; readonly member: string; readonly news: GateNews }
-  /** `member`: of the gate that has received the cancel request; null: an SQL listener has. */
+  /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {
       readonly kind: "find-session";
       readonly member: string | null;
@@ -101,13 +101,13 @@ export interface Told {
 export type FromWorker =
   | ToSiblings
   | { readonly kind: "result"; readonly id: number; readonly value: unknown }
-  /** The worker can receive messages. `version`: of its program. */
+  /** The worker can receive messages. `version`: its Holdfast version. */
   | { readonly kind: "up"; readonly version?: string }
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }
-  /** The worker cannot begin, and exits. */
+  /** The worker cannot start, and exits. */
   | { readonly kind: "failed"; readonly error: WorkerFailure }
   | { readonly kind: "goes-by"; readonly order: number }
-  /** `id`: of the request for a report; null: a periodic report. */
+  /** `id` identifies the request for this report; null for a periodic report. */
   | { readonly kind: "told"; readonly id: number | null; readonly told: Told }
   | { readonly kind: "reloaded"; readonly id: number }
   | { readonly kind: "offered"; readonly offered: Readonly<Record<string, number>> }

@@ -1,8 +1,8 @@
 /**
- * One of several processes that serve clients. The first process of the edge (`workers.ts`) starts it and sends it everything it
- * needs. A worker stores nothing on disk, and does not verify tables again.
+ * A worker process that serves clients. The edge's main process (`workers.ts`) starts it and sends it everything it needs. A
+ * worker stores nothing on disk, and does not verify tables again.
  *
- * When the channel to the first breaks, `node:cluster` ends the worker at once, because it would get no more tables.
+ * When the IPC channel breaks, `node:cluster` terminates the worker at once, because it would get no more tables.
  */
 
 import { join } from "node:path";
@@ -32,7 +32,7 @@ const linesEndWithinMs = 1000;
 
 setUpCollector();
 const metrics = new Metrics();
-/** null: the first process has verified the tables. */
+/** Needs no keys, because the main process has verified the tables. */
 const reading = new TableReading(null);
 const trust = new LiveTrust(null);
 const begunGates = deferred<WorkerGates>();
@@ -170,11 +170,11 @@ process.on("message", (message: ToWorker | ToGates | AboutCancel) => {
   if (message.kind === "found") return searches.get(message.id)?.(message.value);
   if (message.kind === "cancel")
     return say({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
-  // An error ends this process, and a new worker replaces it.
+  // An error crashes this process, and a new worker replaces it.
   if (isForGates(message)) void begunGates.promise.then((gates) => gates.obey(message));
   else queue = queue.then(() => obey(message));
 });
-// Ignored, because a terminal or a service manager signals all processes of an edge. The first one stops and reloads the others.
+// Ignore signals, which a terminal or a service manager sends to all processes. The main process stops and reloads workers.
 process
   .on("SIGTERM", () => undefined)
   .on("SIGINT", () => undefined)

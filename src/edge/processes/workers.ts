@@ -1,16 +1,17 @@
 /**
- * Runs several worker processes that serve clients. The first process serves none itself: it has the routing table, the gates' orders and
- * the admin address, and passes everything on (ADR 0016).
- *
- * - WORKER-1. A table is confirmed when all workers use it. A worker that does not report so within `goesByWithinMs` is named in
- *   the answer, and killed after `endsAfterMs`, so that the old table is out of use. Its successor starts with the newest.
+ * Runs the worker processes that serve clients. The main process serves none itself: it owns the routing table, the gates'
+ * orders and the admin listener, and forwards everything to the workers (ADR 0016).
+ * - WORKER-1. A table is confirmed when all workers use it. A worker that does not confirm within `goesByWithinMs` is named
+ *   in the response, and killed after `endsAfterMs`, so that the old table is out of use. Its replacement starts with the
+ *   newest table.
  * - WORKER-2. A worker listens only after it has applied the table that was the newest when it started.
- * - WORKER-3. A worker that exits is replaced after a pause, which grows with each failure.
- * - WORKER-4. A worker without a report for `silentLooksMax` checks is killed, because its clients wait in vain. Checks are
- *   counted instead of time, so that a pause of the whole machine kills no worker.
+ * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure.
+ * - WORKER-4. A worker without a report for `silentLooksMax` checks is killed, because its clients get no response. Checks
+ *   are counted instead of time, so that a pause of the whole machine kills no worker.
  * - WORKER-5. All workers share the ports: the kernel gives each connection to a worker that is waiting for one.
- * - WORKER-6. A worker whose program is of another version than the first process does not begin: a package was installed since the
- *   edge started. The others go on until somebody restarts the edge. If none is left, it ends, and its service manager starts it anew.
+ * - WORKER-6. A worker does not start if its version differs from that of the main process, which means that a package was
+ *   installed since the edge started. The other workers continue until the edge is restarted. If none is left, the edge
+ *   exits, and its service manager restarts it.
  * - WORKER-7. A worker that has not confirmed a gate order for `orderLooksMax` checks is killed, which closes its gates.
  */
 
@@ -53,7 +54,7 @@ const code = "HOLDFAST_EDGE_WORKER";
 const goesByWithinMs = 1000;
 /** WORKER-1. Shorter: a starved machine loses workers that would have recovered; longer: a failover waits for one that will not. */
 const endsAfterMs = 3000;
-/** Time for a worker to report metrics and state. After that its last report counts. */
+/** Timeout for a worker to report metrics and state. After it, the worker's previous report is used. */
 const toldWithinMs = 500;
 const checkedWithinMs = 3000;
 const reloadedWithinMs = 5000;
@@ -65,7 +66,7 @@ const orderLooksMax = 4;
 /** WORKER-3. */
 const firstPauseMs = 100;
 const longestPauseMs = 10_000;
-/** A worker that lived this long is replaced at once, because its end is no repeated failure. */
+/** The backoff resets for a worker that ran this long, because it is not in a crash loop. */
 const livedLongMs = 30_000;
 /** Added to the grace period of the clients, for the last lines of the access log. */
 const endsWithinMs = 2000;
@@ -73,11 +74,11 @@ const endsWithinMs = 2000;
 export interface WorkersOptions {
   readonly config: Omit<EdgeConfig, "adminToken">;
   readonly processes: number;
-  /** The metrics of the first process. */
+  /** The metrics of the main process. */
   readonly metrics: Metrics;
   /** Writes the access log of all workers. */
   readonly lines: LineTaker | null;
-  /** Certificates towards gates; absent: plain text. */
+  /** Certificates for connections to gates; absent: plain text. */
   readonly trust?: LiveTrust;
 }
 
@@ -95,9 +96,9 @@ export class Workers implements Front, WorkerOwner {
   readonly #roles = new Map<string, MoveTerms>();
   readonly #gates = new Map<string, SharedGate>();
   #config: WorkersOptions["config"];
-  /** Chosen for port 0, by what listens there. */
+  /** The addresses chosen in place of port 0, by listener. */
   readonly #ports = new Map<string, Address>();
-  /** Tables that some worker may still use, by their order. */
+  /** Tables that some worker may still use, by sequence number. */
   readonly #tables = new Map<number, RoutingTable>();
   #table: OrderedTable | null = null;
   #starting: Deferred<ServingAddresses> | null = null;
@@ -137,10 +138,10 @@ export class Workers implements Front, WorkerOwner {
     return gate;
   }
 
-  /** Resolves when all workers listen. If one cannot begin, it ends the others and rejects. */
+  /** Resolves when all workers listen. If one cannot start, the others are stopped and the promise rejects. */
   async listen(): Promise<ServingAddresses> {
     this.#config = await withPorts(this.#config, this.#ports);
-    // WORKER-5. With round-robin every connection would pass through the first process.
+    // WORKER-5. With round-robin every connection would pass through the main process.
     cluster.schedulingPolicy = cluster.SCHED_NONE;
     cluster.setupPrimary({ exec: program, args: [], serialization: "advanced" });
     this.#looking = setInterval(() => this.#look(), lookEveryMs);
@@ -162,7 +163,7 @@ export class Workers implements Front, WorkerOwner {
     this.#endIfLagging(order);
   }
 
-  /** Sent without confirmation. A worker that gets it too late goes on with the table. */
+  /** Sent without confirmation. A worker that receives it too late follows the routing table. */
   expectWriter(store: string, expected: ExpectedWriter | null): void {
     for (const worker of this.#begun) worker.say({ kind: "expect", store, expected });
   }
@@ -202,7 +203,7 @@ export class Workers implements Front, WorkerOwner {
     const { tcp, tcpReads, troubles } = await openable(this.#config, next);
     this.#config = { ...this.#config, tcp, tcpReads };
     for (const worker of this.#begun) worker.say({ kind: "sql", addresses: { tcp, tcpReads } });
-    // Each worker answers after it has changed.
+    // Each worker responds only after it has applied the change.
     await this.#askAll("tell", reloadedWithinMs);
     return [...troubles, this.#together().sqlTrouble].filter((trouble) => trouble !== "").join("; ");
   }
