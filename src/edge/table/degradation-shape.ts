@@ -1,4 +1,4 @@
-/** The JSON shape of a route's degradation rules: what the edge leaves out when capacity is short. */
+/** The JSON schema of a route's degradation rules: what the edge turns off when capacity is short. */
 import { z } from "zod";
 import { word } from "./word.ts";
 

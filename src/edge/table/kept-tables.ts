@@ -1,4 +1,4 @@
-/** The last routing tables on disk. Each is written whole or not at all, and an edge can start from them alone (TABLE-3). */
+/** Stores the latest routing tables on disk. Each is written atomically, and an edge can start from them alone (TABLE-3). */
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { RoutingTable } from "../../core/model/routing.ts";
@@ -54,7 +54,7 @@ function fileName(epoch: number, generation: number): string {
   return `table-${String(epoch).padStart(12, "0")}-${String(generation).padStart(12, "0")}.json`;
 }
 
-/** Writes a file by temporary file, fsync, rename and fsync of the folder: after a crash there is the old file or the new one. */
+/** Writes a file atomically (temporary file, fsync, rename, directory fsync): a crash leaves the old file or the new one. */
 export async function writeWhole(folder: string, name: string, bytes: Uint8Array): Promise<void> {
   const staged = new StagedFile(folder, bytes);
   try {
@@ -76,8 +76,8 @@ let stagedFiles = 0;
 /**
  * A file that is being written under a temporary name.
  *
- * After a change of the writer all held requests wait for this write, and on a busy machine each step waits for a thread and then
- * for the event loop. So independent steps run in parallel, and files are closed in the background.
+ * After a change of primary all held requests wait for this write, and on a busy machine each step waits for a thread and
+ * then for the event loop. So independent steps run in parallel, and files are closed in the background.
  */
 export class StagedFile {
   readonly #folder: string;

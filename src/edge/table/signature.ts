@@ -26,7 +26,7 @@ export function verifyTable(
   return verifyText(canonical, keyId, signature, keys, "table");
 }
 
-/** Returns why `signature` is no signature of `text` by the key `keyId`; empty: it is one. */
+/** Verifies the signature of `text` with the key `keyId`. Returns why it is invalid, or "" if it is valid. */
 export function verifyText(
   text: string,
   keyId: string,

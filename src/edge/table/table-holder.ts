@@ -42,7 +42,7 @@ export class TableHolder {
   whatLags: (() => Promise<string>) | null = null;
   /** Applies one table at a time, because two at once could both count as newer. */
   #queue: Promise<unknown> = Promise.resolve();
-  /** A queue of their own, so that a hung disk does not hold up routing tables. */
+  /** Evacuation tables have a separate write queue, so that a hung disk does not delay routing tables. */
   #evacuationWrites: Promise<void> = Promise.resolve();
 
   private constructor(stateDir: string, keys: PublicKeys, metrics: Metrics) {
@@ -102,12 +102,12 @@ export class TableHolder {
   /** `bytes`: a signed table as JSON in UTF-8. The caller must not change them afterwards. */
   async apply(bytes: Uint8Array): Promise<HolderOutcome> {
     const outcome = await this.#inTurn(() => this.#apply(bytes));
-    // Also after an unchanged table: a sender that repeats it wants to know whether all workers use it by now.
+    // Also check after an unchanged table: a sender that retries needs to know whether all workers use it by now.
     const because = (await this.whatLags?.()) ?? "";
     return because === "" ? outcome : { kind: "unknown", because, generation: outcome.generation };
   }
 
-  /** Stores a signed evacuation table for the day when nothing else is alive. */
+  /** Stores a signed evacuation table, for use when no other component is available. */
   async keepEvacuation(region: string, bytes: Uint8Array): Promise<HolderOutcome> {
     const read = await this.#inTurn(() => this.#reading.read(bytes));
     if (read.kind === "misfit") return this.#refuse("shape", read.because);
@@ -180,7 +180,7 @@ export class TableHolder {
   }
 
   #refuse(reason: string, because: string): HolderOutcome {
-    // A counter for alarms, because a refused table means that a sender is outdated or an impostor (TABLE-1).
+    // A counter for alerts, because a refused table means that a sender is outdated or an impostor (TABLE-1).
     this.#metrics.count("holdfast_edge_tables_total", { outcome: "refused", reason });
     return { kind: "refused", because, generation: this.table?.generation ?? 0 };
   }

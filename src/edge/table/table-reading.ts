@@ -75,11 +75,11 @@ interface ReadingThread {
   isReady: boolean;
   /** The services of the table that the thread has adopted. */
   services: Services;
-  /** The pending answer. There is at most one, because tables are applied one after the other. */
+  /** The callback for the pending response. There is at most one, because tables are applied sequentially. */
   waiting: ((answer: Answer | null) => void) | null;
 }
 
-/** The size of some hundred services. A smaller table is read in a few milliseconds, and a thread costs 10 MB. */
+/** The size of about a hundred services. A smaller table is read in a few milliseconds, and a thread costs 10 MB. */
 const threadFromBytes = 65_536;
 
 export class TableReading {
@@ -92,7 +92,7 @@ export class TableReading {
     this.#keys = keys;
   }
 
-  /** Replaces the keys that verify tables. The thread has the old ones, so it ends, and the next one starts with the new keys. */
+  /** Replaces the verification keys. Terminates the thread, which has the old keys; the next thread starts with the new ones. */
   believe(keys: PublicKeys): void {
     this.#keys = keys;
     void this.#thread?.worker.terminate();
@@ -127,12 +127,12 @@ export class TableReading {
     };
   }
 
-  /** Ends the thread. Tables in progress and later ones are read on this thread. */
+  /** Terminates the reading thread. Tables in progress and later ones are read on this thread. */
   async close(): Promise<void> {
     await this.#thread?.worker.terminate();
   }
 
-  /** null: the thread has ended. */
+  /** Resolves with null if the thread has exited. */
   async #readThere(thread: ReadingThread, bytes: Uint8Array): Promise<Reading | Misfit | null> {
     const { worker } = thread;
     worker.ref();
@@ -182,7 +182,7 @@ export class TableReading {
   }
 }
 
-/** null: the thread has ended. */
+/** Resolves with null if the thread has exited. */
 function ask(thread: ReadingThread, question: ToThread): Promise<Answer | null> {
   return new Promise((resolve) => {
     thread.waiting = resolve;

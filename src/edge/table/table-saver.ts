@@ -59,7 +59,7 @@ export class TableSaver {
     await patiently(this.#work);
   }
 
-  /** Does not wait behind an earlier job, which has used up the patience already. */
+  /** Queues a disk job. The caller does not wait if an earlier job is still running, because that job has already timed out. */
   async #inTurn(job: () => Promise<void>): Promise<void> {
     const isIdle = this.#jobs++ === 0;
     this.#work = this.#work

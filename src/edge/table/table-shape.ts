@@ -116,7 +116,7 @@ export function readSignedTable(text: string): ShapeOutcome {
 }
 
 export type RouteOutcome =
-  /** `route` with unknown words replaced by their safe substitutes. */
+  /** `route` has unknown enum values replaced by their safe defaults. */
   | { readonly kind: "fits"; readonly route: ServiceRoute }
   | { readonly kind: "misfit"; readonly because: string };
 

@@ -8,7 +8,7 @@ const spanMs = z.number().positive();
 const share = z.number().min(0).max(1);
 const named = (kind: "header" | "cookie") => z.object({ kind: z.literal(kind), name: z.string().min(1) });
 
-// Strict, because ignoring an unreadable limit would break it: an unknown kind of mark or an invalid network refuses the table.
+// Strict, because ignoring a sovereignty rule would violate it: an unknown matcher or an invalid network rejects the table.
 const mark = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("header"), name: z.string().min(1), value: z.string() }),
   z.object({ kind: z.literal("host"), name: z.string().min(1) }),
@@ -54,7 +54,7 @@ export const trafficRules = z.object({
   checks: z
     .object({
       path: z.string().startsWith("/").nullable(),
-      // More frequent checks would be load.
+      // More frequent checks would put significant load on the service.
       everyMs: z.number().min(100),
       jitter: share,
       timeoutMs: spanMs,

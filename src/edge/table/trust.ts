@@ -1,12 +1,12 @@
 /**
- * Tokens and signing keys that an edge accepts: those in its configuration, or in a later notice from an agent, so that they can
- * change without a restart.
- *
- * - TRUST-1. An accepted key must sign each notice: the token alone does not allow anyone to add a key.
- * - TRUST-2. An edge refuses a notice that is older than its last one.
- * - TRUST-3. A notice takes effect at once, whatever the disk does: a slow or full one keeps no revoked token or key accepted. It is confirmed
- *     when it is on disk. If the configuration has changed since, the notice is void.
- * - TRUST-4. The edge verified the tables on its own disk when they arrived: it reads them with every key that it ever accepted.
+ * The tokens and signing keys that an edge accepts. They come from its configuration, or from a later update (`TrustNotice`)
+ * by an agent, so that they can rotate without a restart.
+ * - TRUST-1. An accepted key must sign each update: the token alone is not enough to add a key.
+ * - TRUST-2. An edge refuses an update that is older than its last one.
+ * - TRUST-3. An update takes effect at once, so that a slow or full disk cannot delay the revocation of a token or key. It is
+ *   confirmed when it is on disk. A stored update is ignored if the configuration has changed since.
+ * - TRUST-4. The edge verified the tables on its own disk when they arrived, so it reads them with every key that it ever
+ *   accepted.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { mkdir } from "node:fs/promises";
@@ -39,12 +39,12 @@ export interface GivenTrust {
 
 export class Trust {
   readonly #folder: string;
-  /** Digest of the configured token and keys, which the notice replaces. */
+  /** Digest of the configured token and keys, which the update replaces. */
   readonly #over: string;
   #notice: TrustNotice;
-  /** The notice on disk. */
+  /** The update that is on disk. */
   #saved: TrustNotice;
-  /** One after another: an older one never takes the place of a newer one. */
+  /** Serializes writes, so that an older update never overwrites a newer one. */
   #saving: Promise<string> = Promise.resolve("");
   #ever: PublicKeys;
   /** Called when the accepted keys have changed. */
@@ -68,7 +68,7 @@ export class Trust {
     return trust;
   }
 
-  /** Number of the notice in effect; 0: only the configuration counts. */
+  /** The number of the update in effect; 0 if only the configuration applies. */
   get number(): number {
     return this.#notice.number;
   }
@@ -92,7 +92,7 @@ export class Trust {
       .includes(true);
   }
 
-  /** What edges show each other in an installation without TLS. It rotates with the token, and grants none of the token's rights. */
+  /** The key that authenticates edges to each other without TLS. It rotates with the token, and grants none of the token's rights. */
   get linkKey(): string {
     return linkKeyOf(this.#notice.tokens[0] as string);
   }
@@ -102,7 +102,7 @@ export class Trust {
     return this.#notice.tokens.some((token) => timingSafeEqual(digestOf(given), digestOf(linkKeyOf(token))));
   }
 
-  /** Resolves with why the notice was refused, or is not on disk yet; empty: it is in effect, also after a restart. */
+  /** Applies a signed update. Resolves with why it was refused or not saved, or with "" once it is in effect and durable. */
   async take({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
     const invalid = verifyText(text, keyId, signature, this.keys);
     if (invalid !== "") return invalid;
@@ -115,7 +115,7 @@ export class Trust {
       this.#ever = { ...this.#ever, ...notice.keys };
       this.onKeys(notice.keys);
     }
-    // Agents repeat a notice until it is confirmed.
+    // Agents resend an update until it is confirmed.
     this.#saving = this.#saving.then(() => this.#save());
     return this.#saving;
   }

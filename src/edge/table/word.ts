@@ -1,7 +1,7 @@
-/** Words in a routing table to which a newer version may have added: FORMAT-2 in `core/model/formats.ts`. */
+/** Parses the enums of a routing table, to which a newer version may have added values (FORMAT-2 in `core/model/formats.ts`). */
 import { z } from "zod";
 
-/** Accepts the `known` words and reads any other as `otherwise`, so that one new word does not refuse the whole table. */
+/** Accepts the `known` values and maps any other to `otherwise`, so that one new value does not invalidate the whole table. */
 export function word<const Known extends string>(known: readonly Known[], otherwise: Known) {
   return z.union([
     z.enum(known),
