@@ -18,9 +18,9 @@ interface Route {
   readonly connections: Set<RouteConnection>;
 }
 
-/** For each route. Its connections share the process's file descriptors with the gates. */
+/** Limit per route, because its connections share the process's file descriptors with the gates. */
 const connectionsMax = 4096;
-/** A gate closes by its own clock, at least 100 ms before the lease expires. */
+/** Polling interval. A gate closes by its own clock, at least 100 ms before the lease expires. */
 const gatesEveryMs = 25;
 
 export class TcpRoutes {
