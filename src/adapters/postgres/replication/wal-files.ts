@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 
-/** The size of the segments in a folder; 16 MiB, PostgreSQL's default, if there are none. */
+/** The size of the segments in a directory; 16 MiB, PostgreSQL's default, if there are none. */
 export function segmentSize(walDir: string): number {
   const name = readdirSync(walDir).find((each) => /^[0-9A-F]{24}$/.test(each));
   return name === undefined ? 16 * 1024 * 1024 : statSync(join(walDir, name)).size;

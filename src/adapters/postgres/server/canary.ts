@@ -1,10 +1,10 @@
 /**
- * The canary row, which says to which epoch and primary a database's writes belong, and the databases that it is in.
+ * Writes and reads the canary row, which records the epoch and primary that a database's writes belong to.
  *
- * - CANARY-1. Agents depend on nothing that belongs to users. They log in to the first of `homes` that lets them in, and members of
- *     other regions look for the row in the same order.
- * - CANARY-2. The users' database has a copy of the row, for the users and for agents before 0.3, which look nowhere else. It may be
- *     missing, and so may its database.
+ * - CANARY-1. Agents depend on nothing that belongs to users. They log in to the first database in `homes` that accepts the
+ *   connection, and members of other regions search for the row in the same order.
+ * - CANARY-2. The application database has a copy of the row, for users and for agents before 0.3, which read only that copy.
+ *   The copy may be missing, and so may its database.
  */
 import type { QueryResultRow } from "pg";
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
@@ -44,8 +44,8 @@ const forRewind = `
   grant execute on function pg_read_binary_file(text, bigint, bigint, boolean) to replicator;`;
 
 /**
- * Creates what members need in a database, if it lacks it. The table has one row, and its epoch only rises. An event trigger of the
- * database may refuse all DDL: in this role, a session fires none.
+ * SQL that creates the objects that members need in a database, if missing. The table has one row, whose epoch only
+ * increases. `session_replication_role = replica` disables event triggers, which could reject all DDL.
  */
 export function canarySchema(appRole: string | null): string {
   return `set session_replication_role = replica;
@@ -76,16 +76,16 @@ export type Ask = <R extends QueryResultRow>(
   values?: readonly unknown[],
 ) => Promise<readonly R[]>;
 
-/** A session for the copy in the users' database; null: agents have no other database (CANARY-2). */
+/** Opens a session in the application database, for the canary's copy; null if agents already use that database (CANARY-2). */
 export function openCopy(server: Server): Session | null {
   const { database } = server.place.conf;
   return database === adoptedDatabase ? null : server.openSession("holdfast-canary", database);
 }
 
-/** A promotion waits for it, and for no disturbed database of users. */
+/** Short, because a promotion waits for this query and must not stall on an unhealthy application database. */
 const copyWithinMs = 1000;
 
-/** Does the same in the users' database. A failure there is none. */
+/** Runs `act` in the application database, best effort. Resolves with null on failure. */
 export async function alsoInCopy<T>(
   server: Server,
   act: (ask: Ask) => Promise<T>,
@@ -130,7 +130,7 @@ interface Canary {
   readonly member: MemberName;
 }
 
-/** Writes the row of a running primary if it is missing: an earlier version has led so far (CANARY-2). */
+/** Writes the row on a running primary if it is missing, because an earlier Holdfast version promoted the member (CANARY-2). */
 export async function completeCanary(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
   const [row] = await server.query(
     `select where to_regclass('holdfast.epoch') is null or not ${hasOwnSchema}`,
@@ -138,7 +138,10 @@ export async function completeCanary(server: Server, epoch: Epoch, member: Membe
   if (row !== undefined) await writeCanary(server, epoch, member);
 }
 
-/** The row as far as the member has replayed; null: there is none yet. `atLeast`: an older one may be that of an earlier version. */
+/**
+ * Reads the row as far as the member has replayed; null if there is none yet. If its epoch is below `atLeast`, also reads the
+ * copy, which is the only row that earlier Holdfast versions update.
+ */
 export async function readCanary(server: Server, atLeast: Epoch = 0): Promise<Canary | null> {
   const read = async (ask: Ask): Promise<Canary | null> => {
     const [row] = await ask<{ epoch: string; member: string }>(

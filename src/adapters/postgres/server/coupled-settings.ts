@@ -1,4 +1,4 @@
-/** Settings that a standby needs at least as high as its primary has them: what a server has, and what it needs. */
+/** Compares the "coupled" settings, which must be at least as high on a hot standby as on its primary. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -71,10 +71,10 @@ export function configured(settings: Readonly<Record<string, string>>, major: nu
   return Object.fromEntries(values) as CoupledSettings;
 }
 
-/** The few fields of global/pg_control that have the same place in PostgreSQL 11 to 19. */
+/** The few fields of global/pg_control that have the same offset in PostgreSQL 11 to 19. */
 export interface ControlFile {
   readonly systemId: string;
-  /** How the server ended. Only the first two are orderly shutdowns (`DBState` in pg_control.h). */
+  /** How the server stopped. Only the first two values are clean shutdowns (`DBState` in pg_control.h). */
   readonly state: "shut down" | "shut down in recovery" | "other";
   /** Where the latest checkpoint record begins. Everything before it is on disk. */
   readonly position: Lsn;
@@ -83,7 +83,7 @@ export interface ControlFile {
   readonly timeline: number;
 }
 
-/** null: the file is missing or cut short. */
+/** Returns null if the file is missing or truncated. */
 export function readControlFile(dataDir: string): ControlFile | null {
   let bytes: Buffer;
   try {

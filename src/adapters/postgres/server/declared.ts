@@ -16,12 +16,12 @@ import type { Session } from "./session.ts";
 
 /** Creating a database copies a template of 7 MB. */
 const statementWithinMs: SpanMs = 60_000;
-/** How often passwords are read again, and failed creations are repeated. */
+/** How often passwords are reread, and failed creations are retried. */
 const everyMs: SpanMs = 30_000;
 /** Right after a failover, other tasks need the CPU more. */
 const firstAfterMs: SpanMs = 3000;
 
-/** Role -> password, as currently in the secrets folder. */
+/** Role -> password, as currently in the secrets directory. */
 export type ReadPasswords = () => Readonly<Record<string, string>>;
 
 export class DeclaredObjects {
@@ -49,7 +49,7 @@ export class DeclaredObjects {
     void this.make();
   }
 
-  /** Whether the database has the passwords of `roles.json`. If not, the next inspection brings them in. */
+  /** Whether the database has the passwords of `roles.json`. If not, the next inspection applies them. */
   isCurrent(): boolean {
     const { roles = [] } = this.#server.place.conf.store;
     if (roles.length === 0 || JSON.stringify(this.#readPasswords()) === this.#passwords) return true;
@@ -109,7 +109,7 @@ async function makeDeclared(
           await ask(session, `alter database ${database} owner to ${role}`);
         if (!isThere || extensions.length > 0) await fill(server, name, !isThere, extensions, problems);
       } catch (error) {
-        // As where "holdfast init" has named a database, and a cluster with other names was adopted then.
+        // This happens when "holdfast init" declared a database, and a cluster with other role names was adopted afterwards.
         if (!isThere && (error as { code?: string }).code === "42704")
           problems.push(
             `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or take it out there if you do not need it`,

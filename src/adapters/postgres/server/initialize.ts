@@ -31,7 +31,7 @@ export async function initializeMember(
     );
   const work = await openWork(file, dataDir, account);
   if (file.memory.unfinished !== "") await dropUnfinished(file, dataDir, work, null);
-  // Holdfast makes these folders, because PostgreSQL's user may not write to the parent.
+  // Holdfast makes these directories, because PostgreSQL's user may not write to the parent.
   for (const folder of work.wal ? [work.made, work.wal.made] : [work.made])
     await makePrivateFolder(folder, account);
   const passwordFile = join(stateDir, "initdb.password");
@@ -120,7 +120,7 @@ function ownPlace({ store, database, appRole }: ConfPlace): AdoptedSettings | nu
   };
 }
 
-/** What a person creates as this role without naming a schema must not land among Holdfast's own tables. */
+/** Keeps objects that an operator creates as this role, without naming a schema, out of Holdfast's schema. */
 export const outsideOwnSchema = "alter role holdfast set search_path = public;";
 
 /** A login trigger that writes would refuse the standbys' role, which owns nothing and may write nothing. */

@@ -34,7 +34,7 @@ export function findOsUser(wanted: string | undefined, passwd = readAccounts()):
   );
 }
 
-/** How a person on this host begins a command of that user. Some hosts have no sudo: their people are root. */
+/** The command prefix with which an operator runs a program as this user. On hosts without sudo, operators work as root. */
 export function typedAs({ name }: Pick<OsUser, "name">): string {
   const hasSudo = (process.env.PATH ?? "")
     .split(delimiter)
@@ -55,7 +55,7 @@ export function findBarrier(path: string, account: OsUser): string | null {
     try {
       stat = statSync(folder);
     } catch {
-      // The folder does not exist yet. Its permissions are set when it is made.
+      // The directory does not exist yet. Its permissions are set when it is made.
       return null;
     }
     const bit = stat.uid === account.uid ? 0o100 : stat.gid === account.gid ? 0o010 : 0o001;

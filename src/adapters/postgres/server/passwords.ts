@@ -1,10 +1,9 @@
 /**
- * Changes the passwords of roles when the secrets file differs from the database. Operators change that file in one region
- * after another.
+ * Rotates role passwords when the secrets file differs from the database. Operators update that file one region at a time.
  *
- * The database has one password for each role, and every copy of it knows which (`pg_authid`). So a standby logs in to its
- * primary with the password that is valid there: the file's, or its previous one. The primary's agent changes the database once
- * all regions have the new file. Until then no login needs the new passwords, and from then on every region has them.
+ * Each role has one password, whose verifier replicates to every standby (`pg_authid`). So a standby knows which password its
+ * primary accepts: the file's, or the previous one. The primary's agent alters the roles once all regions have the new file.
+ * Until then no login needs the new passwords, and from then on every region has them.
  */
 
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from "node:crypto";
@@ -22,7 +21,7 @@ import { secondLogin } from "./settings/settings.ts";
 
 const derive = promisify(pbkdf2);
 
-/** Whether a server answered and refused the password or the role. */
+/** Whether the server rejected the password or the role. */
 export function isRefusedLogin(error: unknown): boolean {
   const code = (error as { code?: unknown } | null | undefined)?.code;
   return code === "28P01" || code === "28000";
@@ -36,7 +35,7 @@ const lookAtVerifiers: Prepared = {
 /** By role, the last verifier and password that matched. Comparing them again would take 4,096 rounds of PBKDF2 every few seconds. */
 const matchedOn = new WeakMap<Server, Map<string, string>>();
 
-/** Takes the valid passwords from the member's own copy. True: the database differs from the secrets file. */
+/** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */
 export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
   const { conf, secrets } = server.place;
   const rows = await server.watch<{ role: string; verifier: string }>(lookAtVerifiers, timeoutMs);
@@ -94,7 +93,8 @@ export async function renewPasswords(server: Server): Promise<void> {
   const statements = await Promise.all(
     Object.entries(roles).map(async ([role, password]) => {
       const verifier = known.get(role);
-      // Open sessions move to the next primary with what they logged in with: a new verifier of the same password would end that.
+      // Keep the verifier of an unchanged password. Open sessions move to the next primary with their SCRAM keys, which a new
+      // salt would invalidate.
       if (verifier === undefined || (await hasPassword(verifier, password))) return "";
       return `alter role ${quoteIdentifier(role)} password ${quoteText(await verifierOf(password))}`;
     }),
@@ -221,7 +221,7 @@ const lookAtKeys: Prepared = {
     where rolcanlogin and not rolsuper and not rolreplication and rolpassword like 'SCRAM-SHA-256$%'`,
 };
 
-/** They are the same on a standby. */
+/** Reads the SCRAM keys of all roles whose sessions can move. A standby returns the same keys as its primary. */
 export async function roleKeysOf(server: Server, timeoutMs: number): Promise<RoleKeys> {
   const rows = await server.watch<{ role: string; keys: string }>(lookAtKeys, timeoutMs);
   const part = (at: number) =>

@@ -21,14 +21,17 @@ import { homes } from "./storage/adopted-settings.ts";
 import { writeDurable } from "./storage/durable-file.ts";
 import { refuseMissing } from "./storage/tablespaces.ts";
 
-/** A server that does not answer for a minute has other troubles. The next change of trust, and the next agent, try again. */
+/**
+ * Retry for a minute: a server that is unresponsive for longer has other problems. The next certificate change or agent start
+ * retries.
+ */
 const distrustingTries = 12;
 const distrustingEveryMs: SpanMs = 5000;
-/** One administrative statement; a healthy server answers in a millisecond. */
+/** The timeout of one administrative statement. A healthy server responds in a millisecond. */
 const statementTimeoutMs = 2000;
 /** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
 const checkpointWithinMs: SpanMs = 3_600_000;
-/** An inspection query that has no answer by then will get none. */
+/** An inspection query that has no response after this time is considered lost. */
 const lateLookMs: SpanMs = 1000;
 
 import { hasLostRights } from "./process/unanswered.ts";
@@ -46,7 +49,7 @@ export class Server {
   #child: ChildProcess | null = null;
   #isStopping = false;
   #distrusting: Promise<void> = Promise.resolve();
-  /** Why the log is not where people want it; empty: it is. */
+  /** Why the log is not written to the configured destination; empty if it is. */
   #misplacedLog = "";
   /** Settled when all processes of the last server are gone. Operations on the member wait for it. */
   cleared: Promise<unknown> = Promise.resolve();
@@ -63,7 +66,7 @@ export class Server {
     this.#watch = this.openSession("holdfast-watch", undefined, "", () => this.onLost(), lateLookMs);
   }
 
-  /** `database`: absent, one that lets the agent in (CANARY-1). */
+  /** If `database` is omitted, the session uses the first database that accepts the agent (CANARY-1). */
   openSession(
     name: string,
     database?: string,
@@ -105,15 +108,15 @@ export class Server {
   }
 
   /**
-   * Refuses looks until the server has ended, and returns their session for the stop. Even a look can write WAL: it leaves hints
-   * in the catalogs.
+   * Rejects inspections until the server has stopped, and returns their session for the shutdown to use. Even an inspection
+   * can write WAL, by setting hint bits in the catalogs.
    */
   beginStop(): Watch {
     this.#isStopping = true;
     return (statement, timeoutMs) => this.#watch.query(statement, [], timeoutMs);
   }
 
-  /** A folder that cannot be read does not count as empty; otherwise its data could be overwritten. */
+  /** A directory that cannot be read does not count as empty; otherwise its data could be overwritten. */
   hasData(): boolean {
     try {
       return statSync(join(this.dataDir, "PG_VERSION"), { throwIfNoEntry: false }) !== undefined;
@@ -148,13 +151,13 @@ export class Server {
     this.files.note(text);
   }
 
-  /** Brings the settings and certificates of now into a server that runs. */
+  /** Applies the current settings and certificates to a running server. */
   async renewSettings(): Promise<void> {
     await this.files.renew();
     this.#distrusting = this.#distrusting.then(() => this.#endDistrusted()).catch(() => undefined);
   }
 
-  /** Runs beside the operations, since standbys come back in between. */
+  /** Terminates connections with untrusted certificates. Runs in the background, because it waits for standbys to reconnect. */
   async #endDistrusted(): Promise<void> {
     for (let left = distrustingTries; left > 0 && this.hasProcesses(); left--) {
       const { conf, trust } = this.place;
@@ -190,7 +193,8 @@ export class Server {
         return this.start(signal, upstreams);
       }
       if (!isRefusal || this.hasProcesses()) throw error;
-      // A host that is too small for what other members want still has a copy. Its primary must not have more (COUPLED-2).
+      // A host that is too small for the settings that other members want still runs its standby, with lower values. The
+      // primary must not exceed them (COUPLED-2).
       if (this.files.roleOnDisk() === "standby" && startsWithMore(place)) {
         const text = `${member.name} does not start with as much as other members want, and starts with less: ${error.message}`;
         await this.files.fallBack({ atLeast: undefined }, text);
@@ -217,7 +221,7 @@ export class Server {
     if (before !== given || !existsSync(kept)) await writeDurable(kept, given, place.account);
   }
 
-  /** The log of a server that does not start may be elsewhere, or in another language: then a second attempt brings the reason. */
+  /** A failed start may log elsewhere, or in another language. Then a second attempt with plain logging captures the reason. */
   async #start(signal: AbortSignal, upstreams: Upstreams): Promise<void> {
     const { conf } = this.place;
     this.#misplacedLog = "";
@@ -226,7 +230,7 @@ export class Server {
     } catch (error) {
       const hasSaid = !(error instanceof DatabaseError) || error instanceof RecoveryStuck;
       if (signal.aborted || hasSaid || isLogPlain(conf)) throw error;
-      // A process that only writes the log may be left.
+      // The logging collector may still be running.
       await this.end(signal);
       await this.#launch(signal, upstreams, plainLog);
       this.#misplacedLog = `${conf.member.name} did not start with the settings of its log, and writes it to ${this.logFile} until its next start: ${error.message}`;
@@ -256,7 +260,7 @@ export class Server {
     try {
       killOrphans(treePlace(this.dataDir));
     } catch {
-      // The operation that ends the member reports the error; here no caller waits for it.
+      // The operation that stops the member reports the error; here no caller waits for it.
     }
     this.onLost();
   }
@@ -282,8 +286,8 @@ export class Server {
   }
 
   /**
-   * Fast shutdown; resolves when the data is shut down. The remaining processes only refuse connections, and the caller has to
-   * end them.
+   * Fast shutdown; resolves when the data directory is cleanly shut down. The remaining processes only refuse connections,
+   * and the caller must kill them.
    */
   async shutDown(signal: AbortSignal): Promise<void> {
     this.#isStopping = true;
@@ -295,7 +299,10 @@ export class Server {
     }
   }
 
-  /** Ends the processes that `shutDown` has left, while other machines already continue. Operations here wait for `cleared`. */
+  /**
+   * Kills the processes that `shutDown` has left, in the background, so that other hosts can proceed. Local operations await
+   * `cleared`.
+   */
   clearAway(): void {
     this.cleared = this.end(AbortSignal.timeout(5000)).catch(() => undefined);
   }
@@ -314,7 +321,7 @@ export class Server {
     this.#session.drop();
   }
 
-  /** Ends only the agent's sessions; the server keeps running. */
+  /** Closes only the agent's sessions; the server keeps running. */
   close(): void {
     this.#session.close();
     this.#watch.close();

@@ -1,4 +1,4 @@
-/** One administrative connection that stays open. It is closed as a whole when an answer is late. */
+/** A persistent administrative connection to PostgreSQL. It is closed when a query times out. */
 import type { Client, QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { type PrivilegedConfig, privilegedClient } from "./client.ts";
@@ -23,9 +23,10 @@ export class Session {
   #answered: Promise<unknown> = Promise.resolve();
 
   /**
-   * `ways`: called for each connection; one that names a missing or closed database is followed by the next. `onLost`: called when the other side has closed an open connection. `patienceMs`: how
-   * long a read-only query may overrun before its connection is closed. On a busy machine a new connection takes longer than
-   * any answer, and would be late as well.
+   * `ways` returns the connection options to try, in order: the next is used if a database is missing or disallows
+   * connections. `onLost` is called when the server closes an open connection. `patienceMs` is how long a read-only query may
+   * overrun before its connection is closed: on a busy host, reconnecting takes longer than any query, and would time out
+   * too.
    */
   constructor(
     ways: () => readonly PrivilegedConfig[],
@@ -37,7 +38,10 @@ export class Session {
     this.#ways = ways;
   }
 
-  /** Resolves with the rows of the last statement. Rejects if there is no answer in time. After `patienceMs` the connection is closed too, because its state is unknown. */
+  /**
+   * Resolves with the rows of the last statement, or rejects on timeout. After `patienceMs` the connection is closed too,
+   * because its state is unknown.
+   */
   async query<R extends QueryResultRow>(
     statement: string | Prepared,
     values: readonly unknown[],
@@ -72,8 +76,8 @@ export class Session {
     try {
       return await Promise.race([ask(), late]);
     } catch (error) {
-      // An error with an SQLSTATE below class 57 proves that the connection works. With 42704 its role may be gone: a release drops it,
-      // and the next adoption makes another of that name. Such a session sees no other process.
+      // An error with an SQLSTATE below class 57 proves that the connection works. But 42704 may mean that the session's role
+      // is gone: releasing a cluster drops it, and the next adoption recreates it. Such a session cannot see other backends.
       const code = (error as { code?: unknown }).code;
       const sound = typeof code === "string" && /^[0-4][0-9A-Z]{4}$/.test(code) && code !== "42704";
       const silentMs = performance.now() - (this.#askedAt ?? performance.now());
@@ -136,12 +140,12 @@ export class Session {
   }
 }
 
-/** Whether a database is missing (3D000) or lets nobody in (55000). */
+/** Whether the database is missing (3D000) or does not allow connections (55000). */
 function isShut(error: unknown): boolean {
   return ["3D000", "55000"].includes(String((error as { code?: unknown }).code));
 }
 
-/** `end()` would wait for a server that may never answer. */
+/** Destroys the socket, because `end()` would wait for a server that may never respond. */
 export function destroy(client: Client): void {
   client.on("error", () => undefined);
   (client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream.destroy();

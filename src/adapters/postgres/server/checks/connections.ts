@@ -1,4 +1,4 @@
-/** Counts from time to time how many of a running server's connections are taken. */
+/** Periodically counts how many of a running server's connections are in use. */
 import type { ConnectionCount } from "../../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../../core/model/time.ts";
 import type { Server } from "../server.ts";
@@ -6,7 +6,7 @@ import type { Prepared } from "../session.ts";
 
 const everyMs: SpanMs = 5000;
 
-/** PostgreSQL keeps some for superusers, and from version 16 on for `pg_use_reserved_connections`. */
+/** PostgreSQL reserves connections for superusers, and from version 16 on for `pg_use_reserved_connections`. */
 const count: Prepared = {
   name: "connections",
   text: `

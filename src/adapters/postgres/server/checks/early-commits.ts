@@ -1,9 +1,11 @@
 /**
- * Finds whose commits are confirmed before another region has them, so that a failover loses the latest of them.
+ * Finds sessions whose commits are acknowledged before another region has them, so that a failover loses the latest ones.
  *
- * People may set `synchronous_commit` for roles and databases. A subscription has one of its own, which is off by default: its publisher
- * then removes changes that a failover still loses. And PostgreSQL knows a standby by its name alone: a copy of its host, or a tool with
- * its connection string, confirms commits in its place.
+ * - Users may set `synchronous_commit` for roles and databases.
+ * - A subscription has its own setting, which is off by default. Its publisher then discards changes that a failover can
+ *   still lose.
+ * - PostgreSQL identifies a standby by name only. A clone of its host, or a tool with its connection string, can acknowledge
+ *   commits in its place.
  */
 
 import type { EarlyCommits } from "../../../../core/model/database/postgres.ts";
@@ -12,7 +14,7 @@ import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 import { byHand } from "./psql-command.ts";
 
-/** One of the three is null only where it says nothing: a setting without role and database is that of all roles. */
+/** A field is null if it does not restrict the setting: a setting with neither role nor database applies to all roles. */
 export interface EarlyRow {
   readonly role: string | null;
   readonly database: string | null;
@@ -49,7 +51,7 @@ interface Sessions {
   readonly now: number;
 }
 
-/** Of the names that commits wait for. */
+/** Finds synchronous standby names that more than one connection uses. */
 const lookAtTwins: Prepared = {
   name: "twin-standbys",
   text: `
@@ -67,7 +69,7 @@ interface Twins {
 export class EarlyWatch {
   readonly #server: Server;
   #before: readonly EarlyRow[] = [];
-  /** Settings that are gone, and when that was seen by the server's clock. */
+  /** Settings that were reset, and when that was noticed, by the server's clock. */
   #ended: readonly (EarlyRow & { readonly at: number })[] = [];
   #twins: readonly Twins[] = [];
 
@@ -75,7 +77,7 @@ export class EarlyWatch {
     this.#server = server;
   }
 
-  /** On a primary. With asynchronous replication no commit waits, and the RPO says so. */
+  /** Call this on a primary. Reports nothing with asynchronous replication, where no commit waits and the RPO reflects that. */
   async look(timeoutMs: number): Promise<readonly EarlyCommits[]> {
     if (this.#server.place.conf.store.replication !== "synchronous") return [];
     const found = await this.#server.watch<EarlyRow>(lookAtEarly, timeoutMs);
@@ -107,7 +109,7 @@ export class EarlyWatch {
     ];
   }
 
-  /** Only those of two looks in a row: a standby that connects again is there twice until `wal_sender_timeout`. */
+  /** Reports only duplicates seen in two consecutive checks: a standby that reconnects is listed twice until `wal_sender_timeout`. */
   async #lookForTwins(timeoutMs: number): Promise<readonly EarlyCommits[]> {
     const before = this.#twins;
     this.#twins = await this.#server.watch<Twins>(lookAtTwins, timeoutMs);
@@ -128,7 +130,7 @@ export function whoCommits({ role, database, subscription }: EarlyRow): string {
   return database === null ? `role ${role}` : `role ${role} in database ${database}`;
 }
 
-/** The statement that lets these commits wait. That of a subscription belongs into its database. */
+/** The statement that makes these commits synchronous. For a subscription, it must run in the subscription's database. */
 export function mendEarly({ role, database, subscription }: EarlyRow): string {
   if (subscription !== null)
     return `alter subscription ${quoteIdentifier(subscription)} set (synchronous_commit = on)`;

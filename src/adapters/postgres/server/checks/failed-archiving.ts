@@ -1,4 +1,4 @@
-/** Warns while people's own archive of WAL takes nothing: PostgreSQL keeps every file for it, and stops when the disk is full. */
+/** Warns while the user's own WAL archiving fails: PostgreSQL retains every unarchived file, and stops when the disk is full. */
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 
@@ -9,7 +9,7 @@ const lookAtArchiver: Prepared = {
     where current_setting('archive_mode') <> 'off' and coalesce(last_archived_time, '-infinity') < last_failed_time`,
 };
 
-/** A warning in one sentence; empty: the last file was taken, or there is no archive. */
+/** A one-sentence warning; empty if the last file was archived, or archiving is off. */
 export async function failedArchiving(server: Server, timeoutMs: number): Promise<string> {
   const [last] = await server.watch<{ file: string; at: string }>(lookAtArchiver, timeoutMs);
   if (last === undefined) return "";

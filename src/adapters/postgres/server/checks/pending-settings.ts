@@ -26,7 +26,7 @@ const lookAtPending: Prepared = {
 };
 
 export interface SettingsInForce {
-  /** Those that wait for a restart. */
+  /** Settings that wait for a restart. */
   readonly pending: readonly PendingSetting[];
   readonly coupled: CoupledReport;
 }

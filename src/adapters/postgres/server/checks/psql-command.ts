@@ -1,4 +1,4 @@
-/** What a person types on a member's host to run a statement that only the superuser may. */
+/** Builds the psql command with which an operator runs a statement as the superuser on a member's host. */
 import { typedAs } from "../os-user.ts";
 import type { Server } from "../server.ts";
 
@@ -12,7 +12,7 @@ export function byHand(server: Server, statement: string, database?: string | nu
   return `on the host of ${conf.member.region} run: ${words.join(" ")}`;
 }
 
-/** Users choose the names of their databases. */
+/** Quotes a word for the shell, because database names may contain any character. */
 function shellWord(text: string): string {
   return /^\w[\w.-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

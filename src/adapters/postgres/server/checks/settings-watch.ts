@@ -29,7 +29,7 @@ export class SettingsWatch {
   #isEquipped = false;
   #loadedAt = "";
   #ofPeople: readonly string[] = [];
-  /** Settings of Holdfast that somebody has changed; null: none. */
+  /** Holdfast-managed settings that were changed externally; null if there are none. */
   changed: ChangedSettings | null = null;
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
@@ -47,7 +47,7 @@ export class SettingsWatch {
   /** `loadedAt`: when the server last read its files. */
   async look(role: "standby" | "primary", loadedAt: string, timeoutMs: number): Promise<void> {
     if (loadedAt !== this.#loadedAt && this.#filesAt < performance.now()) {
-      // A server that is late with this answer each time would count as hung.
+      // Limit retries, because a server that always times out on this query would count as hung.
       this.#filesAt = performance.now() + everyMs;
       const found = await changedSettings(this.#server, timeoutMs);
       this.changed = found.names.length > 0 ? found : null;
@@ -69,15 +69,15 @@ export class SettingsWatch {
       role === "primary" ? await expiredPasswords(this.#server, timeoutMs) : "",
       role === "primary" ? await numbersTaken(this.#server, timeoutMs) : "",
       role === "primary" ? await failedArchiving(this.#server, timeoutMs) : "",
-      // A primary says what it could not create.
+      // A primary instead reports the extensions that it could not create.
       role === "standby" && !this.#isEquipped ? await missingExtensions(this.#server, timeoutMs) : "",
     ];
-    // Packages stay, and PostgreSQL reads a file of each to answer.
+    // Stop checking once all are installed: packages stay, and the query reads a control file for each extension.
     this.#isEquipped ||= role === "standby" && told.at(-1) === "";
     this.complaints = told.filter(Boolean).join("; ");
   }
 
-  /** The next start writes that file again, and another member has never had it. */
+  /** Warns about ALTER SYSTEM settings: the next start rewrites postgresql.auto.conf, and other members do not have them. */
   #untilStart(): string {
     if (this.#ofPeople.length === 0) return "";
     const { member, store } = this.#server.place.conf;
@@ -132,9 +132,9 @@ export async function otherOrder(server: Server, timeoutMs: number): Promise<str
   return `${member.name} has version ${first.here} of the collation library, and the indexes of ${rows.map(({ name }) => name).join(", ")} were made with ${first.made}: as primary it could miss rows; install the same version on all hosts, or REINDEX after a failover`;
 }
 
-/** Finds roles that cannot log in since their password has expired. PostgreSQL tells them that it is wrong, and the reason only to its log. */
+/** Finds roles whose password has expired. PostgreSQL reports a wrong password to the client, and the real reason only in its log. */
 
-/** Later nobody misses the role: people let passwords expire on purpose too. */
+/** Only recent expiries are reported, because operators also let passwords expire on purpose. */
 const lookAtPasswords: Prepared = {
   name: "expired-passwords",
   text: `select rolname as role, to_char(rolvaliduntil at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at from pg_authid
@@ -153,9 +153,9 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
 }
 
 /**
- * Finds settings of Holdfast that somebody has changed on a running server.
+ * Finds Holdfast-managed settings that were changed externally on a running server.
  *
- * ALTER SYSTEM writes a file that PostgreSQL reads last, so nothing that Holdfast writes would take effect any more.
+ * ALTER SYSTEM writes a file that PostgreSQL reads last, so it would override every value that Holdfast writes.
  */
 const lookAtFiles: Prepared = {
   name: "settings-in-files",
@@ -171,11 +171,11 @@ interface FileRow {
 }
 
 export interface ChangedSettings {
-  /** Those of Holdfast. */
+  /** The Holdfast-managed settings that were changed. */
   readonly names: readonly string[];
-  /** Some of these stand in the main file, and not in that of ALTER SYSTEM alone. */
+  /** Whether any of them was changed in postgresql.conf, rather than only by ALTER SYSTEM. */
   readonly isInMain: boolean;
-  /** Those that people may set, and have set on this member alone until its next start: `work_mem = 64MB`. */
+  /** Permitted settings that ALTER SYSTEM has set on this member until its next start, such as `work_mem = 64MB`. */
   readonly ofPeople: readonly string[];
 }
 

@@ -64,7 +64,7 @@ export async function positionOfStandby(server: Server): Promise<Lsn> {
 }
 
 /**
- * Ends the process that copies logical slots. A promotion waits for that process, which may be waiting for a silent primary. Turn
+ * Terminates the slot sync worker. A promotion waits for it, and it may be waiting for an unresponsive primary. Turn
  * `sync_replication_slots` off first, or the server starts another.
  */
 export function endSlotSync({ slot_sync: pid }: Pick<StandbyRow, "slot_sync">): void {

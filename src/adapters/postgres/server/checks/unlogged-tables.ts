@@ -1,8 +1,8 @@
 /**
  * Finds unlogged tables. Standbys have none of their rows, so each change of primary empties them, planned or not.
  *
- * PostgreSQL keeps a second file for each of them, whose name ends in `_init`. So the folders of the data tell of a new one at once, and
- * a cluster without such tables is never asked for their names.
+ * Each unlogged table has an init fork, a file whose name ends in `_init`. Scanning the data directory therefore finds a new
+ * one at once, and a cluster without such tables is never queried.
  */
 
 import { opendir, readdir, stat } from "node:fs/promises";
@@ -12,19 +12,19 @@ import { type Remark, unloggedKey } from "../../../../core/model/remark.ts";
 import { Beside } from "../../beside.ts";
 import type { Server } from "../server.ts";
 
-/** A folder with many files takes longer to read. Then it is read less often. */
+/** A directory with many files takes longer to read. Then it is read less often. */
 const everyMs = 1000;
 const restTimes = 20;
-/** Within one tick of its clock, a file system shows a second change of a folder by no other time. */
+/** A second change within one tick of the filesystem's clock leaves a directory's mtime unchanged. */
 const settledAfterMs = 100;
-/** The files are there before the table is committed, and until then nobody else sees its name. */
+/** The query is repeated because a table's files exist before its creation commits, when other sessions cannot see its name yet. */
 const askEveryMs = 5000;
 const namesMax = 10;
 const answerWithinMs = 2000;
 
 interface Folder {
   readonly changedAt: number;
-  /** Names of such files. */
+  /** The names of the init forks in the directory. */
   readonly files: string;
 }
 
@@ -36,14 +36,14 @@ export class UnloggedTables {
   #askAt = 0;
   /** The WAL position at which there was no such table. Creating one writes WAL, so an idle cluster is not searched again. */
   #noneAt = "";
-  /** `orders.public.carts`, ten at most. */
+  /** Up to ten qualified names, such as `orders.public.carts`. */
   found: readonly string[] = [];
 
   constructor(server: Server) {
     this.#server = server;
   }
 
-  /** Looks beside its caller. `position`: where the primary inserts WAL. */
+  /** Scans in the background. `position` is the primary's WAL insert position. */
   look(position: string): void {
     if (position === this.#noneAt) return;
     const startedAt = performance.now();
@@ -70,7 +70,7 @@ export class UnloggedTables {
     const { mtimeMs } = await stat(path);
     if (before?.changedAt === mtimeMs) return before;
     const files: string[] = [];
-    // Piece by piece: to take up 100,000 names at once keeps the agent waiting for 0.1 s, and a table has several.
+    // Read in batches: 100,000 names at once block the agent for 0.1 s, and each table has several files.
     for await (const { name } of await opendir(path, { bufferSize: 1000 }))
       if (name.endsWith("_init")) files.push(name);
     const isSettled = mtimeMs + settledAfterMs < Date.now();
@@ -108,9 +108,9 @@ export function unloggedRemark(tables: readonly string[]): Remark {
   return { key: unloggedKey, urgency: "note", text, isLostByChange: true };
 }
 
-/** Of each database one in the data folder, and one in each tablespace that it uses. */
+/** Lists the directories of all databases: one under `base`, and one in each tablespace that the database uses. */
 async function databaseFolders(dataDir: string): Promise<readonly string[]> {
-  // One by one: a disk that hangs keeps one of the agent's few threads.
+  // Read sequentially, so that a hung disk blocks only one of the agent's few threads.
   const inside = async (folders: readonly string[]) => {
     const found: string[] = [];
     for (const folder of folders) for (const name of await readdir(folder)) found.push(join(folder, name));

@@ -26,7 +26,7 @@ export async function readRequirements(server: Server): Promise<DataRequirements
   return { major: binaries.major, extensions };
 }
 
-/** `query` gets undefined for any database. */
+/** `query` is called with undefined when any database will do. */
 export async function findExtensions(query: Query) {
   const names = new Set<string>();
   // A database may have been dropped meanwhile, or refuse the session.

@@ -1,6 +1,6 @@
 /**
- * One value that a person wants to know of their data. Its query runs as a role that can read and nothing else: a session of the superuser
- * could take its own rights back in the middle of it.
+ * Runs a user's query that returns one value. It logs in as a read-only role, because a query in a superuser's session could
+ * regain the superuser's privileges.
  */
 import { readerRole } from "../../../../core/model/database/postgres.ts";
 import type { Question } from "../../../../ports/database.ts";
@@ -9,14 +9,14 @@ import { quoteBody, quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import { Session } from "../session.ts";
 
-/** Of the value, in characters. */
+/** The maximum length of the value, in characters. */
 const lengthMax = 10_000;
 
 export async function oneValue(server: Server, question: Question, timeoutMs: number): Promise<string> {
   const database = question.database ?? server.place.conf.database;
   const ask = () => askAsReader(server, database, question.query, timeoutMs);
   return await ask().catch(async (error: unknown) => {
-    // 42501: it may not enter the database yet.
+    // 42501: the role has no CONNECT privilege on the database yet.
     const isUnknown = isRefusedLogin(error) || (error as { code?: unknown }).code === "42501";
     if (!isUnknown || !(await admitReader(server, database))) throw error;
     return await ask();
@@ -35,7 +35,7 @@ async function askAsReader(server: Server, database: string, query: string, time
   try {
     // The query names the application's tables. The role may only read.
     await session.query("set search_path = public", [], timeoutMs);
-    // With a name it is prepared, and what is prepared is one statement.
+    // A named query is prepared, which restricts it to a single statement.
     const [row] = await session.query<{ value: string | null }>({ name: "question", text }, [], timeoutMs);
     return row?.value ?? "";
   } finally {
@@ -43,7 +43,7 @@ async function askAsReader(server: Server, database: string, query: string, time
   }
 }
 
-/** False: this member is a standby, and gets the role from its primary. */
+/** Creates the read-only role and grants it access. Returns false on a standby, which gets the role from its primary. */
 async function admitReader(server: Server, database: string): Promise<boolean> {
   const [row] = await server.query<{ standby: boolean }>("select pg_is_in_recovery() as standby");
   if (row?.standby !== false) return false;

@@ -1,12 +1,15 @@
-/** Warns before a primary has no transaction numbers left: PostgreSQL then takes no more writes, and a new primary has the same rows. */
+/**
+ * Warns before transaction ID wraparound, at which PostgreSQL refuses writes. A failover does not help: standbys have the
+ * same rows.
+ */
 
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 import { byHand } from "./psql-command.ts";
 
 /**
- * Of 2.1 billion. Autovacuum begins to free them at 200 million, so half of them are taken only if it cannot. Years are left then on most
- * systems, and a day on one with 10,000 writes a second.
+ * About half of the 2.1 billion available IDs. Autovacuum starts freezing at 200 million, so this age means that it cannot.
+ * That leaves years on most systems, and a day at 10,000 writes a second.
  */
 const warnAt = 1_000_000_000;
 

@@ -1,4 +1,4 @@
-/** Starts one PostgreSQL server that keeps running after its agent ends, and reports how the start went. */
+/** Starts a PostgreSQL server that outlives its agent, and reports the outcome of the start. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import {
@@ -33,7 +33,7 @@ function shareProcessor({ pid }: ChildProcess): void {
   try {
     if (pid !== undefined) setPriority(pid, sharedPriority);
   } catch {
-    // The process has already ended.
+    // The process has already exited.
   }
 }
 
@@ -42,10 +42,10 @@ export interface Launch {
   readonly account: OsUser;
   readonly dataDir: string;
   readonly logFile: string;
-  /** A private folder for the socket on `port`. */
+  /** A private directory for the socket on `port`. */
   readonly socketDir: string;
   readonly port: number;
-  /** Override those of its files while this server runs. */
+  /** Command-line settings, which override the configuration files while this server runs. */
   readonly settings?: Readonly<Record<string, string>> | undefined;
   /** Added to `cleanEnvironment`. */
   readonly environment?: NodeJS.ProcessEnv;
@@ -61,7 +61,7 @@ export function cleanEnvironment(binaries: Binaries): NodeJS.ProcessEnv {
     ...{ PATH: `${binaries.binDir}:/usr/bin:/bin`, LC_ALL: "C", LANG: "C", TZ: process.env.TZ ?? "UTC" },
     // For a PostgreSQL or an extension that was built by hand.
     ...(process.env.LD_LIBRARY_PATH && { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }),
-    // The agent's protection is for the postmaster: a query that eats the memory is ended before others.
+    // Only the postmaster inherits the agent's OOM protection, so the kernel first kills a backend that exhausts memory.
     ...{ PG_OOM_ADJUST_FILE: "/proc/self/oom_score_adj", PG_OOM_ADJUST_VALUE: "0" },
   };
 }
@@ -73,13 +73,13 @@ export interface Launched {
 }
 
 /**
- * Starts the server in its own session, so that neither the agent's end nor its terminal ends it. No process of the data folder
- * may be running.
+ * Starts the server in its own process session, so that it survives the agent and the agent's terminal. No process of the
+ * data directory may be running.
  */
 export function launch(request: Launch): Launched {
   const { account, dataDir } = request;
-  // The caller has checked that no process of the folder runs. A process that these files name is therefore a stranger with the
-  // same pid, for example after a power cut, and PostgreSQL would refuse to start while it lives.
+  // The caller has checked that no process of the data directory runs. A pid in these files therefore belongs to an unrelated
+  // process, for example after a power failure, and PostgreSQL would refuse to start while that process exists.
   for (const file of [
     join(dataDir, "postmaster.pid"),
     join(request.socketDir, `.s.PGSQL.${request.port}.lock`),
@@ -140,7 +140,7 @@ export function readLogTail(path: string, from: number): string {
     .join("; ");
 }
 
-/** The log from a byte on, which `from` chooses from the size; empty if there is no log. */
+/** Reads the log from the offset that `from` computes from the file size; empty if there is no log. */
 export function readLog(path: string, from: (size: number) => number): string {
   let log: number | undefined;
   try {
@@ -157,7 +157,7 @@ export function readLog(path: string, from: (size: number) => number): string {
   }
 }
 
-/** The running postmaster of the folder; null: there is none. */
+/** The running postmaster of the directory; null: there is none. */
 export function findPostmaster(dataDir: string): TreeProcess | null {
   return (
     findNamedPostmaster(treePlace(dataDir)) ??
@@ -166,7 +166,7 @@ export function findPostmaster(dataDir: string): TreeProcess | null {
   );
 }
 
-/** Runs one of PostgreSQL's programs to its end; rejects with its output if it fails. */
+/** Runs a PostgreSQL program to completion; rejects with its output if it fails. */
 export async function runTool(request: {
   readonly binaries: Binaries;
   readonly account: OsUser;
@@ -212,24 +212,24 @@ export async function runTool(request: {
   );
 }
 
-/** Tells one process of a server to read its settings again. */
+/** Signals one server process to reload its settings. */
 export function tellToReload(pid: number): void {
-  // A WAL receiver may have ended in the meantime, and then needs no settings.
+  // A WAL receiver may have exited in the meantime, and then needs no settings.
   signalTo(pid, "SIGHUP");
 }
 
-/** Finds the main process of a member's server at each look, without reading all of /proc each time. */
+/** Finds a member's postmaster at each inspection, without scanning all of /proc each time. */
 
 /**
- * Looks per search of all of /proc, which takes 10 to 20 ms of a core on a slow machine. Once a second is enough, since
- * PostgreSQL's own file names a running postmaster. A search in each inspection slowed failovers down.
+ * Inspections per full scan of /proc, which takes 10 to 20 ms of CPU on a slow host. Once a second is enough, since
+ * postmaster.pid names a running postmaster. A scan in every inspection would slow failovers down.
  */
 const looksPerSearch = 10;
 
 export class PostmasterWatch {
   readonly #dataDir: string;
   #last: TreeProcess | null = null;
-  /** The last search found no process. A process that appears later is a postmaster, and PostgreSQL's own file names it. */
+  /** The last scan found no process. A process that appears later is a postmaster, and postmaster.pid names it. */
   #isDeserted = false;
   #looks = 0;
 
@@ -237,13 +237,13 @@ export class PostmasterWatch {
     this.#dataDir = dataDir;
   }
 
-  /** A text: there is none, for this reason; empty: the server is stopped. */
+  /** Returns the postmaster, or the reason why there is none. An empty string means that the server is stopped. */
   find(): TreeProcess | string {
     this.#looks += 1;
     const place = treePlace(this.#dataDir);
     if (this.#last !== null && !isLeft(this.#last)) {
       this.#last = findNamedPostmaster(place);
-      // While the processes of a dead server end, reading all of /proc takes up to 40 ms. The next look does that.
+      // While the processes of a dead server exit, scanning /proc takes up to 40 ms. Leave that to the next inspection.
       if (this.#last === null) return "PostgreSQL has just ended";
     }
     if (this.#last === null && this.#isDeserted && this.#looks % looksPerSearch !== 0) {
@@ -255,7 +255,7 @@ export class PostmasterWatch {
       this.#isDeserted = tree.length === 0 && process.platform === "linux";
       this.#last = tree.find((each) => each.isPostmaster) ?? null;
       if (tree.length === 0) return "";
-      // The server cannot recover from this. The primary is lost, and the agent first ends the remaining processes.
+      // The server cannot recover from this. The primary is lost, and the agent first kills the remaining processes.
       if (this.#last === null)
         return `PostgreSQL's main process has died; ${tree.length} of its processes are left`;
     }

@@ -1,22 +1,23 @@
-/** Finds and ends every process of one PostgreSQL data folder. The agent and the fencer share this fence. */
+/** Finds and kills every process of one PostgreSQL data directory. The agent and the fencer both fence with it. */
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { uptime } from "node:os";
 import { basename, resolve } from "node:path";
 
 /**
- * - A PostgreSQL process is known by its working folder, which is its data folder. So the search also finds orphans of a
- *     dead postmaster, which have other process groups and a new parent. A busy one committed 836 ms later.
- * TREE-2. A process has ended only when /proc shows that it is gone or a zombie; its sockets are closed by then.
- * TREE-3. Only a postmaster forks. A scan that starts after it was stopped finds every process, and the search is over when
- *     they have ended. After any other scan another one follows, until one finds no process.
+ * - A PostgreSQL process is identified by its working directory, which is its data directory. So a scan also finds the
+ *   orphans of a dead postmaster, which have other process groups and a new parent. A busy orphan was seen to commit 836 ms
+ *   later.
+ * TREE-2. A process has exited only when /proc shows that it is gone or a zombie; its sockets are closed by then.
+ * TREE-3. Only a postmaster forks. A scan that starts after it was suspended finds every process, and the search is over when
+ *   they have exited. Any other scan is repeated until one finds no process.
  * TREE-4. A process that cannot be inspected is an error, and does not count as absent.
- * TREE-5. The postmaster is killed last. Its death wakes all its child processes, and each would log that and exit in order: 10
- *     ms of a core each, just when another region takes over. If the postmaster has died by itself, its children are killed at
- *     once.
+ * TREE-5. The postmaster is killed last. Its death wakes all its child processes, and each would log that and exit cleanly:
+ *   10 ms of CPU each, just when another region takes over. If the postmaster has died by itself, its children are killed at
+ *   once.
  */
 export interface TreePlace {
-  /** The data folder. */
+  /** The data directory. */
   readonly dataDir: string;
   /** Usually `<dataDir>/postmaster.pid`. */
   readonly pidFile: string;
@@ -24,15 +25,15 @@ export interface TreePlace {
 
 export interface TreeProcess {
   readonly pid: number;
-  /** Clock ticks since boot; together with the pid they identify the process. On macOS, another text. */
+  /** Clock ticks since boot, which identify the process together with the pid. On macOS, the start time that `ps` prints. */
   readonly startedAt: string;
   readonly isPostmaster: boolean;
-  /** Stopped by SIGSTOP or traced: the process exists but does not answer. */
+  /** Stopped by SIGSTOP or traced: the process exists but does not respond. */
   readonly isStopped: boolean;
 }
 
 /**
- * Sends SIGKILL to all processes of the data folder. Resolves when none is left (TREE-2, TREE-3); rejects if the signal aborts
+ * Sends SIGKILL to all processes of the data directory. Resolves when none is left (TREE-2, TREE-3); rejects if the signal aborts
  * first.
  */
 export async function endTree(place: TreePlace, signal: AbortSignal): Promise<{ readonly ended: number }> {
@@ -59,14 +60,14 @@ export async function endTree(place: TreePlace, signal: AbortSignal): Promise<{ 
   }
 }
 
-/** TREE-5. Kills orphans without waiting for their end, unlike `endTree`. Kills nothing while a postmaster lives. */
+/** TREE-5. Kills orphans without waiting for them to exit, unlike `endTree`. Kills nothing while a postmaster is alive. */
 export function killOrphans(place: TreePlace): void {
   const found = findTree(place);
   if (found.some((each) => each.isPostmaster)) return;
   for (const each of found) send("SIGKILL", each.pid, place);
 }
 
-/** Whether the postmaster that the folder names is stopped from now on; false if the folder names no living one. */
+/** Sends SIGSTOP to the postmaster in postmaster.pid, and returns whether it is now suspended; false if there is no live one. */
 async function haltPostmaster(place: TreePlace): Promise<boolean> {
   const named = findNamedPostmaster(place);
   if (named === null) return false;
@@ -79,13 +80,13 @@ async function haltPostmaster(place: TreePlace): Promise<boolean> {
   return false;
 }
 
-/** All living processes of the data folder, the postmaster first. Zombies are not living. */
+/** All living processes of the data directory, the postmaster first. Zombies are not living. */
 export function findTree(place: TreePlace): readonly TreeProcess[] {
   return process.platform === "linux" ? findByFolder(place) : findByTable(place);
 }
 
 /**
- * The process in postmaster.pid, if it is the living postmaster of the folder. This reads three files instead of all of /proc.
+ * The process in postmaster.pid, if it is the living postmaster of the directory. This reads three files instead of all of /proc.
  */
 export function findNamedPostmaster(place: TreePlace): TreeProcess | null {
   const pid = readPostmasterPid(place.pidFile);
@@ -131,8 +132,8 @@ function findByFolder(place: TreePlace): readonly TreeProcess[] {
     if (stat === null || stat.isDead) continue;
     inFolder.push({ ...stat, isPostgres: isPostgres(pid) });
   }
-  // Other programs that a `postgres` process started, such as an archive or restore command, belong to the tree. A person's
-  // shell in the folder does not.
+  // Other programs that a `postgres` process started, such as an archive or restore command, belong to the tree. An
+  // operator's shell in the directory does not.
   const mine = new Set(inFolder.filter((each) => each.isPostgres).map((each) => each.pid));
   return inFolder
     .filter((each) => each.isPostgres || mine.has(each.parent) || mine.has(each.session))
@@ -186,7 +187,7 @@ function isPostgres(pid: number): boolean {
 }
 
 /**
- * Whether the command line of a process names the folder. A stale postmaster.pid may name any process, and every user can read
+ * Whether the command line of a process names the directory. A stale postmaster.pid may name any process, and every user can read
  * a command line.
  */
 function wasStartedOn(pid: number, dataDir: string): boolean {
@@ -230,8 +231,8 @@ export function couldHaveMade(pid: number, path: string): boolean {
 }
 
 /**
- * Ends the shell command that a process of PostgreSQL waits for. The shell that it started itself stays, and reports a failure
- * (`harmless-settings.ts`): PostgreSQL would take the end of that one for its own shutdown.
+ * Kills the shell command that a PostgreSQL process waits for. The outer shell survives and reports an ordinary failure
+ * (`harmless-settings.ts`), because PostgreSQL would shut down if that shell died of a signal.
  */
 export function endCommandOf(pid: number, place: TreePlace): void {
   const pids = process.platform === "linux" ? readdirSync("/proc").map(Number).filter(Number.isInteger) : [];
@@ -319,7 +320,7 @@ function processTable() {
   });
 }
 
-/** Empty while the process waits for a disk: its title then says nothing about its progress. */
+/** The process title; empty during uninterruptible disk I/O, when the title does not indicate progress. */
 export function titleOf(pid: number): string {
   try {
     const isInDisk = / D \d+ [^)]*$/.test(readFileSync(`/proc/${pid}/stat`, "utf8"));

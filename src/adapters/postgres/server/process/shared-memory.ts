@@ -1,6 +1,6 @@
 /**
  * Removes the System V shared memory segment of a killed server. The segment has 56 bytes, and a machine can have some 4,000.
- * Normally the next start in the same folder removes it, but a replaced folder has no next start.
+ * Normally the next start in the same directory removes it, but a replaced directory has no next start.
  */
 
 import { execFile } from "node:child_process";

@@ -29,17 +29,17 @@ export class RecoveryStuck extends DatabaseError {
   }
 }
 
-/** `alone`: it has no upstream. */
+/** `alone` means that the standby has no upstream. */
 export type Upstreams = keyof typeof standstillMs;
 
 export interface Start extends Launch {
   readonly member: MemberName;
   readonly upstreams: Upstreams;
-  /** Its first process is there. */
+  /** Called once the postmaster is spawned. */
   readonly onLaunched: (child: ChildProcess) => void;
 }
 
-/** False: it cannot finish its recovery, and still runs. Throws HOLDFAST_PG_START when it has ended. */
+/** Resolves with false if the server runs but cannot finish recovery. Throws HOLDFAST_PG_START if it exits. */
 export async function startUntilReady(start: Start, signal: AbortSignal): Promise<boolean> {
   const { dataDir, logFile, member, port } = start;
   const { child, logFrom } = launch(start);
@@ -78,14 +78,14 @@ function recoversAt(dataDir: string): string {
     .join();
 }
 
-/** As the postmaster says in its own file: `starting`, `ready`, `standby`, `stopping`; empty: nothing yet. */
+/** The status line of postmaster.pid: `starting`, `ready`, `standby` or `stopping`; empty if it is not written yet. */
 export function statusOf(dataDir: string): string {
   return textIn(join(dataDir, "postmaster.pid")).split("\n")[7]?.trim() ?? "";
 }
 
 /** Detects that a position has not moved for a while. */
 
-/** Each look at the position has a cost. */
+/** Limits how often the position is read, because reading it is costly. */
 const lookEveryMs: SpanMs = 500;
 
 export class StallDetector {

@@ -1,4 +1,4 @@
-/** Shuts a server down in order, and waits for no process that only refuses connections. */
+/** Shuts a server down cleanly, without waiting for processes that only refuse connections. */
 
 import type { SpanMs } from "../../../../core/model/time.ts";
 import { signalTo } from "../../../../host/signal.ts";
@@ -8,8 +8,8 @@ import { findPostmaster, treePlace } from "./postmaster.ts";
 import { findTree, isLeft, titleOf } from "./process-tree.ts";
 
 /**
- * How long a shutdown waits for the users' archive, which gets everything that it lacks before PostgreSQL ends. The next primary archives
- * the rest.
+ * How long a shutdown waits for the user's archiver, which PostgreSQL lets finish all pending WAL before it exits. The next
+ * primary archives the rest.
  */
 const archiveWithinMs: SpanMs = 1000;
 
@@ -20,7 +20,7 @@ const archiveWithinMs: SpanMs = 1000;
 const consumersWithinMs: SpanMs = 2000;
 const standbysWithinMs: SpanMs = 3000;
 
-/** Fast shutdown; resolves when the data is shut down. The caller has to end what is left. */
+/** Fast shutdown; resolves when the data directory is cleanly shut down. The caller must kill the remaining processes. */
 export async function shutDownData(dataDir: string, signal: AbortSignal): Promise<void> {
   const postmaster = findPostmaster(dataDir);
   if (postmaster === null) return;
@@ -45,13 +45,13 @@ export async function shutDownData(dataDir: string, signal: AbortSignal): Promis
   await until(isOver, 1, signal);
 }
 
-/** Whether the data is shut down in order. Standbys may still receive the last record. */
+/** Whether pg_control records a clean shutdown. Standbys may still be receiving the last record. */
 function isDown(dataDir: string): boolean {
   const state = readControlFile(dataDir)?.state;
   return state === "shut down" || state === "shut down in recovery";
 }
 
-/** Whether it sends WAL to a standby, as far as its title says. After the last checkpoint, all others wait for the archive. */
+/** Whether the process may be a WAL sender, judging by its title. After the shutdown checkpoint, all others wait for the archiver. */
 function mayStillSend(pid: number): boolean {
   const title = titleOf(pid);
   return title === "" || title.includes(" walsender ");

@@ -1,4 +1,4 @@
-/** Ends a PostgreSQL for good: with a shutdown if possible, and by force otherwise. One that was killed leaves files in /dev/shm. */
+/** Stops a server permanently: with a shutdown if possible, and by force otherwise. A killed server leaves files in /dev/shm. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { signalProcess } from "../../../../host/singleton-processes.ts";
@@ -8,7 +8,7 @@ import { dropSharedMemory } from "./shared-memory.ts";
 /** Time for a shutdown, which takes some 50 ms without clients. */
 const orderlyMs = 3000;
 
-/** Whether it ran. */
+/** Resolves with whether the server was running. */
 export async function endForGood(dataDir: string): Promise<boolean> {
   const place = placeOf(dataDir);
   const tree = findTree(place);

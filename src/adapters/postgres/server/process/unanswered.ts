@@ -1,27 +1,28 @@
-/** What it means that a server did not answer its agent. */
+/** Classifies the errors of an agent's failed queries and connections to its server. */
 import { until } from "../../until.ts";
 import { isLeft, type TreeProcess } from "./process-tree.ts";
 
 /**
- * Whether the server answered, and refused the agent, for instance because all connections are taken (53300). To end it as hung would be
- * an outage, and the next primary would say the same. Damaged data, a disk that fails and a server that ends are other answers.
+ * Whether the server responded but rejected the agent, for example because all connections are in use (53300). Killing it as
+ * hung would cause an outage, and the next primary would respond the same way. Excludes data corruption, disk failure and
+ * shutdown.
  */
 export function isTurnedAway(error: unknown): boolean {
   const code = codeOf(error);
   return code === "53300" || /^([0-4]\w{4}|5[45]\w{3}|P0\w{3})$/.test(code);
 }
 
-/** Whether owner or mode of the data folder keep the server out. A session that has its files open would not notice. */
+/** Whether the data directory's owner or mode denies the server access. A session whose files are already open would not notice. */
 export function isShutOut(error: unknown): boolean {
   return codeOf(error) === "42501" && (error as { routine?: unknown }).routine === "pg_stat_file";
 }
 
-/** Whether the role of a session was dropped under it. Another of that name may have come: only a new session has its rights. */
+/** Whether the session's role was dropped. If the role has been recreated, only a new session has its privileges. */
 export function hasLostRights(error: unknown): boolean {
   return codeOf(error) === "42501" && !isShutOut(error);
 }
 
-/** Whether the connection ended or was refused without a reason from the server. A killed server shows this first. */
+/** Whether the connection was closed or refused without a reason from the server. This is the first sign of a killed server. */
 export function hungUp(error: unknown): boolean {
   return (
     ["ECONNRESET", "EPIPE", "ECONNREFUSED", "57P01"].includes(codeOf(error)) ||
@@ -29,12 +30,12 @@ export function hungUp(error: unknown): boolean {
   );
 }
 
-/** `status`: the postmaster's own. 57P03: cannot connect now. A server without a socket is still starting. */
+/** `status` comes from postmaster.pid. 57P03 is cannot_connect_now. A server without a socket is still starting. */
 export function isStarting(error: unknown, status: string): boolean {
   return codeOf(error) === "57P03" || status === "starting" || (status === "" && isUnlistening(error));
 }
 
-/** Whether nobody listened at its socket. */
+/** Whether no process listens on the server's socket. */
 export function isUnlistening(error: unknown): boolean {
   return ["ENOENT", "ECONNREFUSED"].includes(codeOf(error));
 }

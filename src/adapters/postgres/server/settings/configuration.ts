@@ -27,18 +27,18 @@ interface Configured {
   readonly account: OsUser;
   readonly note?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
-  /** What a standby needs of the coupled settings before its own data says so (COUPLED-1). Absent: nothing more. */
+  /** Minimum coupled settings for a standby, before its own WAL requires them (COUPLED-1). If omitted, there is no extra minimum. */
   readonly atLeast?: Readonly<Record<string, number>> | undefined;
 }
 
-/** Whether a standby starts with more than its own settings and its data need (COUPLED-1). */
+/** Whether a standby starts with higher coupled settings than its configuration and its data require (COUPLED-1). */
 export function startsWithMore(place: Configured): boolean {
   const { conf, atLeast } = place;
   const own = highest(readNeeded(conf.member.dataDir), coupledOf(place));
   return 0 < tooLow(own, highest(null, atLeast)).length;
 }
 
-/** Name in the data folder -> text. */
+/** Name in the data directory -> text. */
 type Files = Readonly<Record<string, string>>;
 
 export async function configurationFor(place: Configured, role: "standby" | "primary"): Promise<Files> {
@@ -64,7 +64,7 @@ async function defaultsFor({ member: { dataDir }, sized }: ConfPlace): Promise<S
   };
 }
 
-/** The files that say who may log in. */
+/** The client authentication files: pg_hba.conf and pg_ident.conf. */
 export async function accessFor(place: Configured): Promise<Files> {
   return accessFiles(place, await foundByHost(hostsOfMembers(place.conf.store)));
 }
@@ -92,7 +92,7 @@ export async function changedFiles({ conf }: Configured, files: Files): Promise<
 /** Written by ALTER SYSTEM, and read last. */
 export const alteredFile = "postgresql.auto.conf";
 
-/** The text of that file without settings of Holdfast; null: it has none. */
+/** The text of postgresql.auto.conf without Holdfast-managed settings; null if it contains none. */
 export async function withoutOwned(dataDir: string): Promise<string | null> {
   const text = await readFile(join(dataDir, alteredFile), "utf8").catch(() => "");
   const lines = text.split("\n");
@@ -112,12 +112,9 @@ function ownUser(): string {
   }
 }
 
-/**
- * Resolves host names for PostgreSQL. By itself, it would wait for a name server in libpq and in pg_hba.conf, and trust its
- * answers.
- */
+/** Resolves host names for PostgreSQL, which would otherwise block on DNS in libpq and in pg_hba.conf, and trust the responses. */
 
-/** Cached names resolve at once. Without an answer in time, PostgreSQL starts and follows all the same. */
+/** Cached names resolve at once. If DNS times out, PostgreSQL still starts and follows its upstream. */
 const withinMs = 300;
 
 /** Empty: `host` is an address already, or no address was found in time. */

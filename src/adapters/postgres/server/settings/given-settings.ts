@@ -1,6 +1,6 @@
 /**
- * Checks the settings that a person has given, before a server is stopped or started. Otherwise a wrong setting would only show
- * when a member stops for another reason, and that member could not start again.
+ * Validates user-supplied settings before a server is stopped or started. Otherwise an invalid setting would only show when a
+ * member stops for another reason, and that member could not start again.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -40,7 +40,7 @@ export async function judgeSettings(
     /** The data store whose topology contains some of the settings. */
     readonly store?: DataStore;
     readonly note?: (text: string) => void;
-    /** If the programs were asked already. */
+    /** The result of `findRefused`, if the caller already has it. */
     readonly found?: Refused;
   },
   installed: Installed,
@@ -58,7 +58,7 @@ export async function judgeSettings(
   };
 }
 
-/** The settings that the installed programs refuse, each with a sentence that names its place. */
+/** The settings that the installed PostgreSQL rejects, each with a message that says where it is configured. */
 export async function findRefused(
   {
     member,
@@ -82,7 +82,7 @@ function placeOf(name: string, value: string | undefined, store: DataStore | und
   return ` (DataStore/${store.name} ${isPreload ? "spec.preload" : `spec.settings.${name}`})`;
 }
 
-/** PostgreSQL answers within 30 ms, or within a second on a busy machine. */
+/** PostgreSQL responds within 30 ms, or within a second on a busy host. */
 const judgeWithinMs = 20_000;
 
 interface RefusedSetting {
@@ -137,7 +137,7 @@ async function whyNot(
   );
   if (missing.length > 0)
     return `there is no library ${missing.join(", ")} in the PostgreSQL of ${binaries.binDir}`;
-  // PostgreSQL takes them in this order. Until it has taken another language, it complains in English.
+  // PostgreSQL applies options in order. With `lc_messages` last, errors in the other settings are reported in English.
   const isLanguage = ([name]: readonly [string, string]) => name.toLowerCase() === "lc_messages";
   const given = [...settings.filter((one) => !isLanguage(one)), ...settings.filter(isLanguage)].flatMap(
     ([name, value]) => ["-c", `${name}=${value}`],
@@ -176,8 +176,8 @@ async function explain(
 }
 
 /**
- * Libraries of `value` that are missing. Their folder is compiled in, and the program that prints it may not be installed. So
- * this looks for the folder of a library that every server has; if it finds none, the result is empty.
+ * Libraries of `value` that are missing. Their directory is compiled in, and the program that prints it may not be installed. So
+ * this looks for the directory of a library that every server has; if it finds none, the result is empty.
  */
 export function missingLibraries({ binDir }: Binaries, value: string): readonly string[] {
   const places = ["../lib", "../lib/postgresql", "../lib64", "../lib/pgsql", "../lib64/pgsql"].map((place) =>

@@ -1,29 +1,29 @@
 /**
- * Settings of people that would keep a copy from its work, in a form that does not.
+ * Rewrites user settings that could stall or crash a standby into safe equivalents.
  *
- * PostgreSQL's recovery waits for each shell command that it gets, and a standby ends when the program says 126 or more, as ssh does
- * when it reaches nobody. A copy that has everything must not depend on them.
+ * Recovery waits for each configured shell command, and a standby shuts down if one exits with status 126 or higher, as ssh
+ * does when it cannot connect. A standby that has all its WAL must not depend on such commands.
  */
 
-/** Every failure becomes an ordinary one: for an archive, that it lacks the file. The line feed ends a comment of the command. */
+/** Maps every failure to exit status 1, which for an archive means "file not found". The newline ends any comment in the command. */
 const failing = (command: string) => `(${command}\n) || exit 1`;
-/** PostgreSQL's own defaults. */
+/** Enforces a minimum. The minimums below are PostgreSQL's defaults. */
 const atLeast = (least: number) => (value: string) => (Number(value) < least ? String(least) : value);
 const forms: Readonly<Record<string, (value: string) => string>> = {
   restore_command: failing,
   archive_cleanup_command: failing,
-  // It runs once, after a promotion that waits for nobody.
+  // Runs once, in the background, so that the promotion does not wait for it.
   recovery_end_command: (command) => `(${command}\n) &`,
-  // Besides each standby, a copy that is made needs three.
+  // Each standby needs one WAL sender, and seeding a member needs three more.
   max_wal_senders: atLeast(10),
   max_replication_slots: atLeast(10),
-  // Clients may take all others, and an agent still has to get in.
+  // The agent must be able to connect when clients use all other connections.
   superuser_reserved_connections: atLeast(3),
-  // With 0, a standby confirms a commit only when its primary asks: after 2.5 s.
+  // With 0, a standby acknowledges a commit only when its primary requests a reply, after 2.5 s.
   wal_receiver_status_interval: (interval) => (Number.parseFloat(interval) === 0 ? "1s" : interval),
 };
 
-/** `replay.ts` ends commands that hang when it matters. */
+/** Returns the safe form of each setting. `replay.ts` kills hung commands when they block a seal or a promotion. */
 export function harmless(settings: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   const change = ([name, value]: [string, string]) =>
     [name, value.trim() === "" ? value : (forms[name]?.(value) ?? value)] as const;

@@ -1,7 +1,6 @@
 /**
- * TLS for replication: the member's certificate as files that PostgreSQL reads, and the parameters with which a standby connects.
- *
- * The files lie beside the data folder, so that no copy takes them along.
+ * TLS for replication: the member's certificate as files that PostgreSQL reads, and the parameters with which a standby
+ * connects. The files are stored next to the data directory, so that base backups do not include them.
  */
 
 import { X509Certificate } from "node:crypto";
@@ -22,21 +21,21 @@ export interface MemberTls {
   /** Key and certificate in one file. */
   readonly leafFile: string;
   readonly authoritiesFile: string;
-  /** Lists of revoked certificates. */
+  /** Certificate revocation lists (CRLs). */
   readonly revokedFile: string;
-  /** Authorities that were retired, while connections that they let in may be left. Usually missing. */
+  /** Retired CAs, kept while connections that they authenticated may still be open. The file is usually absent. */
   readonly retiredFile: string;
   readonly isAnyRevoked: boolean;
-  /** Our authority gives each member the name that replication logs in with, and no other process. */
+  /** Whether the certificate's CN is the replication role. Holdfast's CA issues such certificates only to members. */
   readonly isNamed: boolean;
   /**
-   * Every process speaks TLS: a standby follows nobody without it. False for a cluster that had certificates of its own at its adoption:
-   * members before 0.3 go on with those, and neither show nor believe ours.
+   * True once every process supports TLS: standbys then replicate only over TLS. False for a cluster that was adopted with
+   * its own certificates: members before 0.3 keep using those, and neither present nor trust Holdfast's.
    */
   readonly isRequired: boolean;
 }
 
-/** null: there is no certificate, or people have set TLS up themselves (`ssl`). */
+/** Writes the certificate files. Returns null if there is no certificate, or the user has configured TLS (`ssl`). */
 export async function writeMemberTls(
   trust: LiveTrust | undefined,
   place: {
@@ -76,15 +75,15 @@ export function serverTls(tls: MemberTls): Readonly<Record<string, string>> {
   const { leafFile, authoritiesFile, revokedFile, isAnyRevoked } = tls;
   return {
     ...{ ssl: "on", ssl_cert_file: leafFile, ssl_key_file: leafFile, ssl_ca_file: authoritiesFile },
-    // PostgreSQL does not start with an empty list. Those of an adopted cluster know nothing of our authority.
+    // PostgreSQL does not start with an empty CRL file. The CRLs of an adopted cluster do not cover Holdfast's CA.
     ssl_crl_file: isAnyRevoked ? revokedFile : "",
     ssl_crl_dir: "",
   };
 }
 
 /**
- * How a rule for `replicator` begins and ends (pg_hba.conf). As soon as every process speaks TLS, only a member's certificate opens. `isOther`:
- * for a role that certificates do not name.
+ * The connection type and authentication method of a pg_hba.conf rule for `replicator`. Once TLS is required, the client
+ * needs a member's certificate. Set `isOther` for a role that is not the certificate's CN.
  */
 export function replicatorAccess(
   tls: MemberTls | null | undefined,
@@ -94,7 +93,7 @@ export function replicatorAccess(
   return ["hostssl", `scram-sha-256 clientcert=${tls.isNamed && !isOther ? "verify-full" : "verify-ca"}`];
 }
 
-/** Parameters of libpq. */
+/** The libpq TLS parameters. */
 export function clientTls({
   leafFile,
   authoritiesFile,
@@ -106,7 +105,7 @@ export function clientTls({
     sslcert: leafFile,
     sslkey: leafFile,
     sslrootcert: authoritiesFile,
-    // An empty one is passed over.
+    // libpq ignores an empty CRL file.
     sslcrl: revokedFile,
   };
 }
@@ -117,19 +116,20 @@ export function withoutTls(conninfo: string): string {
 }
 
 /**
- * Ends connections whose certificate counts no more. PostgreSQL looks at certificates only when somebody connects.
+ * Terminates connections whose certificate is no longer trusted. PostgreSQL verifies certificates only at connection time.
  *
- * - Connections with a revoked certificate end at once.
- * - Connections with a certificate of a retired authority end too: of standbys the next one only when the last streams again.
+ * - Connections with a revoked certificate are terminated at once.
+ * - So are those with a certificate from a retired CA, except that each standby is disconnected only after the previous one
+ *   streams again.
  */
 
 /** PostgreSQL reads its files again within milliseconds after a signal. */
 const reloadedAfterMs: SpanMs = 300;
-/** A standby connects again within half a second, or later on a busy machine. One that is gone must not keep the others. */
+/** A standby reconnects within half a second, or later on a busy host. One that is down must not block the others. */
 const backWithinMs: SpanMs = 5000;
 const statementWithinMs: SpanMs = 2000;
 
-/** To be called once the files of `tls` are written and PostgreSQL was told to read them. */
+/** Call this after writing the certificate files and signalling PostgreSQL to reload. */
 export async function endDistrusted(
   session: Session,
   { retiredFile }: MemberTls,
@@ -145,7 +145,7 @@ export async function endDistrusted(
   if (lists.length > 0)
     await ask(`select pg_terminate_backend(pid) from pg_stat_ssl where ${lists.map(isNamedIn).join(" or ")}`);
   if (retired.length === 0) return;
-  // Behind the certificate of a process are those between it and its authority. Authorities that follow one another may share a name.
+  // The leaf certificate is followed by its intermediate CAs. Successive CAs may have the same name.
   const believed = namesIn(authorities + certificatesIn(leaf).slice(1).join("")).filter(
     (name) => !retired.includes(name),
   );
@@ -169,7 +169,7 @@ export async function endDistrusted(
   await rm(retiredFile, { force: true });
 }
 
-/** As PostgreSQL shows the names of authorities: on one line, cut after 63 bytes. */
+/** CA names as PostgreSQL shows them: on one line, truncated to 63 bytes. */
 function namesIn(pem: string): readonly string[] {
   return certificatesIn(pem).map((one) => {
     const name = `/${new X509Certificate(one).subject.replaceAll("\n", "/")}`;
@@ -177,7 +177,10 @@ function namesIn(pem: string): readonly string[] {
   });
 }
 
-/** PostgreSQL cuts the name of an authority after 63 bytes, and escapes some characters: then the serial number alone decides. */
+/**
+ * An SQL condition that matches revoked certificates. If PostgreSQL truncates the CA's name (63 bytes) or escapes characters
+ * in it, only the serial number is compared.
+ */
 function isNamedIn({ authority, serials }: RevocationList): string {
   const numbers = [...serials].map((one) => BigInt(`0x${one}`)).join();
   const isPlain = /^[\w.:@()-]+( [\w.:@()-]+)*$/.test(authority);

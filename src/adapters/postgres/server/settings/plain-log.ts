@@ -1,7 +1,7 @@
-/** Where a server writes its log and in which language, which people may choose. Agents read one file, in English. */
+/** Checks the log's destination and language, which users may configure. Agents read only one file, in English. */
 import { type ConfPlace, givenIn, type Settings } from "./settings.ts";
 
-/** With these, a server that does not start says why where its agent reads it. */
+/** Settings that make a server log the reason for a failed start where its agent can read it. */
 export const plainLog: Settings = {
   log_destination: "stderr",
   logging_collector: "off",
@@ -9,7 +9,7 @@ export const plainLog: Settings = {
   log_min_messages: "warning",
 };
 
-/** The environment of the server names no other language. */
+/** An empty value means English too, because the server's environment sets no other language. */
 const english = /^(|c|posix|en[._].*)$/i;
 
 export function isLogPlain(conf: ConfPlace): boolean {

@@ -1,4 +1,4 @@
-/** The files of one member's server: its settings, its role, who may log in. They are written for each start, and while it runs. */
+/** Manages the settings, role and authentication files of a member's server. They are written for each start, and while it runs. */
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { chmod, rm } from "node:fs/promises";
@@ -58,7 +58,7 @@ export interface ServerPlace {
   readonly stateDir: string;
   /** The member's certificate. Absent: there is none. */
   readonly trust?: LiveTrust | undefined;
-  /** Receives a line about each act on the server that a person may want to know of. */
+  /** Receives a log line for each action on the server that may interest an operator. */
   readonly note?: ((text: string) => void) | undefined;
   /** See `configurationFor`. */
   atLeast?: Readonly<Record<string, number>> | undefined;
@@ -68,17 +68,17 @@ export interface ServerPlace {
 
 export class ServerFiles {
   #place: ServerPlace;
-  /** The names that a cluster made by Holdfast has. */
+  /** The database and role names of a cluster that Holdfast created. */
   readonly #made: Pick<ConfPlace, "database" | "appRole">;
   readonly dataDir: string;
   readonly passFile: string;
   /** The password that the primary currently accepts, as far as it is known here. */
   replicatorPassword: string;
-  /** The last answer about the settings of an adopted cluster. */
+  /** The cached result of validating an adopted cluster's settings. */
   #judged: { readonly asked: string; readonly overrides: Settings } | null = null;
   /** Physical slots of its standbys that hold back consumers: see `slot-settings.ts`. */
   standbySlots: ReadonlySet<string> = new Set();
-  /** What a primary keeps for standbys that are absent or behind (`kept-wal.ts`); 0: no more than its settings say. */
+  /** The WAL that a primary retains for absent or lagging standbys (`kept-wal.ts`); 0 means only the configured amount. */
   keptWalMb: number;
 
   constructor(place: ServerPlace) {
@@ -102,7 +102,7 @@ export class ServerFiles {
     this.#place.note?.(text);
   }
 
-  /** Adopted data brings its own names and settings along, and a new copy may differ from the one before. */
+  /** Loads the names and settings that are stored with adopted data. They may change when the member is reseeded. */
   #takeUpAdopted(): void {
     const adopted = readAdoptedSettings(this.dataDir);
     const names =
@@ -113,7 +113,7 @@ export class ServerFiles {
     this.#place = { ...this.#place, conf: { ...conf, database, appRole, adopted, hadTls } };
   }
 
-  /** Asks PostgreSQL in advance about the settings of a cluster that is about to be stopped: a busy host needs a second for that. */
+  /** Validates an adopted cluster's settings before it is stopped, because validation takes a second on a busy host. */
   async judgeAhead(): Promise<void> {
     await this.readyPrograms();
     this.#takeUpAdopted();
@@ -162,7 +162,7 @@ export class ServerFiles {
     await chmod(dataDir, 0o700);
   }
 
-  /** The same for a member that keeps its role and its upstream. */
+  /** Like `prepare`, for a member that keeps its role and its upstream. */
   async prepareAgain(role: "standby" | "primary"): Promise<void> {
     this.#takeUpAdopted();
     await this.#judgeAdopted();
@@ -200,7 +200,7 @@ export class ServerFiles {
     await this.#followByTls();
   }
 
-  /** Also while no server runs: a copy, a rewind and the first connection to an upstream need it. */
+  /** Writes the certificate files, even while no server runs: seeding, pg_rewind and the first upstream connection need them. */
   async takeUpTls(): Promise<void> {
     const { trust, stateDir, account, conf } = this.#place;
     const { hadTls } = conf;
@@ -208,7 +208,7 @@ export class ServerFiles {
     this.#place = { ...this.#place, conf: { ...this.#place.conf, tls } };
   }
 
-  /** Takes back what somebody has changed of the settings that Holdfast owns. Others stay as they were changed. */
+  /** Reverts external changes to Holdfast-managed settings. Changes to other settings are kept. */
   async restore(isInMain = false): Promise<void> {
     const { account } = this.#place;
     const altered = await withoutOwned(this.dataDir);
@@ -217,7 +217,7 @@ export class ServerFiles {
     await this.#rewrite(files);
   }
 
-  /** A standby that follows in plain text connects again as soon as every process speaks TLS. */
+  /** Reconnects a standby that replicates unencrypted, as soon as TLS is required. */
   async #followByTls(): Promise<void> {
     const { tls } = this.#place.conf;
     const role = this.role();
@@ -226,10 +226,10 @@ export class ServerFiles {
     if (conninfo !== role.conninfo) await this.setRole({ ...role, conninfo });
   }
 
-  /** For connections of the agent itself to other members; undefined: in plain text. */
+  /** Credentials for the agent's own connections to other members; undefined if they are unencrypted. */
   get replicationTls(): Credentials | undefined {
     const { conf, trust } = this.#place;
-    // As it is now: a member without data has no server whose settings are renewed.
+    // Use the live trust state, because a member without data has no server whose settings would be renewed.
     return (trust?.isRequired && !isTlsTheirs(conf) && !conf.hadTls && trust.credentials) || undefined;
   }
 
@@ -294,22 +294,22 @@ export class ServerFiles {
     return roleIn(existsSync(path) ? readFileSync(path, "utf8") : "");
   }
 
-  /** Another start may succeed with that. */
+  /** Applies a fallback configuration for another start attempt. */
   async fallBack(change: Partial<ServerPlace>, text: string): Promise<void> {
     this.#place = { ...this.#place, ...change };
     this.note(text);
     await this.prepareAgain(this.roleOnDisk());
   }
 
-  /** The change has not helped. */
+  /** Reverts a `fallBack` that did not help. */
   undo(place: ServerPlace): void {
     this.#place = place;
   }
 }
 
 /**
- * WAL that waits for the users' archive (`left-wal.ts`). Laid out as PostgreSQL's own folder: some tools look there for what else is
- * ready.
+ * The directory of WAL that awaits the user's archive (`left-wal.ts`). It has the layout of pg_wal, because some archive
+ * tools look there for other ready files.
  */
 export const unarchivedIn = (stateDir: string) => join(stateDir, "unarchived", "pg_wal");
 

@@ -20,14 +20,14 @@ import { clientTls, type MemberTls, replicatorAccess, serverTls } from "./member
 
 export type Settings = Readonly<Record<string, string>>;
 
-/** Those that a reload may change. */
+/** Holdfast-managed settings that a reload could change. */
 export const keptSettings: Settings = {
   fsync: "on",
   full_page_writes: "on",
   synchronous_commit: "on",
   // A primary that restarts by itself would show commits that no standby has confirmed. Its agent decides what happens next.
   restart_after_crash: "off",
-  // A recovery that stands still is known by the titles of its processes.
+  // Stalled recovery is detected from process titles.
   update_process_title: "on",
 };
 
@@ -60,7 +60,7 @@ const defaults: Settings = {
   max_wal_size: "512MB",
   // How much WAL a slot may hold back, if the free space is unknown (`wal-budget.ts`).
   max_slot_wal_keep_size: "10GB",
-  // Replies release waiting commits, and a standby without news replies this often.
+  // Replies release waiting commits. An idle standby replies at this interval.
   wal_receiver_status_interval: "1s",
   wal_receiver_timeout: "5s",
   wal_sender_timeout: "5s",
@@ -69,14 +69,14 @@ const defaults: Settings = {
   tcp_keepalives_idle: "2",
   tcp_keepalives_interval: "1",
   tcp_keepalives_count: "3",
-  // Ends a statement whose client is gone, and releases its locks, instead of letting it run for hours. A commit that waits for
-  // its standbys continues.
+  // Cancels a statement whose client is gone, and releases its locks, instead of letting it run for hours. A commit that
+  // waits for its standbys continues.
   ...(process.platform === "linux" ? { client_connection_check_interval: "1s" } : {}),
   // The longest that a reader on a standby may delay replay, and with it a promotion.
   max_standby_streaming_delay: "1s",
   max_standby_archive_delay: "1s",
   checkpoint_timeout: "5min",
-  // After a crash PostgreSQL syncs the whole folder before it recovers. File by file, that took 1 s for an empty database.
+  // After a crash PostgreSQL syncs the whole directory before it recovers. File by file, that took 1 s for an empty database.
   ...(process.platform === "linux" ? { recovery_init_sync_method: "syncfs" } : {}),
   log_line_prefix: "%m [%p] %q%u@%d ",
   log_checkpoints: "off",
@@ -103,9 +103,9 @@ export interface ConfPlace {
   readonly sized?: Settings;
   /** Absent or null: Holdfast made the data, with the default database and role. */
   readonly adopted?: AdoptedSettings | null;
-  /** The adopted cluster had TLS, whether this host can have it or not. */
+  /** Whether the adopted cluster used TLS, even if this host cannot enable it. */
   readonly hadTls?: boolean;
-  /** Of replication. Absent or null: none of ours. */
+  /** TLS for replication; absent or null if Holdfast does not manage it. */
   readonly tls?: MemberTls | null;
 }
 
@@ -150,8 +150,8 @@ export function coupledOf(place: {
 }
 
 /**
- * People have given PostgreSQL certificates of their own: in the topology, which every member knows before it has data. What a cluster
- * had at its adoption stands only where Holdfast has no certificate.
+ * Whether the user has configured PostgreSQL's certificates in the topology, which every member knows before it has data. The
+ * certificates of an adopted cluster apply only where Holdfast has none.
  */
 export function isTlsTheirs({ overrides }: Pick<ConfPlace, "overrides">): boolean {
   return overrides.ssl !== undefined;
@@ -167,11 +167,11 @@ export interface RoleSettings {
   readonly conninfo: string;
   /** The standbys that commits wait for. */
   readonly syncNames: string;
-  /** The standby is on its way to a new upstream. */
+  /** Whether the standby is switching to a new upstream. */
   readonly attaches?: boolean;
   /** The standby's physical slot on its upstream (`slot-settings.ts`); empty or absent: none. */
   readonly slot?: string;
-  /** The same on a primary that Holdfast does not run. It only keeps WAL. */
+  /** The standby's slot on a primary that Holdfast does not manage. It only retains WAL. */
   readonly outsideSlot?: string;
 }
 
@@ -205,7 +205,7 @@ export function roleConf({ conninfo, syncNames, attaches = false, outsideSlot }:
   ].join("\n");
 }
 
-/** From which members connect, and the copy of the WAL. */
+/** The hosts from which members and the WAL copy connect. */
 export function hostsOfMembers({
   members,
   shared,
@@ -215,9 +215,9 @@ export function hostsOfMembers({
   return walCopy ? [...hosts, walCopy.host] : hosts;
 }
 
-/** Addresses come first: for a host name, PostgreSQL asks a name server twice. */
+/** Renders pg_hba.conf. IP addresses come first, because PostgreSQL makes two DNS queries for a host name. */
 export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: readonly string[] = []): string {
-  // Other regions read tables that all of them write.
+  // With active-active replication, this includes the members in other regions.
   const members = hostsOfMembers(place.store);
   const known = [...[...found.values()].flat(), ...members].map(hbaAddress);
   const hosts = new Set(["samehost", ...known, ...place.replicationFrom]);
@@ -225,7 +225,7 @@ export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: rea
   const [type, method] = replicatorAccess(place.tls);
   const replicator = [...hosts].flatMap((host) => [
     `${type} replication replicator ${host} ${method}`,
-    // It may do nothing there but look for Holdfast's tables.
+    // In those databases, the role may only look for Holdfast's tables.
     `${type} all replicator ${host} ${method}`,
   ]);
   const [, sharingMethod] = replicatorAccess(place.tls, true);
@@ -238,7 +238,7 @@ export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: rea
   return [
     "# Written by Holdfast at each start: changes are lost.",
     // The agent is known by its operating-system user, so a changed password cannot lock it out. Only that user may enter the
-    // socket's folder.
+    // socket's directory.
     agentUsers.length === 0 ? "local all holdfast scram-sha-256" : `local all holdfast peer map=${agentMap}`,
     `local all ${readerRole} peer map=${agentMap}`,
     // Clients connect through the gate, which runs beside the member (LEASE-7). Databases that the topology names follow below.
@@ -321,8 +321,8 @@ export interface WaysToUpstream {
   /** An address to try first, which exists only for a short time. */
   readonly first: Address | null;
   /**
-   * The addresses of the upstream's host name. Otherwise libpq would ask a name server at each connection; that wait cannot be
-   * interrupted, and would delay a seal. If the host has moved, its new address is found at the next order to follow.
+   * The resolved addresses of the upstream. Otherwise libpq would query DNS for each connection, which cannot be interrupted
+   * and would delay a seal. If the address changes, it is resolved again at the next order to follow.
    */
   readonly found: readonly string[];
 }
@@ -351,7 +351,7 @@ export function conninfo(
     connect_timeout: "2",
     ...noticesSilence,
     gssencmode: "disable",
-    // To ask a server without TLS whether it has TLS costs a round trip, just when commits wait for this standby.
+    // An SSLRequest to a server without TLS costs a round trip, just when commits wait for this standby.
     ...(tls ? clientTls(tls) : { sslmode: isTlsTheirs(place) || place.hadTls ? "prefer" : "disable" }),
   });
 }
@@ -364,7 +364,7 @@ export const noticesSilence = {
   keepalives_count: "3",
 } as const;
 
-/** The same for sockets of Node, which send a probe each second after this time, ten at most. */
+/** The keepalive delay for Node.js sockets, which then send a probe each second, ten at most. */
 export const keepAliveAfterMs = 2000;
 
 export function conninfoText(parameters: Readonly<Record<string, string>>): string {

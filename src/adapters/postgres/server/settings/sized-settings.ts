@@ -1,4 +1,4 @@
-/** Settings that fit the memory of the host. Other settings, those of people and of adopted data, override them. */
+/** Defaults that are sized for the host's memory. User settings and an adopted cluster's settings override them. */
 
 import { totalmem } from "node:os";
 import { constrainedMemory } from "node:process";
@@ -8,9 +8,9 @@ import type { Settings } from "./settings.ts";
 const mebibyte = 1024 ** 2;
 
 /**
- * PostgreSQL's documentation advises a quarter of the memory for `shared_buffers`. This takes the next lower power of two, so that a
- * new kernel, which keeps some more for itself, changes nothing. With less WAL between two checkpoints than that, busy servers write
- * most pages twice. The other two settings never fall below PostgreSQL's defaults.
+ * PostgreSQL's documentation advises a quarter of the memory for `shared_buffers`. This rounds down to a power of two, so
+ * that a new kernel that reserves slightly more memory changes nothing. With a smaller `max_wal_size` than that, busy servers
+ * write most pages twice. The other two settings never fall below PostgreSQL's defaults.
  */
 export function sizedFor(memoryBytes: number): Settings {
   const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
@@ -29,7 +29,7 @@ export function sizedFor(memoryBytes: number): Settings {
 export function memoryFor({ store, dataStores }: Topology, { address }: Member): number {
   const members = dataStores.flatMap((each) => each.members);
   const here = members.filter((one) => store.kind === "embedded" || one.address.host === address.host);
-  // 0, or more than there is: without a limit.
+  // Without a limit, this returns 0 or more than the total memory.
   const limit = constrainedMemory() || Number.POSITIVE_INFINITY;
   return Math.min(totalmem(), limit) / Math.max(1, here.length);
 }

@@ -50,7 +50,7 @@ export function withSlot(role: RoleSettings, slot: string, database: string): Ro
 
 const named = / ?\bdbname='((?:[^'\\]|\\.)*)'/;
 
-/** Empty: it names none. */
+/** The `dbname` of a connection string; empty if it has none. */
 export function databaseIn(conninfo: string): string {
   return named.exec(conninfo)?.[1]?.replace(/\\(.)/g, "$1") ?? "";
 }

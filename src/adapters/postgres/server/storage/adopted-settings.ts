@@ -1,7 +1,7 @@
 /**
- * What a cluster brings along: an adopted one its configuration, a new one the place of Holdfast's tables, if the topology names
- * other databases or roles than the default ones. The file lies in the data folder, so that base backups and pg_rewind carry
- * it to the copies in other regions.
+ * Settings that are stored with a cluster's data: an adopted cluster's configuration, or the location of Holdfast's tables if
+ * a new cluster has non-default databases or roles. The file is in the data directory, so base backups and pg_rewind copy it
+ * to the standbys in other regions.
  */
 import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -69,8 +69,8 @@ export function isElsewhere(error: unknown): boolean {
 export const adoptedDatabase = "postgres";
 
 /**
- * Where agents log in (CANARY-1). `database`: that of the users. The last one is always there, but sessions in it keep people from
- * `create database`.
+ * The databases that agents try to log in to, in order (CANARY-1). `database` is the application's. `template1` always
+ * exists, but comes last because sessions in it block `create database`.
  */
 export function homes(database: string): readonly string[] {
   return [...new Set([adoptedDatabase, database, "template1"])];

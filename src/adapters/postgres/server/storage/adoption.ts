@@ -1,20 +1,25 @@
 /**
- * The adoption mark: a file beside a member's data folder. It says that the folder holds an existing cluster, which is to
- * become the first primary.
+ * The adoption marker: a file next to a member's data directory. It records that the directory holds an existing cluster,
+ * which is to become the first primary.
  *
- * A copy of a primary on another host has a mark of its own (`handover.ts`). Every other way to create a first primary without
- * `initdb` uses this one. An implementation
- * 1. writes a mark with the phase `ready` (`writeAdoption`). The member's agent then reports it to the other agents (ADOPT-1),
- *    and leaves the folder and its processes alone (ADOPT-2);
+ * A standby of an external primary has its own marker (`handover.ts`). Every other way to create a first primary without
+ * `initdb` uses this one. An implementation:
+ * 1. writes a marker with the phase `ready` (`writeAdoption`). The member's agent then reports it to the other agents
+ * (ADOPT-1), and leaves the directory and its processes alone (ADOPT-2);
  * 2. is called by the member's `initialize` once its agent holds the lease (`adopt/take-over.ts`). It leaves a frozen server
- *    that Holdfast manages, with roles and canary;
- * 3. adds a kind to `FormerCluster` for what it needs then, and for the way back.
+ * that Holdfast manages, with roles and canary;
+ * 3. adds a kind to `FormerCluster` for the data that the takeover and its rollback need.
  *
- * - Each phase is on disk before its first step. `ready`: the old cluster runs as before. `taken`: the takeover
- *     continues, even after a restart of the agent, until Holdfast's server runs, or goes back until the old one does.
- *     `failed`: it went back, and waits for a person. `adopted`: the data belongs to this member. `releasing`: it no longer
- *     does, and the next step starts the old cluster. `released`: the old cluster runs.
- * - The mark holds everything that the way back needs: the overwritten files, and how the cluster was started.
+ * Each phase is on disk before its first step:
+ * - `ready`: the old cluster runs as before.
+ * - `taken`: the takeover continues, even after an agent restart, until Holdfast's server runs, or rolls back until the old
+ *   one does.
+ * - `failed`: the takeover was rolled back, and waits for an operator.
+ * - `adopted`: the data belongs to this member.
+ * - `releasing`: the data no longer belongs to this member, and the next step starts the old cluster.
+ * - `released`: the old cluster runs.
+ *
+ * The marker holds everything that a rollback needs: the overwritten files, and how the cluster was started.
  */
 import { join } from "node:path";
 import type { OsUser } from "../os-user.ts";
@@ -25,12 +30,12 @@ export type AdoptionPhase = "ready" | "taken" | "failed" | "adopted" | "releasin
 
 /** How the cluster ran before its adoption, and runs again after its release. */
 export interface FormerCluster {
-  /** `debian`: started by `pg_ctlcluster`, with a separate configuration folder. `plain`: started in any other way. */
+  /** `debian`: started by `pg_ctlcluster`, with a separate configuration directory. `plain`: started in any other way. */
   readonly kind: "debian" | "plain";
   readonly major: number;
   /** Debian's name of the cluster, such as `main`; otherwise empty. */
   readonly name: string;
-  /** The folder of `postgresql.conf` and `pg_hba.conf`. */
+  /** The directory of `postgresql.conf` and `pg_hba.conf`. */
   readonly configDir: string;
   readonly dataDir: string;
   readonly socketDir: string;
@@ -51,15 +56,15 @@ export interface Adoption {
   readonly former: FormerCluster;
   /** Settings that are stored with the data from then on. */
   readonly brings: AdoptedSettings;
-  /** Whether the member's data folder is a link to the cluster's. */
+  /** Whether the member's data directory is a link to the cluster's. */
   readonly isLinked: boolean;
-  /** Why the last attempt went back; empty: there was no such attempt. */
+  /** Why the last attempt was rolled back; empty if none was. */
   readonly problem: string;
 }
 
 const fileName = "adoption.json";
 
-/** The adoption mark; null: there is none. */
+/** Reads the adoption marker; null if there is none. */
 export function readAdoption(stateDir: string): Adoption | null {
   return readMark(join(stateDir, fileName), "it records how the cluster ran before its adoption");
 }
@@ -68,7 +73,7 @@ export async function writeAdoption(stateDir: string, adoption: Adoption, accoun
   await writeDurable(join(stateDir, fileName), `${JSON.stringify(adoption, null, 2)}\n`, account);
 }
 
-/** Whether the folder holds a cluster that is still to be adopted (ADOPT-2). */
+/** Whether the directory holds a cluster that is still to be adopted (ADOPT-2). */
 export function isPending(adoption: Adoption | null): boolean {
   return adoption !== null && ["ready", "taken", "failed"].includes(adoption.phase);
 }

@@ -1,8 +1,8 @@
 /**
- * Remembers in the member's file whether pages of its copy fail their checksum.
+ * Records in the member file whether pages of the member's data fail their checksum.
  *
- * PostgreSQL verifies a page when it reads it from disk, and loses its count of failures in a crash. The mark names the
- * incarnation of the copy: it survives restarts and rewinds, and becomes void with a new copy.
+ * PostgreSQL verifies a page when it reads it from disk, and loses its failure count in a crash. The record names the data's
+ * incarnation, so it survives restarts and rewinds, and becomes void after a reseed.
  */
 import type { Incarnation } from "../../../../core/model/id.ts";
 import type { Damage } from "../../../../core/model/record.ts";
@@ -21,14 +21,14 @@ export class DamageWatch {
     this.#mark = file.memory.damage ?? null;
   }
 
-  /** Damage of the current copy. */
+  /** The known corruption of the current incarnation. */
   get known(): Damage | undefined {
     if (this.#mark === null || this.#mark.incarnation !== this.#file.memory.incarnation) return undefined;
     const { failures, since } = this.#mark;
     return { failures, since };
   }
 
-  /** `failures`: PostgreSQL's count for this copy since its last crash. */
+  /** `failures` is PostgreSQL's count of checksum failures since its last crash. */
   take(incarnation: Incarnation | null, failures: number): void {
     const before = this.known;
     if (incarnation !== null && (before?.failures ?? 0) < failures)
@@ -37,8 +37,8 @@ export class DamageWatch {
   }
 
   /**
-   * Writes the mark beside the inspections, so that a disk that hangs delays none of them. A failed write is made up for by a
-   * later one. A rising count is written only when it has doubled, since each write costs the disk two syncs.
+   * Writes the record in the background, so that a hung disk delays no inspection. A failed write is retried later. A rising
+   * count is written only when it has doubled, since each write costs two fsyncs.
    */
   #write(): void {
     if (this.#isWriting || this.#mark === null) return;
@@ -55,13 +55,13 @@ export class DamageWatch {
 }
 
 /**
- * Tells from the log why a server did not start: because of damaged data, or for another reason.
+ * Determines from the log whether a server failed to start because of corrupt data.
  *
- * Only damaged data calls for a new copy. A missing library, too little memory or a setting below the primary's would stop the
- * new copy from starting too, until the disk is full of intact copies.
+ * Only corruption calls for a reseed. A missing library, too little memory or a setting below the primary's would also stop
+ * the reseeded member, and repeated reseeds would fill the disk with intact data directories.
  */
 
-/** Errors of the machine, whatever the file. They say nothing about the data. */
+/** Operating system errors that do not indicate corruption, whichever file they concern. */
 export const refusedByMachine =
   /Permission denied|No space left on device|Cannot allocate memory|Too many open files|Disk quota exceeded/;
 

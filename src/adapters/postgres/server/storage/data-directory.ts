@@ -1,10 +1,10 @@
 /**
- * A member's data folder, which may be a mount or a link. The folder itself stays, and only its content is replaced.
+ * A member's data directory, which may be a mount or a link. The directory itself stays, and only its content is replaced.
  *
  * FOLDER-1. Holdfast removes and overwrites only files that PostgreSQL or Holdfast made.
- * FOLDER-2. New data is made in a folder inside, and moved up when it is complete. So it is renamed and not copied, even on a
+ * FOLDER-2. New data is made in a directory inside, and moved up when it is complete. So it is renamed and not copied, even on a
  *     mount.
- * FOLDER-3. If `pg_wal` is a link, it stays one. FOLDER-1 and FOLDER-2 also apply to the folder that it points to.
+ * FOLDER-3. If `pg_wal` is a link, it stays one. FOLDER-1 and FOLDER-2 also apply to the directory that it points to.
  */
 import { chmod, chown, readdir, readFile, rm, rmdir, stat, symlink } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
@@ -17,14 +17,14 @@ import { asideName, findLinkedWal, refuseLinks, refuseOccupied, workName } from 
 import { discard, findOthers, listFolder, moveAll, moveFiles, moveOwn, moveWal } from "./own-files.ts";
 
 interface Pair {
-  /** The folder for new data. It does not exist yet. */
+  /** The directory for new data. It does not exist yet. */
   readonly made: string;
-  /** The folder for data that is to be removed. */
+  /** The directory for data that is to be removed. */
   readonly replaced: string;
 }
 
 export interface Work extends Pair {
-  /** FOLDER-3. Null: `pg_wal` is an ordinary folder. */
+  /** FOLDER-3. Null: `pg_wal` is an ordinary directory. */
   readonly wal: (Pair & { readonly folder: string }) | null;
 }
 
@@ -37,7 +37,7 @@ async function workIn(dataDir: string): Promise<Work> {
   return { ...pairIn(dataDir), wal: wal === null ? null : { ...pairIn(wal), folder: wal } };
 }
 
-/** Prepares the data folder for new data, and removes what an earlier attempt has left. */
+/** Prepares the data directory for new data, and removes what an earlier attempt has left. */
 export async function openWork(file: MemberFile, dataDir: string, account: OsUser): Promise<Work> {
   const { member, unfinished } = file.memory;
   if (unfinished === "" && !(await file.hasData())) await refuseOccupied(dataDir, member);
@@ -64,7 +64,7 @@ async function makeReplaced({ replaced, wal }: Work, account: OsUser): Promise<v
   }
 }
 
-/** Makes the folder for new data, with its WAL already on the right disk. */
+/** Makes the directory for new data, with its WAL already on the right disk. */
 export async function makeNew({ made, wal }: Work, account: OsUser): Promise<void> {
   await makePrivateFolder(made, account);
   if (wal === null) return;
@@ -72,12 +72,10 @@ export async function makeNew({ made, wal }: Work, account: OsUser): Promise<voi
   await symlink(wal.made, join(made, "pg_wal"));
 }
 
-/** Data folder -> the removal in progress there. */
+/** Data directory -> the removal in progress there. */
 const closing = new Map<string, Promise<void>>();
 
-/**
- * Removes replaced data, and returns the files that people had put into it. Calls for the same folder run one after another.
- */
+/** Removes replaced data, and moves users' files from it back to the data directory. Calls for one directory run sequentially. */
 export function closeWork(dataDir: string): Promise<void> {
   const before = closing.get(dataDir) ?? Promise.resolve();
   const done = before.catch(() => undefined).then(() => clearWork(dataDir));
@@ -94,7 +92,7 @@ async function clearWork(dataDir: string): Promise<void> {
   await rm(join(wal.folder, workName), { recursive: true, force: true });
 }
 
-/** Moves the current data to the folder for new data, without the files that people have put into it. */
+/** Moves the current data to the directory for new data, except for files that users have added. */
 export async function takeUp(dataDir: string, work: Work, account: OsUser): Promise<void> {
   const { made, replaced, wal } = work;
   await makeNew(work, account);
@@ -143,7 +141,7 @@ export async function dropUnfinished(
 }
 
 /**
- * Moves unreadable data to `folder`, or to a folder on the data's own disk if `folder` is on another. Resolves with the path.
+ * Moves unreadable data to `folder`, or to a directory on the data's own disk if `folder` is on another. Resolves with the path.
  */
 export async function setAside(dataDir: string, folder: string, account: OsUser): Promise<string> {
   await makePrivateFolder(folder, account);
@@ -168,13 +166,13 @@ export async function setAside(dataDir: string, folder: string, account: OsUser)
   return target;
 }
 
-/** A bind mount from the same file system looks like an ordinary folder. */
+/** A bind mount from the same file system looks like an ordinary directory. */
 export async function isMountPoint(dataDir: string): Promise<boolean> {
   const [own, parent] = await Promise.all([stat(dataDir).catch(() => null), stat(dirname(dataDir))]);
   return own !== null && own.dev !== parent.dev;
 }
 
-/** PostgreSQL requires a private folder, and each base backup reads everything in it. */
+/** PostgreSQL requires a private directory, and each base backup reads everything in it. */
 async function makeUsable(dataDir: string, member: string, account: OsUser): Promise<void> {
   await makePrivateFolder(dataDir, account);
   const { uid } = await stat(dataDir);
@@ -195,7 +193,7 @@ async function makeUsable(dataDir: string, member: string, account: OsUser): Pro
     );
 }
 
-/** Version 0.1.0 worked beside the data folder. Folders that are not certainly its own stay. */
+/** Version 0.1.0 worked beside the data directory. Directories that are not certainly its own stay. */
 async function clearBeside(file: MemberFile, dataDir: string): Promise<void> {
   for (const name of ["init", "seed", "replaced"]) {
     const folder = `${dataDir}.${name}`;
@@ -205,7 +203,7 @@ async function clearBeside(file: MemberFile, dataDir: string): Promise<void> {
   }
 }
 
-/** Whether a folder is the rest of an incomplete base backup by Holdfast, or of data that was being removed. */
+/** Whether a directory is the rest of an incomplete base backup by Holdfast, or of data that was being removed. */
 async function isRemains(folder: string): Promise<boolean> {
   const label = await readFile(join(folder, "backup_label"), "utf8").catch(() => "");
   if (/^LABEL: holdfast$/m.test(label)) return true;
@@ -219,7 +217,7 @@ async function isAllOwn(folder: string): Promise<boolean> {
 }
 
 /**
- * Whether a folder is the result of an interrupted initdb by Holdfast: WAL segments of 4 MB, and no object that a user made.
+ * Whether a directory is the result of an interrupted initdb by Holdfast: WAL segments of 4 MB, and no object that a user made.
  */
 async function isFresh(folder: string): Promise<boolean> {
   const wal = (await listFolder(join(folder, "pg_wal"))).find(({ name }) => /^[0-9A-F]{24}$/.test(name));

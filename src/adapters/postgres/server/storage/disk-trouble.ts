@@ -17,8 +17,8 @@ import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "./durable-file.ts";
 
 /**
- * Pause after the first I/O error, doubled with each further one: longer than the reset of a bus. The maximum is the longest
- * that a person has to wait.
+ * The pause after the first I/O error, which outlasts a bus reset, and doubles with each further error. The maximum bounds
+ * how long an operator has to wait.
  */
 const restFirstMs = 5000;
 const restMaxMs = 600_000;
@@ -100,7 +100,7 @@ export function isIoError(error: unknown): boolean {
   return (code !== undefined && ownCodes.includes(code)) || isIoError(error.cause);
 }
 
-/** Free space on the disks of a member. WAL and tablespaces may have disks of their own, through links in the data folder. */
+/** Free space on the disks of a member. WAL and tablespaces may have disks of their own, through links in the data directory. */
 type Space = Pick<MemberInspection, "full" | "freePercent" | "leastFree">;
 
 /** PostgreSQL writes pages of 8 KiB. A full file system may still report a few free blocks. */
@@ -109,14 +109,14 @@ const spaceMinBytes = 64 * 1024;
 export class DiskSpace {
   readonly #folder: string;
   readonly #beside = new Beside();
-  /** As it was found last. */
+  /** The latest measurement. */
   found: Space = { full: false, freePercent: null };
 
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Looks beside its caller, so that a disk that hangs delays nobody. */
+  /** Measures in the background, so that a hung disk does not block the caller. */
   look(): void {
     this.#beside.run(0, async () => {
       this.found = await this.#look();
@@ -129,7 +129,7 @@ export class DiskSpace {
     const data = await spaceIn(this.#folder);
     const wal = await spaceIn(join(this.#folder, "pg_wal")).catch(() => data);
     const others = [];
-    // One by one: a disk that hangs keeps one thread, and the agent has four for all its files and names.
+    // Measure sequentially, so that a hung disk blocks only one of the four threads that serve all file and DNS calls.
     for (const path of tablespaces) others.push(await spaceIn(path).catch(() => data));
     const [least = data] = [data, wal, ...others].sort((a, b) => (a.percent ?? 100) - (b.percent ?? 100));
     return {

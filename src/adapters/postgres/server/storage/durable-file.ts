@@ -1,4 +1,4 @@
-/** Writes small files that must be complete after a power cut: temporary file, fsync, rename, fsync of the folder. */
+/** Writes small files that must be complete after a power cut: temporary file, fsync, rename, fsync of the directory. */
 import { execFile } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { chown, type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
@@ -107,22 +107,22 @@ export async function syncTree(path: string, signal: AbortSignal): Promise<void>
   await syncFolder(path);
 }
 
-/** Makes a folder, with its parents, that only `account` may enter. */
+/** Makes a directory, with its parents, that only `account` may enter. */
 export async function makePrivateFolder(path: string, account: OsUser): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   if (account.switches) await chown(path, account.uid, account.gid);
 }
 
-/** Reads a small JSON file beside a member's data folder ten times a second, and parses it only after a change. */
+/** Reads a small JSON file beside a member's data directory ten times a second, and parses it only after a change. */
 interface Seen {
-  /** When it was changed, and which file it is: two writes may have the same time, but each makes a new file. */
+  /** The file's ctime and inode. Two writes may have the same time, but each creates a new inode. */
   readonly version: string;
   readonly content: unknown;
 }
 
 const seen = new Map<string, Seen>();
 
-/** null: there is no such file. `meaning`: what the file is for, said if it is damaged. */
+/** Returns null if the file does not exist. `meaning` describes the file's purpose, for the error if it is corrupt. */
 export function readMark<T>(path: string, meaning: string): T | null {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) return null;

@@ -1,13 +1,14 @@
 /**
- * The handover mark: a file beside the data folder of a member that copies a primary which others run, on another host. It says how
- * to reach that primary, and how far the handover of its writes is.
+ * The handover marker: a file next to the data directory of a member that replicates from an external primary on another
+ * host. It records how to reach that primary, and the phase of the handover.
  *
- * HANDOVER-1. Each phase is on disk before its first step. `following`: the old primary leads, and the member copies it. `ready`: a
- *     person has ordered the handover. `taken`: from its next start on, the old primary may refuse writes. `fenced`: it certainly does,
- *     and it may be stopped. `adopted`: the data belongs to this member. `cancelled`: the member follows nobody any more.
+ * HANDOVER-1. Each phase is on disk before its first step. `following`: the old primary accepts writes, and the member
+ *   replicates from it. `ready`: an operator has ordered the handover. `taken`: the old primary may refuse writes after its
+ *   next start. `fenced`: it certainly will, and it may be stopped. `adopted`: the data belongs to this member. `cancelled`:
+ *   the member no longer replicates.
  * HANDOVER-2. Until `adopted`, neither the lease nor the fencer applies to the member (ADOPT-2).
- * HANDOVER-3. Whether an order is carried out or taken back is decided once, by the first that creates the file of the decision: the agent
- *     or a person's command.
+ * HANDOVER-3. Whether an order is executed or withdrawn is decided once, by the process that first creates the decision file:
+ *   the agent or the operator's command.
  */
 import { readdir, readFile, readlink, rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
@@ -19,11 +20,11 @@ import { readMark, syncFolder, writeDurable } from "./durable-file.ts";
 export type HandoverPhase = "following" | "ready" | "taken" | "fenced" | "adopted" | "cancelled";
 
 export interface OldPrimary {
-  /** Where it may be. The first one that accepts writes counts. */
+  /** Candidate addresses. The first one that accepts writes is used. */
   readonly addresses: readonly Address[];
   /** A superuser, who may also replicate. */
   readonly user: string;
-  /** Empty: it needs none. */
+  /** Empty if no password is needed. */
   readonly password: string;
   /** Parameters of libpq for TLS, such as `sslmode` and `sslrootcert`. */
   readonly tls: Readonly<Record<string, string>>;
@@ -32,29 +33,29 @@ export interface OldPrimary {
 export interface Handover {
   readonly schema: 1;
   readonly phase: HandoverPhase;
-  /** The user that owns the copy. */
+  /** The OS user that owns the member's data. */
   readonly runAs: string;
   readonly from: OldPrimary;
   readonly major: number;
   /** Settings that are stored with the data from then on. */
   readonly brings: AdoptedSettings;
-  /** Who runs it there, and would let another server lead in its place; empty: nobody. */
+  /** The HA manager that runs the old primary, and would fail over to another server; empty if there is none. */
   readonly manager: "" | "Patroni" | "pg_auto_failover";
-  /** The address that gets, or has, the file with which it starts as a standby; null: none yet. */
+  /** The address of the server that receives, or already has, the file that makes it start as a standby; null if there is none yet. */
   readonly fencedAt: Address | null;
-  /** Who stops the old primary: the agent, a person's command, or nobody, because it is gone for good. */
+  /** What stops the old primary: the agent, an operator's command, or nothing, because it is permanently gone. */
   readonly stop: "agent" | "person" | "gone";
   /** Names the last order to hand over (HANDOVER-3). Absent: an older version wrote this, or there was none. */
   readonly order?: string | undefined;
-  /** Password of the role with which the old primary is watched after the handover. Absent: it is not. */
+  /** The password of the role that monitors the old primary after the handover; absent if it is not monitored. */
   readonly watch?: string | undefined;
-  /** Why the last handover went back; empty: there was no such attempt. */
+  /** Why the last handover was rolled back; empty if none was. */
   readonly problem: string;
 }
 
 const fileName = "handover.json";
 
-/** null: the member copies no primary of others, and never has. */
+/** Returns null if the member has never replicated from an external primary. */
 export function readHandover(stateDir: string): Handover | null {
   return readMark(join(stateDir, fileName), "it records how to reach the primary that this member copies");
 }
@@ -63,7 +64,7 @@ export async function writeHandover(stateDir: string, handover: Handover, accoun
   await writeDurable(join(stateDir, fileName), `${JSON.stringify(handover, null, 2)}\n`, account);
 }
 
-/** The mark of a cancelled copy must not apply to other data of the member. */
+/** Removes the marker of a cancelled handover, so that it cannot apply to the member's later data. */
 export async function forgetHandover(stateDir: string): Promise<void> {
   await rm(join(stateDir, fileName), { force: true });
   await syncFolder(stateDir);
@@ -84,7 +85,7 @@ export async function decideOrder(
 ): Promise<OrderDecision> {
   const path = join(stateDir, `handover.${order ?? "order"}`);
   try {
-    // A link is created together with its content. It leads nowhere.
+    // A symlink is created atomically with its content. Its target is the decision, not a file.
     await symlink(decision, path);
     await syncFolder(stateDir);
     return decision;
@@ -96,7 +97,10 @@ export async function decideOrder(
 
 const failureFile = "handover.failure";
 
-/** Why a person's command did not stop the old primary. In a file of its own, because the agent writes the mark at the same time. */
+/**
+ * Records why the operator's command failed to stop the old primary. The file is separate because the agent writes the marker
+ * concurrently.
+ */
 export async function writeStopFailure(stateDir: string, because: string, account: OsUser): Promise<void> {
   await writeDurable(join(stateDir, failureFile), because, account);
 }

@@ -1,5 +1,5 @@
 /**
- * The member file, on the member's own disk beside the data folder. It stores what the member must never forget: its identity,
+ * The member file, on the member's own disk beside the data directory. It stores what the member must never forget: its identity,
  * its floor, its seal.
  */
 import { randomUUID } from "node:crypto";
@@ -20,7 +20,7 @@ export interface Quorum {
   readonly standbys: readonly MemberName[];
 }
 
-/** Damage of one copy; void for another incarnation. */
+/** Corruption of one incarnation of the data; void for any other. */
 export interface DamageMark extends Damage {
   readonly incarnation: Incarnation;
 }
@@ -36,25 +36,25 @@ export interface MemberMemory {
   /** The last publication seen in epoch `floor`. Absent: the first. */
   readonly publication?: number;
   readonly role: "standby" | "primary";
-  /** The epoch that it leads or follows; 0: none. */
+  /** The epoch in which the member is primary or follows one; 0 if there is none. */
   readonly epoch: Epoch;
   readonly sealedBasis: number;
   readonly sealedPosition: Lsn;
-  /** End of the WAL that it had before it took over that of the WAL copy (TAKEWAL-2). Absent or 0: it has taken over none. */
+  /** Where the member's own WAL ended before it received WAL from the WAL copy (TAKEWAL-2); absent or 0 if it received none. */
   readonly ownEnd?: Lsn;
   /** What commits wait for while writes are not frozen. */
   readonly quorum: Quorum;
-  /** A change of the data folder that was begun and not completed: its data cannot be trusted. */
+  /** A change of the data directory that was begun and not completed: its data cannot be trusted. */
   readonly unfinished: "" | "initialize" | "seed" | "rewind";
   /** Absent: no damage is known, or an older version wrote this file. */
   readonly damage?: DamageMark;
-  /** Whether a file system was mounted at the data folder when its data was made. Absent: unknown. */
+  /** Whether a file system was mounted at the data directory when its data was made. Absent: unknown. */
   readonly isMounted?: boolean;
 }
 
 type MemberChange = Partial<Omit<MemberMemory, "schema" | "topology" | "store" | "member">>;
 
-/** The marker that ties a data folder to its member and incarnation. Base backups leave it out. */
+/** The marker that ties a data directory to its member and incarnation. Base backups leave it out. */
 export const markerFile = "holdfast.member.json";
 
 export class MemberFile {
@@ -71,7 +71,7 @@ export class MemberFile {
     this.#account = account;
   }
 
-  /** Refuses (HOLDFAST_PG_FOREIGN_DATA) a folder that belongs to another topology, data store or member. */
+  /** Refuses (HOLDFAST_PG_FOREIGN_DATA) a directory that belongs to another topology, data store or member. */
   static async open(request: {
     readonly dataDir: string;
     readonly topology: string;
@@ -165,27 +165,27 @@ export class MemberFile {
     this.#memory = next;
   }
 
-  /** Writes the marker of `incarnation` into a data folder, which may still be incomplete. */
+  /** Writes the marker of `incarnation` into a data directory, which may still be incomplete. */
   async mark(folder: string, incarnation: Incarnation): Promise<void> {
     const { topology, store, member } = this.#memory;
     const marker: Marker = { schema: 1, topology, store, member, incarnation };
     await writeDurable(join(folder, markerFile), `${JSON.stringify(marker)}\n`, this.#account);
   }
 
-  /** Whether `folder` holds a copy that was made for this member. */
+  /** Whether `folder` holds data that was created for this member. */
   async owns(folder: string): Promise<boolean> {
     const marker = await readJson<Marker>(join(folder, markerFile)).catch(() => null);
     const { topology, store, member } = this.#memory;
     return marker?.topology === topology && marker.store === store && marker.member === member;
   }
 
-  /** Remembers a seal of WAL that ends at `end`. It counts up to where the member's own ended (TAKEWAL-2). */
+  /** Records a seal of WAL that ends at `end`. The sealed position is capped at the end of the member's own WAL (TAKEWAL-2). */
   seal(basis: number, end: Lsn): Promise<void> {
     const sealedPosition = Math.min(end, this.#memory.ownEnd || end);
     return this.update({ epoch: 0, sealedBasis: basis, sealedPosition });
   }
 
-  /** Whether the data folder holds data that a server could start with. */
+  /** Whether the data directory holds data that a server could start with. */
   async hasData(): Promise<boolean> {
     return exists(join(this.#dataDir, "PG_VERSION"));
   }

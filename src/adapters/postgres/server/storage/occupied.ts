@@ -1,4 +1,4 @@
-/** Checks that a folder holds no foreign files before it becomes a member's data folder. */
+/** Checks that a directory holds no foreign files before it becomes a member's data directory. */
 import type { Dirent } from "node:fs";
 import { readFile, readlink, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve, sep } from "node:path";
@@ -8,27 +8,27 @@ import { isOwnFolder, listFolder } from "./own-files.ts";
 /** Base backups leave out files whose names begin with `pgsql_tmp`. */
 export const workName = "pgsql_tmp.holdfast";
 
-/** Entries that file systems, file managers and storage systems create in any folder. */
+/** Entries that file systems, file managers and storage systems create in any directory. */
 const harmless =
   /^(lost\+found|\.snapshots?|\.zfs|\.nfs.*|\.DS_Store|\.Spotlight-V100|\.fseventsd|\.Trash.*|\.directory|Thumbs\.db|desktop\.ini|System Volume Information|\$RECYCLE\.BIN)$/;
 
 /**
- * The folder for diverged data if the data has a disk of its own. The data lies one level deeper, so that neither backups nor
+ * The directory for diverged data if the data has a disk of its own. The data lies one level deeper, so that neither backups nor
  * rewinds copy it.
  */
 export const asideName = "holdfast-diverged";
 
-/** In that directory: data that a major upgrade or its rollback has replaced. */
+/** The name prefix, inside `asideName`, of data that a major upgrade or its rollback has replaced. */
 export const keptVersionPrefix = "pgsql_tmp.kept-";
 
-/** Holds a folder for each time that something was set aside. */
+/** Holds a directory for each time that something was set aside. */
 export const asideIn = (stateDir: string) => join(stateDir, "diverged");
 
-/** Checks a folder in which no data was begun. Throws HOLDFAST_PG_FOREIGN_DATA if it holds anything else (FOLDER-1). */
+/** Checks a directory that has no data yet. Throws HOLDFAST_PG_FOREIGN_DATA if it contains foreign files (FOLDER-1). */
 export async function refuseOccupied(dataDir: string, member: string): Promise<void> {
   await refuseUnmounted(dataDir, member);
   const entries = await listDataFolder(dataDir, member);
-  // A person has prepared a disk for the WAL (FOLDER-3).
+  // An operator has prepared a separate disk for the WAL (FOLDER-3).
   const isReadied = (entry: Dirent) => entry.name === "pg_wal" && entry.isSymbolicLink();
   refuseOthers(
     entries.filter((entry) => !isReadied(entry)),
@@ -57,7 +57,7 @@ function refuseOthers(entries: readonly Dirent[], where: string, advice: string)
   );
 }
 
-/** The folder that `pg_wal` points to; null: it is not a link. */
+/** The directory that `pg_wal` points to; null: it is not a link. */
 export async function findLinkedWal(dataDir: string): Promise<string | null> {
   const link = join(dataDir, "pg_wal");
   const target = await readlink(link).catch(() => null);
@@ -73,7 +73,7 @@ export async function findLinkedWal(dataDir: string): Promise<string | null> {
   }
 }
 
-/** Refuses links inside the data folder before anything is copied, because a new copy would replace them with folders. */
+/** Refuses links inside the data directory before anything is copied, because a new copy would replace them with directories. */
 export async function refuseLinks(dataDir: string, member: string): Promise<void> {
   const links = (await listFolder(dataDir)).filter((entry) => entry.isSymbolicLink());
   const found = links.find(({ name }) => name !== "pg_wal" && isOwnFolder(name));
@@ -96,9 +96,9 @@ async function listDataFolder(dataDir: string, member: string) {
   }
 }
 
-/** Tells that a disk on which a data folder belongs is not mounted: its data is hidden, not gone, and a new copy would fill another disk. */
+/** Detects that a data directory's disk is not mounted: the data is hidden, not lost, and a reseed would fill the wrong disk. */
 
-/** Throws HOLDFAST_PG_DISK if /etc/fstab has a disk at the folder or above it, and the system has none there. */
+/** Throws HOLDFAST_PG_DISK if /etc/fstab lists a mount point at or above the directory that is not mounted. */
 export async function refuseUnmounted(dataDir: string, member: string): Promise<void> {
   const mounted = await mountPointsIn("/proc/self/mounts");
   // Not Linux.
@@ -115,7 +115,7 @@ export async function refuseUnmounted(dataDir: string, member: string): Promise<
     );
 }
 
-/** Both files have the same form. Without those that are mounted only by hand. */
+/** Parses /etc/fstab or /proc/self/mounts, which have the same format. Skips `noauto` entries. */
 async function mountPointsIn(table: string): Promise<readonly string[]> {
   const lines = (await readFile(table, "utf8").catch(() => "")).split("\n");
   return lines.flatMap((line) => {
@@ -127,7 +127,7 @@ async function mountPointsIn(table: string): Promise<readonly string[]> {
   });
 }
 
-/** The folder may not exist yet. */
+/** The directory may not exist yet. */
 async function withoutLinks(path: string): Promise<string> {
   const parent = dirname(path);
   return realpath(path).catch(async () =>

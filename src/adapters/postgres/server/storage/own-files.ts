@@ -1,8 +1,8 @@
 /**
- * Names of the files in a data folder that belong to PostgreSQL and Holdfast. All other files were put there by people, and
- * stay.
+ * Names the files in a data directory that belong to PostgreSQL and Holdfast. All other files belong to users, and are
+ * preserved.
  *
- * A name that is missing here only leaves a useless file behind. A name too many would cost a person's file.
+ * A name that is missing here only leaves a useless file behind. A name that is wrongly listed would delete a user's file.
  */
 import { lstat, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -52,7 +52,7 @@ const files = new Set([
   "tablespace_map.old",
 ]);
 
-/** Below the folders above. */
+/** The names of files inside the directories listed above. */
 const inner = [
   // Relations, and temporary relations of ended sessions.
   /^(t\d+_)?\d+(_(fsm|vm|init))?(\.\d+)?$/,
@@ -68,7 +68,7 @@ const inner = [
 /** Such as `.pg_hba.conf.1234.7`, left by a process of Holdfast that was killed while it wrote. */
 const unfinished = /^\.(.+)\.\d+\.\d+$/;
 
-/** Whether PostgreSQL or Holdfast makes an entry of this name at the top of a data folder. */
+/** Whether PostgreSQL or Holdfast makes an entry of this name at the top of a data directory. */
 export function isOwnAtTop(name: string): boolean {
   return folders.has(name) || files.has(unfinished.exec(name)?.[1] ?? name);
 }
@@ -82,7 +82,7 @@ function isOwnBelow(name: string): boolean {
   return inner.some((pattern) => pattern.test(whole));
 }
 
-/** Paths of all files below a data folder that belong to neither PostgreSQL nor Holdfast. */
+/** Paths of all files below a data directory that belong to neither PostgreSQL nor Holdfast. */
 export async function findOthers(folder: string, isTop = true): Promise<readonly string[]> {
   const found: string[] = [];
   for (const entry of await listFolder(folder)) {
@@ -94,27 +94,27 @@ export async function findOthers(folder: string, isTop = true): Promise<readonly
   return found;
 }
 
-/** Removes an old data folder or WAL folder. Files that people have put into it move to the same places below `heir`. */
+/** Removes an old data or WAL directory. Users' files in it move to the same relative paths under `heir`. */
 export async function discard(folder: string, heir: string, isTop = true): Promise<void> {
   await moveFiles(await findOthers(folder, isTop), folder, heir);
   await rm(folder, { recursive: true, force: true });
 }
 
 /**
- * Moves the files of PostgreSQL and Holdfast from the top of one folder to another on the same file system. Links stay, except
- * one named PG_VERSION: people do not place that file elsewhere on purpose, and new data could not begin beside it.
+ * Moves PostgreSQL's and Holdfast's top-level entries to another directory on the same filesystem. Symlinks stay, except one
+ * named PG_VERSION: users do not relocate that file on purpose, and it would block the creation of new data.
  */
 export async function moveOwn(from: string, to: string): Promise<void> {
   const entries = (await listFolder(from)).filter(
     (entry) => !entry.isSymbolicLink() || entry.name === "PG_VERSION",
   );
   const names = entries.map(({ name }) => name).filter(isOwnAtTop);
-  // A folder counts as data only if it has this file. So it leaves first and arrives last.
+  // A directory counts as data only if it has this file. So it leaves first and arrives last.
   for (const name of names.toSorted((a, b) => Number(b === "PG_VERSION") - Number(a === "PG_VERSION")))
     await rename(join(from, name), join(to, name));
 }
 
-/** The same for a folder that holds WAL. */
+/** Like `moveOwn`, for a WAL directory. */
 export async function moveWal(from: string, to: string): Promise<void> {
   for (const entry of await listFolder(from)) {
     const isOwn = entry.isDirectory()
@@ -124,7 +124,7 @@ export async function moveWal(from: string, to: string): Promise<void> {
   }
 }
 
-/** Moves a new copy to its place. Files that people have put there stay. */
+/** Moves new data into place, without overwriting users' files. */
 export async function moveAll(from: string, to: string): Promise<void> {
   const names = (await listFolder(from)).map(({ name }) => name);
   for (const name of names.toSorted((a, b) => Number(a === "PG_VERSION") - Number(b === "PG_VERSION")))
@@ -132,8 +132,8 @@ export async function moveAll(from: string, to: string): Promise<void> {
 }
 
 /**
- * Moves files from below `from` to the same places below `to`. They replace files there, because a new copy brings those of its
- * upstream along.
+ * Moves files under `from` to the same relative paths under `to`. They replace existing files, which a base backup has copied
+ * from the upstream.
  */
 export async function moveFiles(paths: readonly string[], from: string, to: string): Promise<void> {
   for (const path of paths) {
@@ -143,7 +143,7 @@ export async function moveFiles(paths: readonly string[], from: string, to: stri
   }
 }
 
-/** The entries of a folder; empty if it does not exist. */
+/** The entries of a directory; empty if it does not exist. */
 export async function listFolder(path: string) {
   try {
     return await readdir(path, { withFileTypes: true });

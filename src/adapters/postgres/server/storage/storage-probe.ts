@@ -30,9 +30,9 @@ export class StorageProbe {
   readonly #dataDir: string;
   readonly #beside = new Beside();
   readonly #block = Buffer.alloc(4096, "holdfast");
-  /** That of the WAL comes first. */
+  /** The WAL volume comes first. */
   #volumes: Volume[] = [];
-  /** Rises with each `close`, which ends the round in progress. */
+  /** Incremented by each `close`, which cancels the round in progress. */
   #generation = 0;
   #last: Pick<StorageSample, "syncMs" | "controlMs"> | null = null;
   #waiting: { readonly since: InstantMs; readonly volume: number } | null = null;

@@ -1,6 +1,6 @@
 /**
- * Tablespaces of copies. The folders of the primary's tablespaces may be in use on this host, so each copy has its own beside
- * the data folder, and they are removed with the copy.
+ * Manages the tablespaces of seeded members. The primary's tablespace paths may be in use on this host, so each incarnation
+ * has its own directories next to the data directory, which are removed with it.
  */
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -16,13 +16,13 @@ import { listFolder } from "./own-files.ts";
 
 const folderIn = (stateDir: string) => join(stateDir, "tablespaces");
 
-/** The folder for the tablespaces of one copy. To place them on another disk, make the folder above a link. */
+/** The directory for one incarnation's tablespaces. To store them on another disk, make its parent a symlink. */
 export function tablespacesOf(stateDir: string, incarnation: Incarnation): string {
   // Short, because of `targetMaxBytes`.
   return join(folderIn(stateDir), incarnation.slice(0, 8));
 }
 
-/** Removes the tablespaces of all copies except one, and except those of data that was set aside or restored. */
+/** Removes the tablespaces of all other incarnations, except those of data that was set aside or restored. */
 export async function clearTablespaces(
   dataDir: string,
   stateDir: string,
@@ -41,7 +41,7 @@ export async function clearTablespaces(
   }
 }
 
-/** Folders of tablespaces that Holdfast did not make. */
+/** Directories of tablespaces that Holdfast did not make. */
 export async function foreignTablespaces(dataDir: string, stateDir: string): Promise<readonly string[]> {
   return (await targetsIn(dataDir)).filter((target) => !target.startsWith(`${folderIn(stateDir)}/`));
 }
@@ -67,7 +67,7 @@ export function whyNoBaseBackup(paths: readonly string[]): string {
 const restoredPrefix = (stateDir: string) => join(folderIn(stateDir), "pitr-");
 
 /**
- * Moves the tablespaces that a restore left inside `pg_tblspc` to a new folder beside the member's other ones, and links them.
+ * Moves the tablespaces that a restore left inside `pg_tblspc` to a new directory beside the member's other ones, and links them.
  * A standby does not start with directories there. No server may run on the data.
  */
 export async function linkRestoredTablespaces(
@@ -102,8 +102,8 @@ export async function dropRestoredTablespaces(data: string, stateDir: string): P
 }
 
 /**
- * Throws HOLDFAST_PG_DISK if the data of a tablespace is away, such as on a disk that is not mounted. PostgreSQL would start, make new
- * folders in its place, and lack the rows.
+ * Throws HOLDFAST_PG_DISK if a tablespace's data is missing, for example because its disk is not mounted. PostgreSQL would
+ * start anyway, create new directories there, and lack the rows.
  */
 export async function refuseMissing(dataDir: string, member: string): Promise<void> {
   const links = join(dataDir, "pg_tblspc");
@@ -120,7 +120,7 @@ export async function refuseMissing(dataDir: string, member: string): Promise<vo
 }
 
 /**
- * Moves the tablespaces of released data to `DATADIR.tablespaces`, so that they are not removed with the member's own folder.
+ * Moves the tablespaces of released data to `DATADIR.tablespaces`, so that they are not removed with the member's own directory.
  * No server may run on the data. After an interruption, call it again.
  */
 export async function keepTablespaces(dataDir: string, stateDir: string, account: OsUser): Promise<void> {
@@ -139,7 +139,7 @@ export async function keepTablespaces(dataDir: string, stateDir: string, account
   }
 }
 
-/** Resolves with the new path. Data that a person has linked to another disk stays there. */
+/** Resolves with the new path. Data that an operator has linked to another disk stays there. */
 async function moveOut(from: string, to: string): Promise<string> {
   if ((await stat(from).catch(() => null)) === null) return to;
   try {
