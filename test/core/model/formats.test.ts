@@ -1,4 +1,4 @@
-/** Formats: when a new form of a record may be written, and that this version bears its own name. */
+/** Tests when a new record format may be written, and that the reported version matches the package. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -26,11 +26,11 @@ for (const [told, expected, why] of [
     assert.equal(everyAgentReads({ topology, agents }, "open-records"), expected);
   });
 
-test("a form of tables counts only where every edge beside the agent reads it, too", () => {
+test("an agent lists a routing table format only if all its edges read it too", () => {
   const own = { version: "2", reads: ["open-records", "open-tables"] };
   const edge = (reads: readonly string[]) => ({ version: "1", reads });
   assert.deepEqual(toldOfVersions(own, {}, []), { ...own, beside: {} });
-  // One that has not answered yet may be of any version.
+  // An edge that has not responded yet may run any version.
   assert.deepEqual(toldOfVersions(own, {}, ["a"]).reads, ["open-records"]);
   const mixed = { "edge a": edge(["open-tables"]), "edge b": edge([]), "fencer pg-west": edge([]) };
   assert.deepEqual(toldOfVersions(own, mixed, ["a", "b"]), {
@@ -56,7 +56,7 @@ test("the reference lists each format capability, with its release", () => {
   assert.deepEqual(Object.fromEntries(rows), formats);
 });
 
-test("names of forms are short: each agent tells all of them with every beat", () => {
+test("format names are short, because each agent reports all of them in every heartbeat", () => {
   for (const name of Object.keys(formats)) assert.match(name, /^[a-z0-9-]{3,30}$/);
 });
 

@@ -1,4 +1,4 @@
-/** How often a copy that fails is tried again. */
+/** Tests the backoff between failed attempts to seed a member. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CopyPace } from "../../../../src/adapters/postgres/changes/copy-pace.ts";
@@ -6,7 +6,7 @@ import { CopyPace } from "../../../../src/adapters/postgres/changes/copy-pace.ts
 const upstream = { member: "pg-a", address: { host: "10.0.0.1", port: 5432 }, epoch: 3 };
 const never = new AbortController().signal;
 
-test("a copy that fails each time is made ever more seldom, and the reason is told meanwhile", async () => {
+test("a seed that always fails backs off exponentially, and reports the cause while it waits", async () => {
   let now = 0;
   let copies = 0;
   const pace = new CopyPace(() => now);
@@ -30,7 +30,7 @@ test("a copy that fails each time is made ever more seldom, and the reason is to
   );
 });
 
-test("a copy that takes long rests as long, and one that was called off does not count", async () => {
+test("the pause is as long as the failed seed took, and a cancelled seed causes none", async () => {
   let now = 0;
   const pace = new CopyPace(() => now);
   const fail = (tookMs: number) => async () => {

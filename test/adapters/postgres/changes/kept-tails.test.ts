@@ -1,4 +1,4 @@
-/** Writes that were set aside are shown as soon as their list is there. */
+/** Tests the reporting of diverged writes and old data that a member has set aside. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { KeptTails, keptFile } from "../../../../src/adapters/postgres/changes/k
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
 
-test("lost writes are shown although somebody looked while they were still being copied", async () => {
+test("lost writes are reported even if a scan ran while they were still being saved", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
   const [copied, former] = [join(root, "3-new"), join(root, "2-former")];
   for (const folder of [copied, former]) mkdirSync(folder);
@@ -31,7 +31,7 @@ test("lost writes are shown although somebody looked while they were still being
   rmSync(root, { recursive: true });
 });
 
-test("after an undoing, another one is said to bring back the data that was rejected", async () => {
+test("after a restore is undone, the diagnostic warns that a second undo brings back the rejected data", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
   const tails = new KeptTails(root, join(root, "data"));
   const remarkAfter = async (name: string, mark: object) => {

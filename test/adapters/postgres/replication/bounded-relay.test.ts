@@ -1,4 +1,4 @@
-/** A rewind through the relay gets all bytes in their order, and takes no more of the link than it may. */
+/** Tests the rate-limited relay that pg_rewind uses. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -6,7 +6,7 @@ import { connect, createServer } from "node:net";
 import { test } from "node:test";
 import { openBoundedRelay } from "../../../../src/adapters/postgres/replication/bounded-relay.ts";
 
-test("what comes back is whole, and no faster than asked", { timeout: 20_000 }, async () => {
+test("the relay delivers all bytes in order, within the rate limit", { timeout: 20_000 }, async () => {
   const sent = randomBytes(500_000);
   const upstream = createServer((socket) => {
     socket.on("error", () => undefined);
@@ -25,7 +25,7 @@ test("what comes back is whole, and no faster than asked", { timeout: 20_000 }, 
     const got: Buffer[] = [];
     for await (const chunk of client) got.push(chunk as Buffer);
     assert.deepEqual(Buffer.concat(got), sent);
-    // The last chunk, of 64 KiB at most, is paid for after it was handed on.
+    // The pause for the last chunk, of at most 64 KiB, comes after it is forwarded.
     assert.ok(performance.now() - began > 400, `after ${performance.now() - began} ms`);
   } finally {
     await relay.close();
@@ -33,7 +33,7 @@ test("what comes back is whole, and no faster than asked", { timeout: 20_000 }, 
   }
 });
 
-test("an upstream that is not there is an end, and nothing is left of the relay", {
+test("an unreachable upstream closes the client's connection, and a closed relay stops listening", {
   timeout: 10_000,
 }, async () => {
   const relay = await openBoundedRelay({ host: "127.0.0.1", port: 1 }, 1000);

@@ -1,4 +1,4 @@
-/** Where WAL waits that a former primary had not archived, after its disk was replaced. */
+/** Tests where a former primary's unarchived WAL is stored after its disk was replaced. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
@@ -9,7 +9,7 @@ import type { Server } from "../../../../src/adapters/postgres/server/server.ts"
 
 const segment = "000000010000000000000003";
 
-test("WAL is kept although the disk is gone where earlier WAL had waited", async (t) => {
+test("unarchived WAL is saved even if the disk that held earlier unarchived WAL is gone", async (t) => {
   const place = mkdtempSync(join(tmpdir(), "holdfast-left-wal-"));
   t.after(() => rmSync(place, { recursive: true }));
   const [dataDir, stateDir] = [join(place, "data"), join(place, "state")];

@@ -1,4 +1,4 @@
-/** How long the replay of a standby is said to be behind. */
+/** Tests the reported replay lag of a standby. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ReplayWatch } from "../../../../src/adapters/postgres/replication/replay.ts";

@@ -1,4 +1,4 @@
-/** Which slots a member makes and drops for its standbys, and how often it looks. */
+/** Tests which slots a member creates and drops for its standbys, and how often it polls them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -25,7 +25,7 @@ const slot = (name: string, more: Partial<Slot> = {}): Slot => ({
 const [near, far] = ["holdfast_near", "holdfast_far"];
 const others = [near, far];
 
-test("SLOT-1, SLOT-4: a primary makes the slots of its standbys, and lets go of what it keeps for one that is away", () => {
+test("SLOT-1, SLOT-4: a primary creates slots for its standbys, and recreates the slot of an absent one", () => {
   const at = (now: number, slots: readonly Slot[], idle = new Map<string, number>()) => {
     const { acts, awaited, ...plan } = slotsForStandbys(slots, others, idle, now);
     return { acts: acts.map(({ kind, name }) => `${kind} ${name}`), awaited: [...awaited], idle: plan.idle };
@@ -40,7 +40,7 @@ test("SLOT-1, SLOT-4: a primary makes the slots of its standbys, and lets go of 
   assert.deepEqual(at(90_000, [slot(near), slot(far, { keepsFrom: null })], idle).acts, []);
 });
 
-test("a standby has the same slots and keeps nothing in them; without logical slots there are none", () => {
+test("a standby's physical slots retain no WAL, and are dropped when there is no logical slot", () => {
   assert.deepEqual(slotsOfStandby([slot(near), slot(far, { keepsFrom: null })], others), [
     { kind: "make-again", name: near },
   ]);
@@ -49,12 +49,12 @@ test("a standby has the same slots and keeps nothing in them; without logical sl
   ]);
 });
 
-test("only a primary and a standby that streams change slots, and nobody in no epoch", () => {
+test("only a primary or a streaming standby changes slots, and only within an epoch", () => {
   const roles = [slotRoleOf(3, false, false), slotRoleOf(3, true, true), slotRoleOf(3, true, false)];
   assert.deepEqual([...roles, slotRoleOf(0, false, false)], ["leads", "follows", "waits", "waits"]);
 });
 
-test("a primary whose last logical slot was dropped soon is looked at as seldom as before it had one", async () => {
+test("slot polling returns to its normal rate when the primary's last logical slot is dropped", async () => {
   let [now, looks] = [0, 0];
   const logical = slot("cdc", { isLogical: true, failover: true });
   const server = {

@@ -23,7 +23,7 @@ function archive(): Buffer {
   }
 }
 
-void test("an archive yields the same files whatever pieces it comes in", () => {
+void test("an archive yields the same files however it is split into chunks", () => {
   const bytes = archive();
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: bytes.length }), { maxLength: 12 }), (cuts) => {
@@ -47,7 +47,7 @@ void test("an archive yields the same files whatever pieces it comes in", () => 
   );
 });
 
-void test("an archive that is cut within a file is not whole, and other bytes are no archive", () => {
+void test("a truncated archive is incomplete, and data that is not tar is rejected", () => {
   const reader = new TarReader();
   assert.equal([...reader.read(archive().subarray(0, 512 + 512 + 100))].length > 0, true);
   assert.equal(reader.isWhole, false);

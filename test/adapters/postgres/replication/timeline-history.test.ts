@@ -1,4 +1,4 @@
-/** Where two members' histories part, as numbers tell. */
+/** Tests where the timeline histories of two members diverge. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ const history = (timeline: number, switches: readonly (readonly [number, string]
     end,
   );
 
-void test("what is a part of the other's history joins, what goes on beyond a switch has diverged there", () => {
+void test("a prefix of the upstream's history can follow it, and WAL past a switch point has diverged", () => {
   const upstream = history(
     3,
     [
@@ -87,11 +87,11 @@ void test("the history file of an earlier timeline follows from that of a later 
   assert.deepEqual(parseHistory(2, historyOf(2, `${first}\n${second}`)), parseHistory(2, first));
 });
 
-void test("the end of the WAL is read from the last timeline, also what its parent wrote in the same segment", (t) => {
+void test("the WAL tail is read from the last timeline's segment, including its parent's WAL", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-timelines-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const segment = (timeline: number) => `0000000${timeline}0000000000000000`;
-  // What the parent had after the switch is in its own segment alone.
+  // The parent's WAL after the switch point exists only in the parent's segment.
   writeFileSync(join(folder, segment(1)), `${"a".repeat(0x300)}${"x".repeat(0x500)}`);
   writeFileSync(join(folder, segment(2)), `${"a".repeat(0x300)}${"b".repeat(0x500)}`);
   const own = history(2, [[1, "300"]], 0x400);

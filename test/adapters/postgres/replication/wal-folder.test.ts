@@ -15,7 +15,7 @@ function scratch(t: TestContext): string {
   return path;
 }
 
-test("WALCOPY-1: what the disk had no space for counts as missing", (t) => {
+test("WALCOPY-1: WAL that did not fit on the disk counts as missing", (t) => {
   const path = scratch(t);
   const source = import.meta.resolve("../../../../src/adapters/postgres/wal-copy/wal-folder.ts");
   const program = `
@@ -23,7 +23,7 @@ test("WALCOPY-1: what the disk had no space for counts as missing", (t) => {
     const folder = await WalFolder.empty(${JSON.stringify(path)}, ${segmentBytes}, 0);
     const code = await folder.append(Buffer.alloc(500_000, 1)).then(() => "", (error) => error.code);
     console.log(JSON.stringify({ code, end: folder.end }));`;
-  // A limit of the size of files cuts a write as a full disk does.
+  // A file size limit causes a partial write, as a full disk does.
   const limited = ["-c", 'ulimit -f 100 && exec "$0" "$@"', process.execPath];
   const { stdout, stderr } = spawnSync("sh", [...limited, "--input-type=module", "-e", program], {
     encoding: "utf8",
@@ -33,7 +33,7 @@ test("WALCOPY-1: what the disk had no space for counts as missing", (t) => {
   assert.deepEqual(JSON.parse(stdout), { code: "EFBIG", end: size });
 });
 
-test("a copy keeps the segment before the one in which a member ends, whose last record may begin there", async (t) => {
+test("a WAL copy keeps the segment before a member's last one, where its last record may begin", async (t) => {
   const folder = await WalFolder.empty(scratch(t), segmentBytes, 0);
   await folder.append(Buffer.alloc(4.5 * segmentBytes, 1));
   await folder.removeBefore(3 * segmentBytes + 100);

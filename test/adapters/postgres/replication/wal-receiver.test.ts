@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WalReceiver } from "../../../../src/adapters/postgres/wal-copy/receive.ts";
 
-test("WALCOPY-3: a copy whose disk hangs leaves the primary, so that commits stop waiting for it", async () => {
+test("WALCOPY-3: a WAL copy whose disk hangs disconnects, so that commits stop waiting for it", async () => {
   const told: Buffer[] = [];
   const closed = Promise.withResolvers<void>();
   const wal = Buffer.alloc(125);

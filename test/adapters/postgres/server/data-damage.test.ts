@@ -1,9 +1,9 @@
-/** Which servers that do not start have damaged data, by what PostgreSQL 15 to 18 say. */
+/** Tests which startup errors of PostgreSQL 15 to 18 indicate corrupt data. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { namesDamage } from "../../../../src/adapters/postgres/server/storage/damage.ts";
 
-test("damaged data are told from a machine or settings that are wrong", () => {
+test("data corruption is distinguished from host and configuration errors", () => {
   const damaged = [
     "PANIC:  could not locate a valid checkpoint record at 0/3000028",
     "FATAL:  could not locate required checkpoint record at 0/2000060; HINT:  If you are restoring from a backup, ...",

@@ -1,4 +1,4 @@
-/** A disk that failed is looked at before anything is tried on it again, and left alone for longer each time (DISK-1, DISK-2). */
+/** Tests that a failed disk is probed before each retry, with exponential backoff (DISK-1, DISK-2). */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +29,7 @@ class Setting implements Disposable {
     });
   }
 
-  /** What it said instead of trying; null: it tried. */
+  /** The message with which the attempt was refused; null if it ran. */
   async refusal(): Promise<string | null> {
     const before = this.tries;
     const error = await this.try().then(
@@ -51,7 +51,7 @@ function eio(): Error {
   return Object.assign(new Error("EIO: i/o error, write"), { code: "EIO" });
 }
 
-test("a disk that takes nothing is not tried, however long it lasts, and at once when it takes something", async () => {
+test("no operation runs while the disk rejects writes, and one runs as soon as it accepts them", async () => {
   using setting = new Setting();
   setting.fails = eio();
   await assert.rejects(setting.try(), { code: "EIO" });
@@ -69,7 +69,7 @@ test("a disk that takes nothing is not tried, however long it lasts, and at once
   assert.deepEqual(readdirSync(setting.stateDir), [], "nothing is left of the look");
 });
 
-test("one that takes a small file and fails again is tried ever less, ten minutes apart at last", async () => {
+test("a disk that passes the probe but keeps failing is retried with a backoff of up to ten minutes", async () => {
   using setting = new Setting();
   setting.fails = eio();
   const triedAt: number[] = [];
@@ -80,7 +80,7 @@ test("one that takes a small file and fails again is tried ever less, ten minute
   assert.match((await setting.refusal()) ?? "", /next attempt is in \d+ s/);
 });
 
-test("what went well once is forgotten, and what is no I/O error of ours never counted", async () => {
+test("a success resets the backoff, and the primary's I/O errors do not count", async () => {
   using setting = new Setting();
   setting.fails = eio();
   await assert.rejects(setting.try());

@@ -1,4 +1,4 @@
-/** An order to hand writes over is carried out or taken back, never both. */
+/** A handover order is either executed or withdrawn, never both. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { decideOrder, forgetOrders } from "../../../../src/adapters/postgres/server/storage/handover.ts";
 
-test("the first decision on an order stands for everybody (HANDOVER-3)", async () => {
+test("concurrent decisions on a handover order agree on the first one (HANDOVER-3)", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-order-"));
   try {
     for (let order = 0; order < 50; order++) {

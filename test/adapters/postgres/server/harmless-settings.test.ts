@@ -1,9 +1,9 @@
-/** Settings that guides recommend for two servers, where members need more. The commands of recovery: `changes/archive.test.ts`. */
+/** Tests settings that suit two servers but are too low for members. `changes/archive.test.ts` tests the recovery commands. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { harmless } from "../../../../src/adapters/postgres/server/settings/harmless-settings.ts";
 
-test("settings that leave no room for a copy or an agent get what those need, and no other is touched", () => {
+test("settings that are too low for a standby or an agent are raised, and others are unchanged", () => {
   const given = {
     ...{ max_wal_senders: "3", max_replication_slots: "0", superuser_reserved_connections: "0" },
     ...{ wal_receiver_status_interval: "0s", max_connections: "3", restore_command: "" },

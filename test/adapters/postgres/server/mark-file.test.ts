@@ -1,4 +1,4 @@
-/** The marks beside a data folder, which an agent and a person's command both write. */
+/** Tests the marker files next to a data directory, which both the agent and an operator's command write. */
 import assert from "node:assert/strict";
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { readMark } from "../../../../src/adapters/postgres/server/storage/durable-file.ts";
 
-test("a mark that changes twice within one tick of the file system's clock is read as it is", () => {
+test("a marker that changes twice within one tick of the filesystem's clock is never read stale", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-mark-"));
   const path = join(folder, "mark.json");
   try {

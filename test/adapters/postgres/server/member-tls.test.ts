@@ -1,4 +1,4 @@
-/** How a standby asks its primary for TLS, and how it goes over to it. */
+/** Tests a standby's TLS parameters, and its switch from unencrypted replication to TLS. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,21 +32,21 @@ const tls = (isRequired: boolean): MemberTls => ({
   isRequired,
 });
 
-test("a standby insists on TLS as soon as every process speaks it, and asks for it before", () => {
+test("a standby prefers TLS, and requires it once every process supports it", () => {
   const of = (own: MemberTls | null) => conninfo({ member, overrides: {}, tls: own }, upstream, "/pass");
   assert.match(of(null), /sslmode='disable'$/);
   assert.match(of(tls(false)), /sslmode='prefer'/);
   assert.match(of(tls(true)), /sslmode='verify-ca' .*sslrootcert='\/data\/authorities\.pem'/);
 });
 
-test("a standby that follows in plain text keeps all else when it goes over to TLS", () => {
+test("a standby keeps its other connection parameters when it switches to TLS", () => {
   const before = conninfo({ member, overrides: {} }, upstream, "/pass");
   const changed = `${withoutTls(before)} ${conninfoText(clientTls(tls(true)))}`;
   assert.equal(changed, conninfo({ member, overrides: {}, tls: tls(true) }, upstream, "/pass"));
   assert.equal(`${withoutTls(changed)} ${conninfoText(clientTls(tls(true)))}`, changed);
 });
 
-test("PostgreSQL, which does not start with an empty list of revoked certificates, gets none", async (t) => {
+test("an empty CRL file is not configured, because PostgreSQL would not start with it", async (t) => {
   const stateDir = mkdtempSync(join(tmpdir(), "hf-tls-"));
   t.after(() => rmSync(stateDir, { recursive: true, force: true }));
   const authority = await makeAuthority("orders");
@@ -65,7 +65,7 @@ test("PostgreSQL, which does not start with an empty list of revoked certificate
     assert.ok(written);
     return serverTls(written);
   };
-  // As a person's script leaves it that found nothing to write.
+  // An operator's script with nothing to write leaves only a newline.
   assert.equal((await settings("\n")).ssl_crl_file, "");
   assert.match((await settings(await revocationList(authority, ["4A"]))).ssl_crl_file ?? "", /revoked\.pem$/);
 });

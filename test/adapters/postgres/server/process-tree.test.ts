@@ -1,4 +1,4 @@
-/** The fence finds what belongs to a data folder, and nothing else. */
+/** Tests that fencing finds the processes of a data directory, and no others. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -21,7 +21,7 @@ afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-/** A copy of /bin/sleep by the name of postgres, at work in a data folder. */
+/** Creates a data directory, and a copy of /bin/sleep named postgres. */
 function place() {
   const base = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-tree-")));
   folders.push(base);
@@ -39,7 +39,7 @@ async function begin(command: string, args: readonly string[], cwd: string) {
   return child;
 }
 
-void test("a process named postgres in the folder is ended, one in another folder and a person's shell are not", async () => {
+void test("postgres in the data directory is killed, but not another server or an operator's shell", async () => {
   const one = place();
   const two = place();
   const mine = await begin(one.postgres, ["60"], one.dataDir);
@@ -57,7 +57,7 @@ void test("a process named postgres in the folder is ended, one in another folde
   assert.equal(person.signalCode, null);
 });
 
-void test("a stopped process and one without a pid file are ended all the same, and ending nothing ends nobody", async () => {
+void test("a suspended process without a pid file is killed too, and a second call kills nothing", async () => {
   const one = place();
   const child = await begin(one.postgres, ["60"], one.dataDir);
   process.kill(child.pid as number, "SIGSTOP");
@@ -68,7 +68,7 @@ void test("a stopped process and one without a pid file are ended all the same, 
   assert.deepEqual(await endTree(one, AbortSignal.timeout(2000)), { ended: 0 });
 });
 
-void test("a pid file that names somebody else's process ends nobody", async () => {
+void test("an unrelated process that the pid file names is not killed", async () => {
   const one = place();
   const stranger = await begin("/bin/sleep", ["60"], one.base);
   writeFileSync(one.pidFile, `${stranger.pid}\n`);
@@ -76,7 +76,7 @@ void test("a pid file that names somebody else's process ends nobody", async () 
   assert.equal(stranger.signalCode, null);
 });
 
-void test("whom a dead postmaster has left is killed, whom a living one has is not", async () => {
+void test("the orphans of a dead postmaster are killed, and the backends of a live one are not", async () => {
   const one = place();
   const postmaster = await begin(one.postgres, ["60"], one.dataDir);
   writeFileSync(one.pidFile, `${postmaster.pid}\n`);

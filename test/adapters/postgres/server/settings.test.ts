@@ -1,4 +1,4 @@
-/** What PostgreSQL is told of hosts that have names: it asks a name server itself only where nothing else is known. */
+/** Tests the generated configuration. PostgreSQL queries DNS only for host names that the agent could not resolve. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { givenSettings } from "../../../../src/adapters/postgres/server/settings/given-settings.ts";
@@ -30,27 +30,27 @@ const place: ConfPlace = {
 };
 const upstream = { member: "pg-west", address: west.address, epoch: 3 };
 
-test("a standby goes to the address that was found, and asks nobody", () => {
+test("a standby connects to the resolved address without a DNS query", () => {
   const told = conninfo(place, upstream, "/data/pass", { first: null, found: ["10.1.0.7"] });
   assert.match(told, /^host='west\.test' port='5432' hostaddr='10\.1\.0\.7' /);
 });
 
-test("of a host with several addresses each is tried", () => {
+test("every address of a host is tried", () => {
   const told = conninfo(place, upstream, "/data/pass", { first: null, found: ["10.1.0.7", "fd00::7"] });
   assert.match(told, /^host='west\.test,west\.test' port='5432,5432' hostaddr='10\.1\.0\.7,fd00::7' /);
 });
 
-test("a way that does not last comes before it", () => {
+test("a temporary address is tried before the upstream's own", () => {
   const first = { host: "127.0.0.1", port: 6000 };
   const told = conninfo(place, upstream, "/data/pass", { first, found: ["10.1.0.7"] });
   assert.match(told, /^host='127\.0\.0\.1,west\.test' port='6000,5432' hostaddr=',10\.1\.0\.7' /);
 });
 
-test("where nothing was found the name stands alone", () => {
+test("an unresolved host name is passed without hostaddr", () => {
   assert.match(conninfo(place, upstream, "/data/pass"), /^host='west\.test' port='5432' user=/);
 });
 
-test("addresses stand before names in pg_hba.conf, and PostgreSQL listens on one", () => {
+test("resolved addresses precede host names in pg_hba.conf, and are used in listen_addresses", () => {
   const found = new Map([["west.test", ["10.1.0.7", "fd00::7"]]]);
   const lines = hbaConf(place, found).split("\n");
   const lineOf = (host: string) =>
@@ -68,7 +68,7 @@ test("libraries that a user preloads are loaded beside our own", () => {
   assert.match(staticConf({ ...place, overrides }), line);
 });
 
-test("rules of a topology stand behind ours, and let nobody in as an agent or a member", () => {
+test("a topology's hba rules follow Holdfast's, and admit no client as an agent or a member", () => {
   const hba = ["host all all 0.0.0.0/0 scram-sha-256"];
   const lines = hbaConf({ ...place, store: { ...place.store, hba } }, new Map())
     .trimEnd()

@@ -17,7 +17,7 @@ import {
 const [b, c] = [slotOf("pg-b"), slotOf("pg-c")];
 const known = new Set([b, c]);
 
-test("a slot bears a name that PostgreSQL takes, and members have one each", () => {
+test("each member has a distinct slot name that PostgreSQL accepts", () => {
   assert.deepEqual(
     [b, slotOf("Pg.B")].map((name) => /^[a-z0-9_]{1,63}$/.test(name)),
     [true, true],
@@ -26,7 +26,7 @@ test("a slot bears a name that PostgreSQL takes, and members have one each", () 
   assert.ok(slotOf("a".repeat(63)).length <= 63);
 });
 
-test("SLOT-2: consumers wait for the standbys whom commits count, frozen for all, and for nobody where there is no slot", () => {
+test("SLOT-2: consumers wait for synchronous standbys, for all while frozen, and never for one without a slot", () => {
   const counted = quorumNames({ epoch: 7, acknowledgements: 1, standbys: ["pg-c"] });
   const primary = (syncNames: string): RoleSettings => ({ conninfo: "", syncNames });
   assert.equal(slotSettings(primary(counted), known, 17), `synchronized_standby_slots = '${c}'\n`);
@@ -35,7 +35,7 @@ test("SLOT-2: consumers wait for the standbys whom commits count, frozen for all
   assert.equal(slotSettings(primary(counted), new Set(), 17), "");
 });
 
-test("a role that was written is read back, and gets or loses its slot with nothing else changed", () => {
+test("role settings survive a round trip, and adding or removing a slot changes nothing else", () => {
   const role = { conninfo: "host='a''b' passfile='/x \\\\ y'", syncNames: frozenNames };
   const written = (one: RoleSettings) => roleConf(one) + slotSettings(one, known, 17);
   assert.deepEqual(roleIn(written(role)), { ...role, slot: "" });

@@ -1,4 +1,4 @@
-/** Tablespaces of a copy lie beside its data folder; those of data that are given back lie where nobody removes them. */
+/** Tests which tablespace directories a reseed removes, and that released data keeps its tablespaces. */
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -23,7 +23,7 @@ import {
 const { uid, gid, username: name } = userInfo();
 const account = { name, uid, gid, switches: false };
 
-/** A data folder with one tablespace of its present copy, and one of the user's. */
+/** A data directory with one tablespace of its current incarnation, and one of the user's. */
 function makeFolders() {
   const root = mkdtempSync(join(tmpdir(), "holdfast-spaces-"));
   const [dataDir, stateDir, own] = [join(root, "data"), join(root, "data.holdfast"), join(root, "fast")];
@@ -37,7 +37,7 @@ function makeFolders() {
   return { root, dataDir, stateDir, own, links, [Symbol.dispose]: () => rmSync(root, { recursive: true }) };
 }
 
-test("a new copy removes the tablespaces of the one before it, and names those of the user", async () => {
+test("a reseed removes the previous incarnation's tablespaces, and reports those of the user", async () => {
   using at = makeFolders();
   assert.deepEqual(await foreignTablespaces(at.dataDir, at.stateDir), [at.own]);
   await clearTablespaces(at.dataDir, at.stateDir, "new");
@@ -45,7 +45,7 @@ test("a new copy removes the tablespaces of the one before it, and names those o
   assert.equal(readFileSync(join(at.links, "16400", "rows"), "utf8"), "all of them");
 });
 
-test("data that was set aside keeps its tablespaces when its member gets a new copy", async () => {
+test("data that was set aside keeps its tablespaces when its member is reseeded", async () => {
   for (const aside of [
     ["data.holdfast", "diverged", "20261223T080000000Z"],
     ["data", "holdfast-diverged", "pgsql_tmp.1"],
@@ -59,10 +59,10 @@ test("data that was set aside keeps its tablespaces when its member gets a new c
   }
 });
 
-test("data that are given back keep their tablespaces when the member's own folder goes, also after an interruption", async () => {
+test("released data keeps its tablespaces when the state directory is removed, even after an interruption", async () => {
   using at = makeFolders();
   await keepTablespaces(at.dataDir, at.stateDir, account);
-  // It was moved, and its link not yet.
+  // Simulate an interruption: the tablespace was moved, but its link was not updated.
   const link = join(at.links, "16400");
   rmSync(link);
   symlinkSync(join(tablespacesOf(at.stateDir, "new"), "16400"), link);
