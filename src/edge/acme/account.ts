@@ -1,9 +1,8 @@
 /**
- * What all edges of a topology share towards an authority: the account, and so the answer to each of its challenges.
- *
- * - ACME-1. The answer to a challenge is its token and the thumbprint of the account's key (RFC 8555, 8.1). So the authority may ask any
- *   edge about the order of any other, and no edge keeps or sends anything for that.
- * - Only names that are configured are answered for, and only in plain HTTP. All else goes to the service.
+ * The ACME account that all edges of a topology share, and the responses to its http-01 challenges.
+ * - ACME-1. The response to a challenge is its token and the thumbprint of the account key (RFC 8555, 8.1). So the CA may
+ *   validate any edge's order at any other edge, and the edges need to store or exchange nothing for that.
+ * - The edge responds only for configured names, and only over plain HTTP. All other requests go to the service.
  */
 import { createHash, createPrivateKey, createPublicKey } from "node:crypto";
 import type { EdgeConfig } from "../config.ts";
@@ -12,7 +11,7 @@ const path = "/.well-known/acme-challenge/";
 /** 128 bits or more in base64url (RFC 8555, 8.3). */
 const token = /^[\w-]{22,256}$/;
 
-/** The public half of an account's key as a JWK. Its members are in the order of RFC 7638. */
+/** The account's public key as a JWK, with its members in the order of RFC 7638. */
 export function publicJwk(account: string): { readonly [name: string]: string | undefined } {
   const { crv, kty, x, y } = createPublicKey(createPrivateKey(account)).export({ format: "jwk" });
   return { crv, kty, x, y };
@@ -39,7 +38,7 @@ export class Challenges {
     return names.length === 0 || acmeAccount === undefined ? null : new Challenges(names, acmeAccount);
   }
 
-  /** `host`: as the client names it, perhaps with a port. null: this is no challenge for this edge. */
+  /** Returns the key authorization, or null if the request is not a challenge for this edge. `host` may include a port. */
   answer(host: string, asked: string): string | null {
     if (!asked.startsWith(path)) return null;
     const given = asked.slice(path.length);

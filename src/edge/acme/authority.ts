@@ -1,7 +1,6 @@
 /**
- * Orders one certificate from an authority by ACME (RFC 8555), with challenges of the type http-01.
- *
- * Every request goes to the host of the directory: an answer cannot lead the edge elsewhere.
+ * Orders one certificate from a CA through ACME (RFC 8555), with http-01 challenges.
+ * Every request goes to the host of the directory, so a response cannot direct the edge elsewhere.
  */
 import { createPrivateKey, type KeyObject, sign, X509Certificate } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
@@ -16,15 +15,15 @@ import { certificateRequest } from "./certificate-request.ts";
 import { mendFor, Refusal } from "./refusal.ts";
 
 const answersWithinMs = 20_000;
-/** Some authorities ask from several places, one after the other. */
+/** Some CAs validate from several locations in sequence. */
 const decidesWithinMs = 90_000;
 const firstLookAfterMs = 250;
 const longestPauseMs = 5000;
 /** A chain of four certificates has 8 KB. */
 const answerMaxBytes = 256 * 1024;
-/** Nonces end when an authority restarts. */
+/** Attempts per request, because nonces become invalid when a CA restarts. */
 const triesMax = 3;
-/** Of edges that order together, one gets its certificate in each round. */
+/** When several edges order at the same time, only one gets its certificate in each round. */
 const ordersMax = 10;
 
 const checkDirectory = "compare the address in acme.directory with the one that the authority publishes";
@@ -32,11 +31,11 @@ const checkDirectory = "compare the address in acme.directory with the one that 
 interface Wish extends AcmeOrder {
   /** Private key of the account, PEM. */
   readonly account: string;
-  /** PEM, of a private authority. Absent: the public ones. */
+  /** The root certificate of a private CA, in PEM. Absent: the public roots. */
   readonly root?: string | undefined;
 }
 
-/** Resolves with the certificate and its chain, PEM, for the private key `key`. Rejects with a `Refusal`, or if nobody answers. */
+/** Resolves with the PEM certificate chain for the private key `key`. Rejects with a `Refusal`, or if the CA is unreachable. */
 export async function orderCertificate(wish: Wish, key: KeyObject, ending: AbortSignal): Promise<string> {
   const way = wayOutTo(wish.directory, { root: wish.root, maxResponseSize: answerMaxBytes });
   try {
@@ -108,7 +107,7 @@ class Conversation {
       const chain = await this.#orderOnce(newOrder, names, key);
       if (chain !== null) return chain;
     }
-    // No `Refusal`: the CA counts no failure, so the edge need not wait long.
+    // Not a `Refusal`: the CA counts no failure, so the edge need not wait long.
     throw new Error(`other edges finalized ${ordersMax} orders in a row before this one`);
   }
 
@@ -138,7 +137,7 @@ class Conversation {
     return new X509Certificate(chain).checkPrivateKey(key) ? chain : null;
   }
 
-  /** Lets the authority ask for one name, and waits for its decision. */
+  /** Starts the challenge for one name, and waits until the CA has validated it. */
   async #confirm(url: string): Promise<void> {
     const { status, challenges, identifier } = parsed<Resource>(await this.#post(url, null));
     if (status === "valid") return;
@@ -157,13 +156,13 @@ class Conversation {
     await this.#settled(url, "valid");
   }
 
-  /** Asks until the resource has this status, or one that it can never leave for it. */
+  /** Polls until the resource has the wanted status, or can no longer reach it. */
   async #settled(url: string, wanted: "ready" | "valid"): Promise<Resource> {
     for (let pauseMs = firstLookAfterMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
       const answer = await this.#post(url, null);
       const resource = parsed<Resource>(answer);
       if (resource.status === wanted || resource.status === "valid") return resource;
-      // Some authorities leave a challenge pending after a failure, so that a client may ask them to try again.
+      // Some CAs leave a challenge pending after a failure, so that a client can request a retry.
       const error = resource.error ?? resource.challenges?.find((one) => one.error !== undefined)?.error;
       if (error !== undefined) throw Refusal.from(error, resource.identifier?.value);
       if (resource.status === "invalid") throw new Refusal("it refused the order and gave no reason", "");

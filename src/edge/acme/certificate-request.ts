@@ -1,10 +1,10 @@
-/** Writes a certificate request (PKCS #10, RFC 2986) for host names, in DER. Authorities take the names from its extension. */
+/** Encodes a certificate signing request (PKCS #10, RFC 2986) in DER. CAs take the host names from its subjectAltName extension. */
 import { createPublicKey, type KeyObject, sign } from "node:crypto";
 
 const tags = { integer: 0x02, bits: 0x03, bytes: 0x04, id: 0x06, sequence: 0x30, set: 0x31 } as const;
-/** Of `GeneralName`: a host name. */
+/** The tag of a host name in `GeneralName`. */
 const dnsName = 0x82;
-/** Of the request: its attributes. */
+/** The tag of the request's attributes. */
 const attributes = 0xa0;
 
 /** 1.2.840.113549.1.9.14, RFC 2985. */
@@ -14,14 +14,14 @@ const subjectAltName = der(tags.id, Buffer.from("551d11", "hex"));
 /** 1.2.840.10045.4.3.2, RFC 5758. */
 const ecdsaWithSha256 = der(tags.id, Buffer.from("2a8648ce3d040302", "hex"));
 
-/** `key`: private, of an elliptic curve. */
+/** `key`: an elliptic-curve private key. */
 export function certificateRequest(names: readonly string[], key: KeyObject): Buffer {
   const publicKey = createPublicKey(key).export({ type: "spki", format: "der" });
   const hosts = der(tags.sequence, ...names.map((name) => der(dnsName, Buffer.from(name, "latin1"))));
   const extensions = sequence(sequence(subjectAltName, der(tags.bytes, hosts)));
   const asked = sequence(
     der(tags.integer, Buffer.from([0])),
-    // The subject is empty: names in it have not counted since RFC 2818.
+    // The subject is empty, because RFC 2818 deprecated host names in it.
     sequence(),
     publicKey,
     der(attributes, sequence(extensionRequest, der(tags.set, extensions))),

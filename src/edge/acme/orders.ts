@@ -1,11 +1,11 @@
 /**
- * Orders the certificates that the configuration names, and renews them.
- *
- * - Each edge has certificates and keys of its own, on its own disk. The last good one is used until the next one is there.
- * - ACME-4. A certificate is renewed between 60 % and two thirds of its life; when exactly, its serial number decides. So edges that began
- *   together do not order together.
- * - ACME-5. After a failure an edge waits, longer each time, and never less than the authority says. An edge that starts again and again
- *   orders once in a minute at most.
+ * Orders and renews the configured ACME certificates.
+ * - Each edge has its own certificates and keys, on its own disk. The last good certificate is used until the next one is
+ *   issued.
+ * - ACME-4. A certificate is renewed between 60 % and two thirds of its lifetime, with jitter from its serial number. So
+ *   edges that started together do not order together.
+ * - ACME-5. After a failure an edge backs off exponentially, and never for less than the CA's Retry-After. An edge in a
+ *   restart loop orders at most once a minute.
  */
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
@@ -22,7 +22,7 @@ import type { Refusal } from "./refusal.ts";
 
 const code = "HOLDFAST_EDGE_CERTIFICATE";
 const lookEveryMs = 10_000;
-/** Let's Encrypt allows five failures of a name in an hour, of all edges together. */
+/** Let's Encrypt allows five failures per name and hour, for all edges together. */
 const refusedPauseMs = 20 * 60_000;
 const silentPauseMs = 60_000;
 const longestPauseMs = 6 * 3_600_000;
@@ -59,7 +59,7 @@ export function renewalAt({ certificate }: Dated, takenAt: number): number {
 interface Order {
   readonly wish: AcmeOrder;
   readonly file: string;
-  /** On the wall clock, as the dates of certificates are. 0: at once. */
+  /** Wall-clock time of the next attempt, like the dates of certificates; 0: at once. */
   nextAt: number;
   failures: number;
 }
@@ -72,7 +72,7 @@ export class CertificateOrders {
   #timer: NodeJS.Timeout | undefined;
   #looking: Promise<void> | null = null;
 
-  /** `onTaken`: called when another certificate is on disk. */
+  /** `onTaken` is called when a new certificate is on disk. */
   constructor(
     config: Listeners & Pick<EdgeConfig, "acmeAccount">,
     metrics: Metrics,
@@ -92,7 +92,7 @@ export class CertificateOrders {
       );
   }
 
-  /** To be called when the edge listens, since the authority asks it. Resolves after the first tries. */
+  /** Call this once the edge listens, because the CA connects to it. Resolves after the first attempts. */
   async start(): Promise<void> {
     if (this.#orders.length === 0) return;
     this.#timer = setInterval(() => void this.#look(), lookEveryMs).unref();
@@ -100,12 +100,12 @@ export class CertificateOrders {
       const tried = await stat(markOf(order)).catch(() => null);
       order.nextAt = tried === null ? 0 : Math.min(tried.mtimeMs, Date.now()) + afterStartPauseMs;
     }
-    // Not only when a certificate ends, weeks later: an upgrade may have replaced the files of this edge by then.
+    // Import now, not at renewal weeks later: an upgrade may have replaced this edge's files by then.
     await import("./authority.ts").catch(() => undefined);
     await this.#look();
   }
 
-  /** Tries at once what has failed before. */
+  /** Retries failed orders at once. */
   retry(): void {
     for (const order of this.#orders) order.nextAt = 0;
     void this.#look();
@@ -137,7 +137,7 @@ export class CertificateOrders {
   async #order(order: Order, kept: CertificatePair | null): Promise<void> {
     const { directory, names } = order.wish;
     try {
-      // Longer than a certificate, so that a full disk is noticed before one is issued.
+      // The marker is larger than a certificate, so that a full disk is noticed before one is issued.
       await writeWhole(dirname(order.file), basename(markOf(order)), new Uint8Array(16 * 1024));
       const pair = await this.#obtain(order);
       order.nextAt = renewalAt(pair, Date.now());
@@ -172,7 +172,7 @@ export class CertificateOrders {
       );
     const root =
       wish.authorityFile === undefined ? undefined : (await loadBounded(wish.authorityFile)).toString();
-    // Loaded only by edges that order: it brings a client of HTTP.
+    // Imported only by edges that use ACME, because it loads an HTTP client.
     const { orderCertificate } = await import("./authority.ts");
     const { privateKey } = generateKeyPairSync("ec", {
       namedCurve: "P-256",
@@ -195,12 +195,12 @@ export class CertificateOrders {
   }
 }
 
-/** Written with each try (ACME-5). */
+/** The marker file that each attempt writes (ACME-5). */
 const markOf = ({ file }: Order) => `${file}.tried`;
 
 interface Kept {
   readonly pair: CertificatePair;
-  /** 0: it is of another order, and used until the new one is there. */
+  /** 0 if the certificate was ordered with other settings. It stays in use until the new one is issued. */
   readonly renewAt: number;
 }
 
@@ -215,7 +215,7 @@ async function keptIn({ file, wish }: Order): Promise<Kept | null> {
   }
 }
 
-/** Readers of PEM skip it. */
+/** The first line of the file, which PEM parsers skip. */
 const headOf = ({ directory }: AcmeOrder) => `Ordered from ${directory}\n`;
 
 function fits({ certificate }: CertificatePair, { names }: AcmeOrder): boolean {

@@ -1,6 +1,6 @@
-/** Why an authority issued no certificate, in its own words, and what people can do about it. */
+/** ACME errors: the CA's reason for issuing no certificate, and how an operator can fix it. */
 
-/** The kinds of errors of RFC 8555, 6.7, that people can mend. */
+/** Suggested fixes for the error types of RFC 8555, 6.7. */
 const mends: Readonly<Record<string, string>> = {
   caa: "allow this authority in the CAA records of the name",
   connection:
@@ -9,12 +9,12 @@ const mends: Readonly<Record<string, string>> = {
   externalAccountRequired:
     "use another authority, or an ACME client that knows such accounts, and name its files under certificates",
   rateLimited: "wait, and see the authority's limits",
-  // `step-ca` and Caddy say so too where another server has answered.
+  // `step-ca` and Caddy also return this type when another server responded to the challenge.
   rejectedIdentifier:
     "route port 80 of the name to edges of this topology, and see for which names the authority issues certificates",
   unsupported: "use an ACME client that confirms names by DNS, and name its files under certificates",
 };
-/** They mean the same to people: what answered was no edge of this topology. */
+/** Error types with the same fix: the server that responded was not an edge of this topology. */
 const alike: Readonly<Record<string, string>> = {
   incorrectResponse: "connection",
   unauthorized: "connection",
@@ -25,11 +25,11 @@ export function mendFor(type: string): string {
 }
 
 export class Refusal extends Error {
-  /** Empty: unknown. */
+  /** The suggested fix; empty if none is known. */
   readonly mend: string;
   /** The last part of the problem's type, such as `rateLimited`. */
   readonly type: string;
-  /** How long the authority wants to hear nothing. */
+  /** The CA's Retry-After. */
   readonly retryAfterMs: number;
 
   constructor(because: string, mend: string, type = "", retryAfterMs = 0) {
@@ -39,7 +39,7 @@ export class Refusal extends Error {
     this.retryAfterMs = retryAfterMs;
   }
 
-  /** `problem`: as the authority sent it (RFC 9457), perhaps with one for each name. */
+  /** `problem`: the CA's problem details (RFC 9457), possibly with one subproblem per name. */
   static from(problem: unknown, name?: string, retryAfterMs = 0): Refusal {
     const { type, detail, subproblems, identifier } = (problem ?? {}) as Readonly<Record<string, unknown>>;
     const [first] = Array.isArray(subproblems) ? subproblems : [];
@@ -58,7 +58,7 @@ export class Refusal extends Error {
 
 const textOf = (value: unknown) => (typeof value === "string" ? value : "");
 
-/** For a log line. */
+/** Makes the text safe for a log line. */
 function printable(text: string): string {
   return text.replace(/\p{Cc}+/gu, " ").slice(0, 500);
 }
