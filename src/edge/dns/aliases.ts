@@ -1,10 +1,13 @@
-/** Zone names with the addresses of an external host. They are looked up periodically, and kept if a lookup fails. */
+/**
+ * Resolves DNS aliases: names in the zone that take the addresses of an external host. The addresses are refreshed
+ * periodically, and kept if a lookup fails.
+ */
 import { Resolver } from "node:dns/promises";
 import { parseName, type WireName } from "../../core/dns/name.ts";
 import { addressBytes, types } from "../../core/dns/record.ts";
 import type { ZoneRecord } from "../../core/dns/zone-file.ts";
 
-/** Tries before a host that is not found is taken for one without addresses. */
+/** Lookups before an unresolved host is treated as having no addresses. */
 const firstLooksMax = 10;
 const lookEveryMs = 30_000;
 /** Interval until every host has been found once. */
@@ -49,7 +52,7 @@ export class Aliases {
     const before = JSON.stringify(this.records);
     await Promise.all(this.#names.map(([name, host]) => this.#lookUp(name, host)));
     const isWhole = this.#found.size === this.#names.length;
-    // The resolver may start after this edge, and secondaries would get a zone without them.
+    // The resolver may start after this edge, and secondaries would then get a zone without the aliases.
     const isFirst = !this.hasLooked && (isWhole || firstLooksMax <= ++this.#looks);
     this.hasLooked ||= isFirst;
     if (isFirst || JSON.stringify(this.records) !== before) this.#changed();
@@ -72,7 +75,7 @@ export class Aliases {
   }
 }
 
-/** The host has no such address. After any other error nobody knows. */
+/** Whether the error proves that the host has no such address. Any other error is inconclusive. */
 function isNone({ code }: NodeJS.ErrnoException): boolean {
   return code === "ENODATA" || code === "ENOTFOUND";
 }

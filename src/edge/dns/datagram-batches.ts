@@ -1,11 +1,10 @@
 /**
- * Answers the datagrams that wait at a socket, up to 64 of them with two system calls (`recvmmsg`, `sendmmsg`).
+ * Responds to the datagrams queued at a socket, up to 64 of them with two system calls (`recvmmsg`, `sendmmsg`).
  *
- * Node takes datagrams one by one, which costs several times as much as a prepared answer. The optional package `koffi` calls the
- * C library directly. Without it, over IPv6, and on anything but 64-bit Linux, Node does all the work.
- *
- * - The kernel writes into `#memory` only, and no more than a slot has: each address in a header lies in it.
- * - Only the handler of the socket's messages calls `answerWaiting`, so the socket is open.
+ * Node receives datagrams one by one, which costs several times as much as a precomputed response. The optional package
+ * `koffi` calls the C library directly. Without it, over IPv6, and on anything but 64-bit Linux, Node does all the work.
+ * - The kernel writes only into `#memory`, and never beyond a slot: every pointer in a header points into `#memory`.
+ * - Only the socket's message handler calls `answerWaiting`, so the socket is open.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -14,10 +13,10 @@ import { createRequire } from "node:module";
 export type AnswerDatagram = (message: string, address: string) => string | null;
 
 const slots = 64;
-/** A thousand answers take some milliseconds. Then timers and routing tables get their turn. */
+/** A thousand responses take a few milliseconds. The loop then yields to timers and routing tables. */
 const batchesInARow = 16;
 
-/** Of a slot. Longer queries are cut, and so malformed; an answer has at most 1232 bytes and a signature. */
+/** Size of a slot. Longer queries are truncated, and thus malformed; a response has at most 1232 bytes plus a signature. */
 const messageBytes = 4096;
 /** `struct sockaddr_in`: family, port, four bytes of address, zeros. */
 const nameBytes = 16;
@@ -27,7 +26,7 @@ const vectorBytes = 16;
 const headerBytes = 64;
 const messageLengthAt = 56;
 
-/** Where everything begins in the memory. Answers go to the names that the queries came from. */
+/** Offsets into `#memory`. Queries and responses share the socket addresses (`names`). */
 const queries = 0;
 const answers = queries + slots * messageBytes;
 const names = answers + slots * messageBytes;
@@ -38,14 +37,14 @@ const answerHeaders = queryHeaders + slots * headerBytes;
 const memoryBytes = answerHeaders + slots * headerBytes;
 
 interface SystemCalls {
-  /** Where the memory begins. It never moves. */
+  /** The native address of the buffer, which never moves. */
   addressOf(memory: Uint8Array): number;
   /** Both return the number of messages; -1: none. */
   receive(socket: number, headers: number, count: number): number;
   send(socket: number, headers: number, count: number): number;
 }
 
-/** For the UDP socket of this process with this port. null: it has to do without. */
+/** Sets up batching for this process's UDP socket on `port`. Returns null if batching is unavailable. */
 export function openBatches(port: number): DatagramBatches | null {
   const isKnown = process.platform === "linux" && (process.arch === "x64" || process.arch === "arm64");
   if (!isKnown) return null;
@@ -83,7 +82,7 @@ export class DatagramBatches {
     }
   }
 
-  /** Returns the number of answers: some queries get none. */
+  /** Returns the number of responses, because some queries get none. */
   #answerAll(count: number, answer: AnswerDatagram): number {
     const memory = this.#memory;
     let answered = 0;
@@ -96,7 +95,7 @@ export class DatagramBatches {
       if (told === null || messageBytes < told.length) continue;
       memory.write(told, answers + answered * messageBytes, "latin1");
       this.#words[(answerVectors + answered * vectorBytes + 8) >> 2] = told.length;
-      // The names of earlier slots are not needed any more.
+      // The socket addresses of earlier slots are no longer needed.
       if (answered < slot) memory.copyWithin(names + answered * nameBytes, name, name + nameBytes);
       answered++;
     }
@@ -106,7 +105,7 @@ export class DatagramBatches {
   #send(count: number): void {
     for (let slot = 0; slot < count; ) {
       const headers = this.#start + answerHeaders + slot * headerBytes;
-      // One that cannot be sent is left out: clients repeat their queries.
+      // Skip a datagram that cannot be sent: clients retry their queries.
       slot += Math.max(1, this.#calls.send(this.#socket, headers, count - slot));
     }
   }
@@ -137,14 +136,14 @@ function loadCalls(): SystemCalls {
   );
   const send = library.func("int sendmmsg(int socket, uint64_t headers, uint32_t count, int flags)");
   return {
-    // Copies nothing, and returns where it would have copied to.
+    // A `memcpy` of zero bytes returns the address of its destination.
     addressOf: (memory) => Number(copy(memory, memory, 0)),
     receive: (socket, headers, count) => receive(socket, headers, count, doNotWait, null),
     send: (socket, headers, count) => send(socket, headers, count, doNotWait),
   };
 }
 
-/** Node does not tell the descriptor of a socket. The system lists the sockets with their ports, and what each descriptor is. */
+/** Finds a UDP socket's file descriptor through /proc, because Node does not expose it. */
 function findSocket(port: number): number | null {
   const hexadecimal = `:${port.toString(16).toUpperCase().padStart(4, "0")}`;
   const sockets = readFileSync("/proc/self/net/udp", "utf8")
@@ -156,7 +155,7 @@ function findSocket(port: number): number | null {
     try {
       return sockets.includes(readlinkSync(`/proc/self/fd/${descriptor}`));
     } catch {
-      // The descriptor of the folder itself is closed by now.
+      // The descriptor of the directory itself is closed by now.
       return false;
     }
   });

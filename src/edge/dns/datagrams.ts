@@ -7,7 +7,7 @@ import { localHost } from "../../host/network/nat.ts";
 import { ListenError } from "../listen.ts";
 import { type AnswerDatagram, type DatagramBatches, openBatches } from "./datagram-batches.ts";
 
-/** Holds what arrives while a table is compiled: 20 ms at 100,000 queries a second. */
+/** Receive buffer for the queries that arrive while a table is compiled: 20 ms at 100,000 queries a second. */
 const bufferBytes = 2 * 1024 * 1024;
 
 export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise<Socket> {
@@ -26,7 +26,7 @@ export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise
     socket.once("error", fail);
     socket.bind({ address: host, port: at.port }, () => {
       socket.off("error", fail);
-      // The client is gone, or the queue is full. Clients repeat their queries.
+      // The client is gone, or the queue is full. Clients retry their queries.
       socket.on("error", () => undefined);
       try {
         socket.setRecvBufferSize(bufferBytes);

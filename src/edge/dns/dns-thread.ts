@@ -39,7 +39,7 @@ const entrances = new Entrances(options.entrances, (found) => {
   follow();
 });
 
-/** For cookies and signatures, whose age other hosts check with their own clocks. No response is chosen by it. */
+/** Used only for cookies and signatures, whose age other hosts check with their own clocks. It never selects a response. */
 function wallSeconds(): number {
   return Math.floor(Date.now() / 1000);
 }
@@ -94,7 +94,7 @@ function answerSigned(
 }
 
 function answer(message: string, from: string, isTcp: boolean): string | null {
-  // An IPv4 client of a socket for both families.
+  // Unwrap the address of an IPv4 client on a dual-stack socket.
   const address = from.startsWith("::ffff:") && from.includes(".") ? from.slice(7) : from;
   return responder.answer(message, { address, isTcp, now: monotonicNow(), nowSeconds: wallSeconds() });
 }

@@ -41,5 +41,5 @@ export interface ZoneState {
   readonly updates: readonly { readonly server: string; readonly because: string }[];
 }
 
-/** `because` of a zone with which nothing is wrong. */
+/** The `because` of a healthy zone that is only waiting for its first routing table. */
 export const withoutTable = "no routing table yet";

@@ -1,7 +1,7 @@
 /**
- * The DNS service of an edge, on a thread of its own.
+ * The DNS server of an edge, on a separate thread.
  *
- * A flood of queries slows only that thread, and not the gates and requests. If the thread ends, it is started again.
+ * A flood of queries slows only that thread, and not the gates and requests. If the thread exits, it is restarted.
  */
 
 import { createHmac } from "node:crypto";
@@ -69,7 +69,7 @@ export class NameService {
     this.#say({ kind: "table", table: this.#table });
   }
 
-  /** Stops pointing the names of these services to `region`. */
+  /** Stops pointing the DNS records of these services to `region`. */
   withdraw(region: string, services: readonly string[]): void {
     this.#withdrawn = services.map((service) => withdrawnKey(region, service));
     this.#say({ kind: "withdrawn", keys: this.#withdrawn });
@@ -134,7 +134,7 @@ export class NameService {
     }
   }
 
-  /** After a reload nothing else shows that the new file is not served. */
+  /** Logs new zone errors, because after a reload nothing else shows that the new file is not served. */
   #tellTroubles(zones: readonly ZoneState[]): void {
     for (const [at, { domain, because, serial }] of zones.entries())
       if (because !== "" && because !== withoutTable && because !== this.zones[at]?.because)

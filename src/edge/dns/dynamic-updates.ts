@@ -1,4 +1,4 @@
-/** Changes names on a name server with dynamic updates (`core/dns/update.ts`). */
+/** Changes records on an external DNS server with dynamic updates (`core/dns/update.ts`). */
 import { writeQuestion } from "../../core/dns/message.ts";
 import { formatName, type WireName } from "../../core/dns/name.ts";
 import { types } from "../../core/dns/record.ts";
@@ -30,18 +30,18 @@ export interface DynamicUpdatesOptions {
 
 const exchangeWithinMs = 3000;
 const askedAtOnce = 16;
-/** Other edges write the same zone. The one that comes second checks again. */
+/** Attempts per update. Other edges write the same zone, and the edge that loses a race checks again. */
 const roundsMax = 8;
 
 export class DynamicUpdates implements UpdateTarget {
   readonly #options: DynamicUpdatesOptions;
-  /** Names that had a CNAME record there at the last look. */
+  /** Names that had a CNAME record on the server at the last check. */
   #hidden: readonly WireName[];
   #next = Math.floor(Math.random() * 65_536);
 
   constructor(options: DynamicUpdatesOptions) {
     this.#options = options;
-    // Nobody knows what was there before: the first look writes once more.
+    // The earlier state is unknown, so the first check writes the records once more.
     this.#hidden = options.names;
   }
 
@@ -70,13 +70,13 @@ export class DynamicUpdates implements UpdateTarget {
       const { answers } = await this.#exchange((id) => writeQuestion(id, name, types.CNAME), false);
       if (answers.some(({ type }) => type === types.CNAME)) hidden.add(name);
     };
-    // One after the other, hundreds of names would hold up the next table for a minute.
+    // Query in parallel: hundreds of sequential queries would delay the next table for a minute.
     for (let at = 0; at < names.length; at += askedAtOnce)
       await Promise.all(names.slice(at, at + askedAtOnce).map(look));
     return names.filter((name) => hidden.has(name));
   }
 
-  /** `again`: also if the server has this table. */
+  /** `again`: write even if the server already has this table. */
   async #write(from: Zone, mark: TableMark, again: boolean): Promise<void> {
     const { zone, names } = this.#options;
     for (let round = 0; round < roundsMax; round++) {

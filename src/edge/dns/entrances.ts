@@ -1,9 +1,8 @@
 /**
- * Checks whether the edges of other regions accept clients, because a service may be healthy behind dead edges, and agents do not
- * check those.
- *
- * - Each edge decides for itself, and only moves a region with dead edges to the end: it is still named if no other
- *     region is left. Secondaries get zones that depend on the routing table alone.
+ * Checks whether the edges of other regions accept clients, because a service may be healthy behind dead edges, and agents do
+ * not check those.
+ * Each edge decides independently, and only ranks a region with dead edges last: DNS still returns it if no other region is
+ * left. Secondaries get zones that depend on the routing table alone.
  */
 import { connect } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";

@@ -1,4 +1,4 @@
-/** Reads the keys of a zone from their files: those that sign it, and those for transfers. */
+/** Reads a zone's keys from their files: DNSSEC signing keys, and TSIG keys for transfers. */
 import { createHmac, createPrivateKey, createPublicKey, sign } from "node:crypto";
 import { algorithms, keyData, type Signer } from "../../core/dns/sign.ts";
 import { type Mac, parseTsigKey, type TsigKey } from "../../core/dns/tsig.ts";
@@ -44,7 +44,7 @@ export function readSigner(files: readonly string[], signing: number): Signer {
   };
 }
 
-/** Shorter ones can be broken; longer ones make answers too long for UDP. */
+/** Shorter RSA keys can be broken; longer ones make responses too large for UDP. */
 const rsaBits = { least: 2048, most: 4096 } as const;
 
 function readSigningKey(file: string) {

@@ -1,4 +1,4 @@
-/** Changes names at a provider that takes changes over HTTP only (`core/dns/provider-names.ts`). */
+/** Updates DNS records at a provider that has only an HTTP API (`core/dns/provider-names.ts`). */
 import type { WireName } from "../../core/dns/name.ts";
 import { bringNames, providerApi } from "../../core/dns/provider-names.ts";
 import { converse } from "../../host/network/dns-provider.ts";

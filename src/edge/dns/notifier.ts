@@ -7,11 +7,11 @@ import type { Address } from "../../core/model/topology.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { hmac } from "./keys.ts";
 
-/** A secondary that misses all of these checks by itself after a minute, as the SOA record says. */
+/** Retry delays. A secondary that misses every NOTIFY polls after a minute, the SOA refresh interval. */
 const pausesMs = [500, 1000, 2000, 4000, 8000] as const;
 
 export class Notifier {
-  /** By destination. A newer zone replaces the one before. */
+  /** Retry timers by destination. A NOTIFY for a newer zone replaces the pending one. */
   readonly #waiting = new Map<string, NodeJS.Timeout>();
   readonly #sockets = new Map<string, Socket>();
   readonly #from: string;
@@ -45,7 +45,7 @@ export class Notifier {
       socket.off("error", begin).on("error", () => undefined);
       if (this.#sockets.get(place) === socket) send(0);
     };
-    // If the address is not one of this host, the system chooses one.
+    // If the address is not local, the kernel chooses the source address.
     if (this.#from.includes(":") === isNew) socket.once("error", begin).bind({ address: this.#from }, begin);
     else begin();
   }

@@ -24,13 +24,14 @@ import { namesAtProvider } from "./names-at-provider.ts";
 import { Updater } from "./updater.ts";
 
 /**
- * What copies have that does not come from the table (zone file, keys, aliases) may change once in a period, with a new serial number.
- * Periods are counted by the wall clock, so edges agree on the number whenever they started or read their files.
+ * Content that does not come from the table (zone file, keys, aliases) reaches secondaries at most once per period, with a
+ * new serial. Periods follow the wall clock, so edges agree on the serial regardless of when they started or read their
+ * files.
  */
 const periodSeconds = 300;
-/** Numbers for each table: a copy follows the next table also at an edge whose clock is this many periods slow. */
+/** Serials per table, so that a secondary gets the next table even from an edge whose clock is this many periods slow. */
 const perTable = 16;
-/** Then copies get the whole zone once, since edges may have read a new file in different periods. */
+/** Periods between full zone transfers, which are needed because edges may have read a new file in different periods. */
 const periodsUntilWhole = 12;
 
 interface Files {
@@ -51,11 +52,11 @@ export class ServedZone {
   #trouble = "";
   /** Why the newest table is not served; empty: it is. */
   #misfit = "";
-  /** In which the copies' content was last compared. */
+  /** The period in which the content for secondaries was last compared. */
   #period = 0;
   readonly #aliases: Aliases | null;
 
-  /** `changed`: called when an alias has other addresses. */
+  /** `changed` is called when the addresses of an alias change. */
   constructor(config: ZoneConfig, nowSeconds: number, changed: () => void) {
     this.config = config;
     this.origin = originOf(config);
@@ -104,12 +105,12 @@ export class ServedZone {
     }
   }
 
-  /** Whether copies may need a newer serial number. */
+  /** Whether secondaries may need a newer serial. */
   isBehind(nowSeconds: number): boolean {
     return this.config.secondaries.length > 0 && this.#period !== periodAt(nowSeconds);
   }
 
-  /** True: secondaries need a notification. If the table makes no valid zone, the zone before stays in use. */
+  /** Rebuilds the zone, and returns whether to notify secondaries. If the result is invalid, the previous zone stays in use. */
   follow(table: RoutingTable, shut: ReadonlySet<RegionName>, nowSeconds: number): boolean {
     const period = periodAt(nowSeconds);
     if (this.#period !== period && period % periodsUntilWhole === 0) this.history.forget();
@@ -135,7 +136,7 @@ export class ServedZone {
       return false;
     }
     for (const updater of updaters) updater.follow(this.views.plain, table);
-    // A copy without the addresses of an alias would answer that there are none.
+    // A secondary without the addresses of an alias would respond that there are none.
     return this.#aliases?.hasLooked !== false && this.history.add(this.views.plain);
   }
 
@@ -156,7 +157,7 @@ export class ServedZone {
     const { records, problems } = parseZoneFile(text, this.origin, include);
     const [first] = problems;
     if (first) throw new Error(`${first.file ?? file}, line ${first.line}: ${first.message}`);
-    // As a failed export leaves it, or an editor that is still writing.
+    // An empty file is typical of a failed export, or of an editor that is still writing.
     if (records.length === 0 && this.#files !== null && this.#files.records.length > 0)
       throw new Error(`${file} has no records any more: if that is meant, restart the edge`);
     return records;

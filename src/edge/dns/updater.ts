@@ -1,18 +1,18 @@
 /**
- * Keeps names at another server or at a provider up to date with the newest table. Each change is repeated until the server has it,
- * or a newer one.
+ * Keeps the records at an external DNS server or provider in sync with the newest table. Each update is retried until the
+ * server has that table or a newer one.
  */
 import type { TableMark } from "../../core/dns/update.ts";
 import type { Zone } from "../../core/dns/zone.ts";
 
 export interface UpdateTarget {
-  /** For people. */
+  /** The server's display name. */
   readonly server: string;
   /** Resolves when the server has this table or a newer one. */
   bring(zone: Zone, mark: TableMark): Promise<void>;
 }
 
-/** Pauses after a failure, and the interval of checks otherwise, because the server's zone may have been restored from an old copy. */
+/** Backoff after a failure, and the check interval after a success: the server's zone may be restored from an old backup. */
 const againAfterMs = 500;
 const againAtMostMs = 15_000;
 const lookEveryMs = 30_000;
