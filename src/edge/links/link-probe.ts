@@ -46,7 +46,7 @@ export class LinkProbe implements PeerLink {
   reaches: PeerLink["reaches"] = {};
   readonly #client: RelayClient;
   #socket: Socket | null = null;
-  /** Of the probes in flight, the oldest first. */
+  /** Send times of the probes in flight, oldest first. */
   #sentAt: InstantMs[] = [];
   #connectAt: InstantMs = 0;
   #isClosed = false;
