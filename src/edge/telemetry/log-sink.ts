@@ -36,11 +36,11 @@ export class LogSink implements LineTaker {
   readonly #dropped: Counter;
   readonly #flusher: NodeJS.Timeout;
   #fd: number;
-  /** Lines are copied at once: strings that wait would be moved by each collection of garbage. */
+  /** Lines are copied into this buffer at once, because every garbage collection would move pending strings. */
   #waiting: Buffer = Buffer.allocUnsafeSlow(firstBytes);
   #waitingBytes = 0;
   #waitingLines = 0;
-  /** Of the last write, for the lines after the next one begins. */
+  /** The buffer of the last write, reused once the next write begins. */
   #spare: Buffer | null = null;
   /** The write in progress. Its lines count as lost if it fails. */
   #writing: { readonly bytes: Buffer; readonly lines: number } | null = null;
@@ -125,7 +125,7 @@ export class LogSink implements LineTaker {
     const full = this.#waiting;
     this.#writing = { bytes: full.subarray(0, this.#waitingBytes), lines: this.#waitingLines };
     this.#waiting = this.#spare ?? Buffer.allocUnsafeSlow(firstBytes);
-    // What a stall has made large is given back.
+    // Release a buffer that has grown during a stall.
     this.#spare = full.length === firstBytes ? full : null;
     this.#waitingBytes = 0;
     this.#waitingLines = 0;

@@ -1,14 +1,13 @@
 /**
- * Sums up the metrics of several processes.
- *
- * - Counters are added up and never fall, because the counts of ended processes are kept.
- * - Gauges are added up too, except for those with which each process describes the same thing.
+ * Aggregates the metrics of several processes.
+ * - Counters are summed and never decrease, because the counts of exited processes are retained.
+ * - Gauges are summed too, except for those where every process measures the same thing.
  */
 import type { FamilyReading, HistogramReading } from "./metrics.ts";
 
 export type Reading = readonly FamilyReading[];
 
-/** Gauges of which the worst value counts. */
+/** Gauges that are aggregated by taking the worst value. */
 const worst: Readonly<Record<string, (...values: number[]) => number>> = {
   holdfast_edge_breaker_open: Math.max,
   holdfast_edge_certificate_not_after_seconds: Math.min,
@@ -26,14 +25,14 @@ interface Family {
 }
 
 export class MetricsSum {
-  /** Counters and histograms of processes that ended. */
+  /** Counters and histograms of exited processes. */
   readonly #ended = new Map<string, Family>();
 
   retire(reading: Reading): void {
     for (const family of reading) if (family.kind !== "gauge") merge(this.#ended, family);
   }
 
-  /** `own`: the metrics of the process that adds up. */
+  /** `own`: the metrics of the aggregating process. */
   of(own: Reading, living: readonly Reading[]): Reading {
     this.#fold(living);
     const sum = new Map<string, Family>();
@@ -42,7 +41,7 @@ export class MetricsSum {
     return [...sum].map(([name, { kind, series }]) => ({ name, kind, series }));
   }
 
-  /** Moves counts of ended processes to the generation `older` once the living processes have done the same. */
+  /** Moves counts of exited processes to the generation `older` once the running processes have done the same. */
   #fold(living: readonly Reading[]): void {
     let oldest = Number.POSITIVE_INFINITY;
     for (const reading of living)

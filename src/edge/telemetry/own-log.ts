@@ -1,7 +1,4 @@
-/**
- * What an edge says of itself: events on standard output, as JSON, and complaints on standard error, as text or as JSON (`log` of its
- * configuration).
- */
+/** The edge's own log: events on standard output as JSON, and errors on standard error as text or JSON (the setting `log`). */
 import { version } from "../../core/model/version.ts";
 import { linesTo, type Send, toStderr, toStdout } from "../../host/telemetry/log-lines.ts";
 import { type LogResource, logResource } from "../../host/telemetry/log-resource.ts";
@@ -11,13 +8,13 @@ let complaints = linesTo(toStderr);
 let resource: LogResource = {};
 let isJson = false;
 
-/** For this process, before it says anything. */
+/** Configures the log of this process. Call it before the first line is logged. */
 export function setUpLog(region: string, format: "text" | "json"): void {
   resource = logResource("edge", version, region);
   isJson = format === "json";
 }
 
-/** Sends the lines elsewhere than to standard output and standard error. */
+/** Redirects the log away from standard output and standard error. */
 export function writeLogTo(forEvents: Send, forComplaints: Send): void {
   events = linesTo(forEvents);
   complaints = linesTo(forComplaints);
@@ -33,7 +30,7 @@ export function complain(text: string): void {
   );
 }
 
-/** Ends the process after its last lines are written. */
+/** Flushes the log, and exits the process. */
 export async function exitAfterLog(code: number): Promise<never> {
   await Promise.all([events.flush(500), complaints.flush(500)]);
   process.exit(code);

@@ -1,7 +1,6 @@
 /**
- * Spans of requests: one for each, between that of the client and that of the service.
- *
- * - A client decides for its own trace whether it is recorded. Of requests without a trace a share is.
+ * Records one span per request, as a child of the client's span and the parent of the service's.
+ * A request with a trace follows the client's sampling decision. Other requests are sampled at the configured rate.
  */
 import type { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { newTraceparent } from "./trace-ids.ts";
@@ -61,7 +60,7 @@ export class RequestSpan {
     this.#begun = begun;
   }
 
-  /** For the service: its spans are below this one. */
+  /** The header for the service, which makes its spans children of this one. */
   get traceparent(): string {
     return `00-${this.#begun.traceId}-${this.#begun.spanId}-01`;
   }

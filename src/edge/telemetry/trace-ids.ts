@@ -1,12 +1,12 @@
 /** Ids of traces and spans (W3C Trace Context). */
 import { randomFillSync } from "node:crypto";
 
-/** 128 are drawn at once, because one call to the kernel per request would cost more than parsing the request. */
+/** Ids for 128 requests are generated at once, because one system call per request would cost more than parsing the request. */
 const idBytes = 24;
 const pool = Buffer.alloc(128 * idBytes);
 let at = pool.length;
 
-/** For a request that came without a trace. It says `sampled`, because services that follow their parent would record nothing. */
+/** Starts a trace for a request without one. It sets `sampled`, or services with parent-based sampling would record nothing. */
 export function newTraceparent(): string {
   if (at === pool.length) {
     randomFillSync(pool);

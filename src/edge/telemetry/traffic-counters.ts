@@ -17,7 +17,7 @@ const rowsMax = 5000;
 
 export interface Asked {
   readonly service: string;
-  /** The region that answered; `none`: the edge itself. */
+  /** The region that responded; `none`: the edge itself. */
   readonly region: string;
   readonly class: string;
   readonly generation: number;
@@ -25,7 +25,7 @@ export interface Asked {
 
 export interface Answered {
   readonly status: number;
-  /** Code of a refusal by the edge; empty: a service answered. */
+  /** The edge's error code; empty if a service responded. */
   readonly code: string;
   readonly seconds: number;
   /** Whether the response took longer than the latency target of its class. */
