@@ -1,4 +1,4 @@
-/** What a table costs an edge: work is counted, not timed, since what did not change must cost nothing however fast it is. */
+/** The cost of applying a table. Work is counted, not timed, because unchanged services must cost nothing at all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -28,7 +28,7 @@ async function read(reader: TableReader, next: RoutingTable): Promise<ReadTable>
   return outcome;
 }
 
-test("of a thousand services one that changed is the one that is looked at, and arranged", async () => {
+test("of a thousand services, only the changed one is parsed and has its targets reordered", async () => {
   const reader = new TableReader();
   const plans = new ServicePlans("west", new Metrics(), 1000);
   const arrangements = () => {
@@ -67,7 +67,7 @@ test("of a thousand services one that changed is the one that is looked at, and 
   }
 });
 
-test("upstreams live while any service stands on them, and no longer", async () => {
+test("an upstream exists exactly as long as a service uses it", async () => {
   const plans = new ServicePlans("west", new Metrics(), 1000);
   const urls = () => [...plans.upstreams].map(({ url }) => url).sort();
   const both = { a: service([target("west", 1)]), b: service([target("west", 1), target("central", 2)]) };
@@ -85,7 +85,7 @@ test("upstreams live while any service stands on them, and no longer", async () 
   }
 });
 
-test("what is read in pieces is what the whole is: the texts that are signed and digested", async () => {
+test("incremental parsing yields the same signed and digested texts as parsing the whole table", async () => {
   const word = fc.oneof(
     fc.string(),
     fc.constantFrom("__proto__", "constructor", "digest", "10", "2", "é", "\u{1f600}"),
@@ -125,7 +125,7 @@ test("what is read in pieces is what the whole is: the texts that are signed and
   );
 });
 
-test("a service that is no route is told by its name, also among a thousand that are", async () => {
+test("the error names the one invalid service among a thousand", async () => {
   const services = { ...thousand(), "service-500": { mode: "rw" } as unknown as ServiceRoute };
   const outcome = await new TableReader().read(JSON.stringify(signed(table(1, { services }))));
   assert.equal(outcome.kind, "misfit");

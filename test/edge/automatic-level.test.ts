@@ -1,4 +1,4 @@
-/** An edge that takes a level by itself: a region is lost, the rest cannot carry the load, and later they can again. */
+/** Automatic degradation: a region is lost, the others cannot carry the load, and later they can again. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceRoute } from "../../src/core/model/routing.ts";
@@ -13,7 +13,7 @@ import { rules, service, signed, table, target } from "./parts/tables.ts";
 const step: Level = { name: "lean", mode: "rw", flags: { heavy: false }, classes: {}, saves: 0.5 };
 const levels: Levels = { automatic: 1, flags: { heavy: true }, page: null, steps: [step] };
 
-test("an edge takes a level when the regions left cannot carry the load, tells it, and stays within what is allowed", async () => {
+test("an edge degrades when the remaining regions lack capacity, reports the level, and stays within the allowed level", async () => {
   using state = folder();
   const told: string[] = [];
   await using west = await startOrigin((request, response) => {
@@ -93,7 +93,7 @@ function shopAt(route: ServiceRoute) {
 
 const carried = { levels, level: 0, capacity: [{ region: "west", rps: 100, edges: 1 }] };
 
-test("it goes back when the load has been gone for a while, and what a person ordered stays", () => {
+test("an automatic level is lifted after a period of low load, and an operator's level stays", () => {
   using shop = shopAt(service([target("west", 1)], carried));
   assert.equal(shop.after(10, 90), 0);
   assert.equal(shop.after(10, 150), 1);
@@ -104,13 +104,13 @@ test("it goes back when the load has been gone for a while, and what a person or
   assert.equal(shop.level.automatic, 0);
 });
 
-test("what other processes of the edge are offered counts too", () => {
+test("the load of the edge's other workers counts towards the level", () => {
   using shop = shopAt(service([target("west", 1)], carried));
   assert.equal(shop.after(10, 60), 0);
   assert.equal(shop.after(10, 60, 60), 1);
 });
 
-test("a service that is given levels is not taken to task for what came before", () => {
+test("requests from before a service had levels do not count as load", () => {
   using shop = shopAt(service([target("west", 1)]));
   for (let request = 0; request < 100_000; request++) shop.level.came();
   shop.follow(service([target("west", 1)], carried));

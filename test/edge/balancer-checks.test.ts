@@ -1,11 +1,11 @@
-/** How balancers ask whether an edge lives: HAProxy by HTTP/1.0 without a host, others by HEAD. */
+/** Health checks of load balancers: HAProxy uses HTTP/1.0 without Host, and others use HEAD. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { openRaw } from "./parts/raw-client.ts";
 import { service, signed, table, target } from "./parts/tables.ts";
 
-test("a balancer finds a healthy edge healthy, at the address for people and at that for agents", async () => {
+test("a healthy edge passes load balancer checks on both the client and the admin listener", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   await edge.apply(signed(table(1, { services: { orders: service([target("west", 1)]) } })));

@@ -1,4 +1,4 @@
-/** What an edge keeps: never told older than it is, given up when it changes, and, where it is told to, used again. */
+/** The response cache: age, invalidation, and reuse where it is enabled. */
 import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { test } from "node:test";
@@ -46,7 +46,7 @@ async function startService(
   };
 }
 
-test("an old answer says how old it was when it came, too", async () => {
+test("the Age of a cached response includes its age on arrival", async () => {
   await using run = await startService(false, (_request, response) => {
     response.writeHead(200, { "cache-control": "max-age=60", age: "30", "content-length": 2 }).end("ok");
   });
@@ -58,7 +58,7 @@ test("an old answer says how old it was when it came, too", async () => {
   assert.match(kept.field("cache-status"), /ttl=(30|29);/);
 });
 
-test("after a change of the same thing what was kept of it is given up", async () => {
+test("a write invalidates the cached response for its URL", async () => {
   await using run = await startService(false, (_request, response) => {
     response.writeHead(200, { "cache-control": "max-age=60", "content-length": 2 }).end("ok");
   });
@@ -69,7 +69,7 @@ test("after a change of the same thing what was kept of it is given up", async (
   assert.equal((await run.ask("/b")).status, 200);
 });
 
-test("an answer that was asked for before a change, and comes after it, is not kept", async () => {
+test("a response requested before a write and received after it is not cached", async () => {
   let asked = 0;
   let answerFirst: (() => void) | null = null;
   await using run = await startService(true, ({ method }, response) => {
@@ -86,7 +86,7 @@ test("an answer that was asked for before a change, and comes after it, is not k
   for (let n = 0; n < 2; n++) assert.equal((await run.ask("/")).text, "answer 2");
 });
 
-test("what is told to who comes by http is not told to who comes by https, and a change gives up both", () => {
+test("HTTP and HTTPS responses are cached separately, and a write invalidates both", () => {
   const store = new StaleStore("edge", true);
   const by = (scheme: string) => ({
     ...{ service: "orders", method: "GET", path: "/", since: store.changes },
@@ -105,7 +105,7 @@ test("what is told to who comes by http is not told to who comes by https, and a
   assert.deepEqual(["http", "https"].map(told), [null, null]);
 });
 
-test("that nothing changed, a part, a refused condition, and an error do not take the place of what is kept", async () => {
+test("a 304, 206, 412 or 416 does not replace the cached response", async () => {
   await using run = await startService(false, (request, response) => {
     const { range } = request.headers;
     const refused = range === "bytes=9-" ? 416 : request.headers["if-match"] ? 412 : null;
@@ -123,7 +123,7 @@ test("that nothing changed, a part, a refused condition, and an error do not tak
   assert.equal((await run.ask("/")).text, "whole");
 });
 
-test("what is kept is counted with its fields and its path: large ones are no way around the bound", () => {
+test("headers and paths count towards the size limit of the cache", () => {
   const store = new StaleStore("edge", false);
   const headers = ["cache-control", "max-age=60", "x-large", "y".repeat(60_000)];
   for (let n = 0; n < 3000; n++)
@@ -136,7 +136,7 @@ test("what is kept is counted with its fields and its path: large ones are no wa
   assert.ok(60_000_000 < store.bytes && store.bytes <= 64 * 1024 * 1024, `${store.bytes}`);
 });
 
-test("a cache answers while it is fresh, asks whether it still holds after that, and keeps variants apart", async () => {
+test("the cache serves fresh responses, revalidates stale ones, and keeps variants apart", async () => {
   let asked = 0;
   let etag = '"1"';
   await using run = await startService(true, (request, response) => {
@@ -182,7 +182,7 @@ test("a cache answers while it is fresh, asks whether it still holds after that,
   assert.equal((await run.ask("/asks", english)).status, 503);
 });
 
-test("where the service says so an old answer is given at once, and asked for anew behind it, once at a time", async () => {
+test("stale-while-revalidate serves the stale response at once, with one background refresh at a time", async () => {
   let asked = 0;
   let answerSecond: (() => void) | null = null;
   const regions: unknown[] = [];
@@ -202,7 +202,7 @@ test("where the service says so an old answer is given at once, and asked for an
   await until(async () => (await run.ask("/")).text === "answer 2", "the new answer is given");
 });
 
-test("nothing of one person is used for another", async () => {
+test("one user's private response is never served to another", async () => {
   let asked = 0;
   await using run = await startService(true, (request, response) => {
     asked++;
@@ -228,7 +228,7 @@ test("nothing of one person is used for another", async () => {
   assert.equal(asked, 11);
 });
 
-test("only GET has ranges: HEAD is told of the whole", () => {
+test("Range applies to GET and is ignored for HEAD", () => {
   const answer = {
     status: 200,
     headers: ["content-length", "5"],

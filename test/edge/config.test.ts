@@ -1,4 +1,4 @@
-/** The configuration of an edge: its defaults stand in the reference, and what does not fit is named. */
+/** The configuration of an edge: the reference lists its defaults, and errors name the invalid field. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +26,7 @@ function read(config: object) {
   return readConfig(file);
 }
 
-test("every field and its default stand in docs/reference/edge.md", () => {
+test("every field and its default are listed in docs/reference/edge.md", () => {
   const reference = readFileSync(new URL("../../docs/reference/edge.md", import.meta.url), "utf8");
   const given = { ...least, tls, accessLog };
   const all = read(given) as Readonly<Record<string, unknown>>;
@@ -53,7 +53,7 @@ test("every field and its default stand in docs/reference/edge.md", () => {
   assert.deepEqual(missing, []);
 });
 
-test("what does not fit is refused by name", () => {
+test("a validation error names the invalid field", () => {
   const check = (more: object, said: RegExp) => assert.throws(() => read({ ...least, ...more }), said);
   check({ tls: { ...tls, certificates: [] } }, /tls\.certificates: /);
   check({ tls: { ...tls, minVersion: "TLSv1.1" } }, /tls\.minVersion: /);

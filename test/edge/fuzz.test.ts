@@ -1,4 +1,7 @@
-/** Malformed requests by the thousand, from a seed: the edge lives, forgets them, and passes on nothing broken. `npm run bench -- fuzz` sends a million. */
+/**
+ * Thousands of seeded malformed requests: the edge survives, leaks nothing, and forwards nothing invalid. `npm run bench --
+ * fuzz` sends a million.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { edgeConfig, folder, startProcess, until } from "./parts/edges.ts";
@@ -6,7 +9,7 @@ import { fuzz } from "./parts/fuzz.ts";
 import { startStrictService } from "./parts/strict-service.ts";
 import { patient, service, signed, table, target } from "./parts/tables.ts";
 
-test("after 5,000 malformed requests an edge answers as before, holds nothing, and its service heard nothing malformed", async () => {
+test("after 5,000 malformed requests an edge still responds, holds nothing, and has forwarded nothing malformed", async () => {
   using state = folder();
   const strict = await startStrictService();
   await using edge = await startProcess(edgeConfig(state.path));

@@ -1,4 +1,4 @@
-/** Ten thousand clients who say nothing: those who ask are answered, and who goes is forgotten. */
+/** Ten thousand idle clients: active clients are still served, and closed connections are released. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -9,7 +9,7 @@ import { service, signed, table, target } from "./parts/tables.ts";
 
 const count = 10_000;
 
-test(`${count} idle connections keep nobody from being answered, and leave nothing behind`, async () => {
+test(`${count} idle connections block no request, and are released when they close`, async () => {
   using state = folder();
   await using origin = await startOrigin((_request, response) => response.end("ok"));
   const limits = { ...edgeConfig("").limits, headWithinMs: 60_000, idleForMs: 60_000 };

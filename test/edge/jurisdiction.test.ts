@@ -1,4 +1,4 @@
-/** Whose request it is decides where it is served, over real sockets: nothing widens it, and nobody else's region helps out. */
+/** Sovereignty rules over real sockets: a request is served only in its allowed regions, even during an outage. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RequestSovereignty, TrafficRules } from "../../src/core/model/traffic/traffic.ts";
@@ -59,7 +59,7 @@ async function ask(base: string, path: string, headers: Record<string, string> =
 
 const acme = { "x-tenant": "acme" };
 
-test("a request goes where its tenant or its path may be served, whatever else it says", async () => {
+test("a request goes to a region allowed for its tenant or path, regardless of other headers", async () => {
   await using world = await startWorld();
   const { edge } = world;
   assert.equal((await ask(edge.http, "/1")).region, "west");
@@ -76,7 +76,7 @@ test("a request goes where its tenant or its path may be served, whatever else i
   assert.deepEqual(world.atWest, ["/1"]);
 });
 
-test("with its regions drained a request is refused by its own code, and the others are served", async () => {
+test("a request whose regions are drained gets a specific error code, and other requests are served", async () => {
   await using world = await startWorld();
   await world.apply(2, { regions: { west: "active", central: "drained", east: "standby" } });
   const refused = await ask(world.edge.http, "/a", acme);
@@ -88,7 +88,7 @@ test("with its regions drained a request is refused by its own code, and the oth
   assert.equal((await ask(world.edge.http, "/c", acme)).region, "central");
 });
 
-test("with its region dead a request waits and fails there, also in a panic, and is not answered from what was kept elsewhere", async () => {
+test("a request whose region is down is held and fails, even in panic mode, and gets no response cached from another region", async () => {
   await using world = await startWorld();
   const balance = { regions: "shared", pick: "latency", overprovisioning: 1.4, panicBelow: 1 } as const;
   await world.apply(2, {}, { balance, affinity: { kind: "header", name: "x-tenant" } });
@@ -104,7 +104,7 @@ test("with its region dead a request waits and fails there, also in a panic, and
   assert.equal(world.atWest.length, seen);
 });
 
-test("what no limit speaks of is refused where one must, and so is what two limits exclude", async () => {
+test("a request that matches no sovereignty rule is refused when a match is required", async () => {
   await using world = await startWorld("refuse");
   const refused = await ask(world.edge.http, "/1");
   assert.equal(refused.status, 403);
@@ -113,7 +113,7 @@ test("what no limit speaks of is refused where one must, and so is what two limi
   assert.deepEqual(world.atWest, []);
 });
 
-test("a table with a limit that cannot be read is refused as a whole", async () => {
+test("an invalid sovereignty rule rejects the whole table", async () => {
   await using world = await startWorld();
   for (const when of [
     { kind: "network", cidr: "10.0.0.0/99" },

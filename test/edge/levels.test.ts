@@ -1,4 +1,4 @@
-/** Degradation levels at an edge: what each lets through, and what services and clients are told. */
+/** Degradation levels at an edge: what each admits, and which headers services and clients receive. */
 import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { test } from "node:test";
@@ -89,7 +89,7 @@ async function startShop(more: Partial<ServiceRoute> = {}) {
   };
 }
 
-test("services and clients are told the level, the region and the features, also at level 0", async () => {
+test("headers report the level, the region and the feature flags, even at level 0", async () => {
   await using shop = await startShop();
   const normal = await shop.ask("/");
   assert.equal(normal.headers.get("x-holdfast-level"), "0");
@@ -127,7 +127,7 @@ test("a class that a level refuses gets 503 with a code, and the others are serv
   assert.equal(shop.heard.length, 1);
 });
 
-test("a class that is diverted is served only where it is sent", async () => {
+test("a diverted class is served only in its designated regions", async () => {
   await using shop = await startShop();
   assert.equal((await shop.ask("/reports/1")).headers.get("x-holdfast-region"), "west");
   await shop.order(1);
@@ -136,7 +136,7 @@ test("a class that is diverted is served only where it is sent", async () => {
   assert.equal((await shop.ask("/")).headers.get("x-holdfast-region"), "west");
 });
 
-test("a class that is answered from what is kept asks the service once", async () => {
+test("a class that is served from the cache reaches the service only once", async () => {
   await using shop = await startShop();
   await shop.order(1);
   const first = await shop.ask("/search?q=1");
@@ -149,7 +149,7 @@ test("a class that is answered from what is kept asks the service once", async (
   assert.notEqual((await shop.ask("/search?q=1")).text, first.text);
 });
 
-test("read-only refuses what changes something, but a class that queues waits for the level to end", async () => {
+test("read-only mode refuses writes, but a queued class waits until the level is lifted", async () => {
   await using shop = await startShop();
   await shop.order(2);
   const refused = await shop.ask("/other", { method: "POST" });
@@ -165,7 +165,7 @@ test("read-only refuses what changes something, but a class that queues waits fo
   assert.equal(shop.heard.filter(({ method }) => method === "POST").length, 1);
 });
 
-test("static serves what is kept, then the page, and refuses what changes something", async () => {
+test("static mode serves cached responses, then the fallback page, and refuses writes", async () => {
   await using shop = await startShop();
   const kept = await shop.ask("/kept");
   await shop.order(3);
@@ -178,7 +178,7 @@ test("static serves what is kept, then the page, and refuses what changes someth
   assert.equal(shop.heard.length, 1);
 });
 
-test("a table with a level that is none is refused, and the one before serves on", async () => {
+test("a table with an invalid level is refused, and the previous table stays in use", async () => {
   await using shop = await startShop();
   const wrong = { ...levels, steps: [{ ...levels.steps[0], mode: 7 }] } as unknown as Levels;
   const route = service([target("west", 1)], { levels: wrong });
@@ -188,7 +188,7 @@ test("a table with a level that is none is refused, and the one before serves on
   assert.equal((await shop.ask("/")).status, 200);
 });
 
-test("an order for one service costs the reading of one, whatever levels the others have", async () => {
+test("changing one service's level parses only that service again", async () => {
   const reader = new TableReader();
   const at = (generation: number, level: number) => {
     const route = (order: number) => service([target("west", 1)], { classes, levels, level: order });
@@ -207,7 +207,7 @@ test("an order for one service costs the reading of one, whatever levels the oth
   assert.equal(second.signed.table.services.a, first.signed.table.services.a);
 });
 
-test("requests that find no room wait no longer than their class's latency target", async () => {
+test("requests wait for capacity no longer than their class's latency target", async () => {
   const waiting: ServerResponse[] = [];
   await using state = await startFull(waiting, [
     { name: "search", priority: "standard", paths: ["/search*"], latencyTargetMs: 200 },
@@ -221,7 +221,7 @@ test("requests that find no room wait no longer than their class's latency targe
   );
 });
 
-test("when the queue is full, what matters more takes the place of what matters less", async () => {
+test("in a full queue, a request with higher priority displaces one with lower priority", async () => {
   const waiting: ServerResponse[] = [];
   await using state = await startFull(
     waiting,

@@ -1,4 +1,4 @@
-/** More than a service can take: what matters most is kept alive, what matters least is refused at once. */
+/** Overload: critical requests are still served, and sheddable ones are refused at once. */
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { test } from "node:test";
@@ -13,7 +13,7 @@ const classes: readonly TrafficClass[] = [
   { name: "crawl", priority: "sheddable", paths: ["/crawl*"] },
 ];
 
-test("a full service refuses what is sheddable, holds what is standard, and takes what is critical", async () => {
+test("a service at capacity sheds sheddable requests, holds standard ones, and admits critical ones", async () => {
   using state = folder();
   const waiting: ServerResponse[] = [];
   let isFull = false;
@@ -90,7 +90,7 @@ test("when a region is full, requests spill to the next", async () => {
   }
 });
 
-test("what a full region cannot take is not tried at one that is known to be gone", async () => {
+test("overflow from a full region is not sent to an ejected one", async () => {
   using state = folder();
   const waiting: ServerResponse[] = [];
   const west = await startOrigin((_request, response) => response.end("west"));

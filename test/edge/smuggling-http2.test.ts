@@ -1,6 +1,6 @@
 /**
- * What a client of HTTP/2 can put into a head, written as frames by hand, against an origin that writes down all bytes:
- * nothing of it becomes a second request, a second host, or framing of HTTP/1.1.
+ * Request smuggling over HTTP/2, with handcrafted frames and an origin that records all bytes. No header may become a second
+ * request, a second host, or HTTP/1.1 framing.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -115,7 +115,7 @@ const corpus: readonly Case[] = [
   ["a path that HTTP/1.1 could carry", withPseudo(":path", "/%0d%0aHost:%20b"), "passed"],
 ];
 
-test(`each of ${corpus.length} doubtful heads of HTTP/2 is refused, or arrives as exactly one request`, async (t) => {
+test(`each of ${corpus.length} ambiguous HTTP/2 header blocks is refused, or arrives as exactly one request`, async (t) => {
   using state = folder();
   await using origin = await startHearing();
   const { heard } = origin;
@@ -164,7 +164,7 @@ test(`each of ${corpus.length} doubtful heads of HTTP/2 is refused, or arrives a
     });
 });
 
-test("a request that is taken back in the middle of its body never arrives as a whole one", async () => {
+test("a request that is reset in mid-body never arrives as a complete one", async () => {
   using state = folder();
   await using origin = await startHearing();
   const http2 = { ...edgeConfig("").http2, cleartext: true };

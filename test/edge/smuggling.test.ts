@@ -1,7 +1,6 @@
 /**
- * A corpus of requests that readers are known to disagree about, through the edge, against an origin that writes down all
- * bytes that it is sent: either a request is refused and the origin hears nothing of it, or it arrives as exactly one,
- * framed in exactly one way.
+ * Request smuggling: requests that parsers are known to disagree about, sent to an origin that records all bytes. Each is
+ * either refused before it reaches the origin, or arrives as exactly one request with unambiguous framing.
  */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
@@ -12,7 +11,7 @@ import { isWhole, startHearing } from "./parts/hearing.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { service, signed, table, target } from "./parts/tables.ts";
 
-test(`each of ${corpus.length} doubtful requests is refused, or arrives as exactly one`, async (t) => {
+test(`each of ${corpus.length} ambiguous requests is refused, or arrives as exactly one`, async (t) => {
   using state = folder();
   await using origin = await startHearing();
   const { heard } = origin;
@@ -55,7 +54,7 @@ test(`each of ${corpus.length} doubtful requests is refused, or arrives as exact
   }
 });
 
-test("a target that names its host reaches the service as a path", async () => {
+test("an absolute-form target reaches the service as a path", async () => {
   using state = folder();
   await using west = await startOrigin((request, response) => {
     response.end(`ok ${request.method} ${request.url} at ${request.headers.host}`);
@@ -99,7 +98,7 @@ async function send(port: number, bytes: string): Promise<string> {
   });
 }
 
-test("two honest requests sent ahead are answered one after the other", async () => {
+test("valid pipelined requests get their responses in order", async () => {
   using state = folder();
   const seen: string[] = [];
   await using west = await startOrigin((request, response) => {

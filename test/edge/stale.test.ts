@@ -1,4 +1,4 @@
-/** Old answers when nobody gives a new one, and only where nobody forbids it. */
+/** Stale responses are served when no service responds, unless caching rules forbid it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { edgeConfig, folder, startHere } from "./parts/edges.ts";
@@ -7,7 +7,7 @@ import { rules, service, signed, table, target } from "./parts/tables.ts";
 
 const patient = { ...rules, holdMaxMs: 100, staleMaxMs: 60_000 };
 
-test("with every region gone a kept answer is served, says its age and that it is old; others are errors", async () => {
+test("with every region down, a cached response is served with Age and Cache-Status, and other requests fail", async () => {
   using state = folder();
   const west = await startOrigin((request, response) => {
     const isPrivate = request.url === "/private";
@@ -37,7 +37,7 @@ test("with every region gone a kept answer is served, says its age and that it i
   assert.equal((await ask("/public", "en", "PUT")).status, 503);
 });
 
-test("nothing of an answer is kept if its request says no-store, and what was kept before stays", async () => {
+test("the response to a no-store request is not cached, and the earlier entry stays", async () => {
   using state = folder();
   let said = "first";
   const west = await startOrigin((_request, response) => {
@@ -57,7 +57,7 @@ test("nothing of an answer is kept if its request says no-store, and what was ke
   assert.equal((await fetch(`${edge.http}/secret`)).status, 503);
 });
 
-test("an error of the service is covered by what it said before, until it says otherwise", async () => {
+test("a 500 is replaced by the service's most recent cached response", async () => {
   using state = folder();
   let status = 200;
   await using west = await startOrigin((_request, response) => {
@@ -78,7 +78,7 @@ test("an error of the service is covered by what it said before, until it says o
   assert.equal(await ask(), "404");
 });
 
-test("a service in mode static serves what is kept, and nothing else", async () => {
+test("a service in static mode serves only cached responses", async () => {
   using state = folder();
   let asked = 0;
   await using west = await startOrigin((_request, response) => {

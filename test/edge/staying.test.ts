@@ -46,7 +46,7 @@ test("a session stays in the region of its login, from every edge, until that re
   assert.equal((await visit(one.http, cookie)).by, "central");
 });
 
-test("during a canary each user keeps one version, and afterwards the cookie means nothing", async () => {
+test("during a canary each user keeps one version, and afterwards the cookie is ignored", async () => {
   using state = folder();
   await using old = await named("1");
   await using canary = await named("2");

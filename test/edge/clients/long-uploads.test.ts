@@ -1,4 +1,4 @@
-/** CLIENT-3: an upload may take as long as it likes while it goes on; one that stops is told so. */
+/** CLIENT-3: an upload has no time limit while it makes progress, and gets a 408 when it stalls. */
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { test } from "node:test";
@@ -14,7 +14,7 @@ const pieces = 12;
 
 /** Below 1 MiB the edge keeps a body until it is whole, above it streams. */
 for (const pieceBytes of [1000, 200_000])
-  test(`a steady upload of ${pieces * pieceBytes} bytes lasts longer than a pause may, over HTTP/1.1 and HTTP/2`, async () => {
+  test(`a steady upload of ${pieces * pieceBytes} bytes outlasts the body timeout, over HTTP/1.1 and HTTP/2`, async () => {
     using state = folder();
     await using it = await startServed(
       state.path,
@@ -70,7 +70,7 @@ for (const sentBytes of [1000, 1_200_000])
     session.destroy();
   });
 
-test("a client of HTTP/2 may send ahead as much as a long link holds", async () => {
+test("HTTP/2 flow-control windows are large enough for a high-latency link", async () => {
   using state = folder();
   await using it = await startServed(state.path, (_request, response) => response.end(), { http2 });
   const session = connect(it.edge.http);

@@ -1,4 +1,4 @@
-/** Connections that are ended at once, in every state in which one may be. */
+/** Resetting a connection, in every state of its socket. */
 import assert from "node:assert/strict";
 import { channel } from "node:diagnostics_channel";
 import { once } from "node:events";
@@ -54,7 +54,7 @@ for (const [what, before] of [
     far.destroy();
   });
 
-test("a connection that is still being made is given up at once", { timeout: 10_000 }, async () => {
+test("a reset aborts a pending connect at once", { timeout: 10_000 }, async () => {
   const server = createServer();
   const port = await listening(server);
   const near = connect(port, "127.0.0.1");
@@ -65,7 +65,7 @@ test("a connection that is still being made is given up at once", { timeout: 10_
   server.close();
 });
 
-test("a gate that is late to take a connection is asked again, and the client hears of it at once", async () => {
+test("after a connect timeout the edge redials the gate, and the client gets its response at once", async () => {
   const letIn = Buffer.from([0x52, 0, 0, 0, 8, 0, 0, 0, 0]);
   const server = createServer((socket) => socket.on("error", () => undefined).write(letIn));
   const gate = { host: "127.0.0.1", port: await listening(server) };

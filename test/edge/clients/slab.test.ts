@@ -32,7 +32,7 @@ async function receive(socket: Socket, wanted: (all: Buffer) => boolean): Promis
   return all;
 }
 
-test("HTTP: bodies in pieces, of many clients at once, arrive as they were sent", async () => {
+test("HTTP: fragmented bodies of many concurrent clients arrive intact", async () => {
   await using echo = await startOrigin(async (asked, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of asked) chunks.push(chunk as Buffer);
@@ -73,7 +73,7 @@ test("HTTP: bodies in pieces, of many clients at once, arrive as they were sent"
   );
 });
 
-test("TCP: what many clients and a slow server say to one another arrives as it was sent", async () => {
+test("TCP: data between many clients and a slow server arrives intact", async () => {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.write("hello");

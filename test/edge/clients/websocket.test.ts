@@ -1,4 +1,4 @@
-/** WebSockets through the edge: who gets one, where it leads, and when it ends. */
+/** WebSockets through the edge: the handshake, routing, and when they close. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceRoute, StoreRoute } from "../../../src/core/model/routing.ts";
@@ -24,7 +24,7 @@ const openCount = async (edge: EdgeHere) => /holdfast_edge_websockets (\d+)/.exe
 const endedBecause = async (edge: EdgeHere, because: string) =>
   (await edge.metrics()).includes(`holdfast_edge_websockets_ended_total{because="${because}"} 1\n`);
 
-test("bytes go both ways as they come, whatever they look like, and the end of one side is the other's", async () => {
+test("a WebSocket forwards any bytes in both directions, and closing one side closes the other", async () => {
   using state = folder();
   await using echo = await startEcho();
   await using edge = await startWith(state.path, echo);
@@ -48,7 +48,7 @@ test("bytes go both ways as they come, whatever they look like, and the end of o
   assert.equal(await openCount(edge), "0");
 });
 
-test("only who asks for it in every point gets one; others are passed on as plain requests", async () => {
+test("an invalid upgrade is forwarded as a plain request", async () => {
   using state = folder();
   await using echo = await startEcho();
   await using edge = await startWith(state.path, echo);
@@ -75,7 +75,7 @@ test("only who asks for it in every point gets one; others are passed on as plai
   for (const heard of echo.plain) assert.doesNotMatch(heard, /"upgrade"/i);
 });
 
-test("a 101 from who has not read the key, or was not asked, is no answer", async () => {
+test("a 101 with the wrong Sec-WebSocket-Accept is rejected", async () => {
   using state = folder();
   await using echo = await startEcho(() => "bm90IHRoaXMga2V5");
   await using edge = await startWith(state.path, echo);
@@ -84,7 +84,7 @@ test("a 101 from who has not read the key, or was not asked, is no answer", asyn
   assert.equal(await openCount(edge), "0");
 });
 
-test("a request for one is tried in the next region, as any other", async () => {
+test("an upgrade request is retried in the next region, like any other request", async () => {
   using state = folder();
   await using echo = await startEcho();
   await using edge = await startHere(edgeConfig(state.path));
@@ -129,7 +129,7 @@ function drained(state: "drained" | "fenced") {
 }
 
 for (const [what, because, next] of ends)
-  test(`a WebSocket ends when ${what}, and not before`, async () => {
+  test(`a WebSocket closes when ${what}, and not before`, async () => {
     using state = folder();
     await using echo = await startEcho();
     await using edge = await startHere(edgeConfig(state.path, { drainMs: 1000 }));
@@ -153,7 +153,7 @@ for (const [what, because, next] of ends)
     assert.ok(await endedBecause(edge, because), `because ${because}`);
   });
 
-test("one on which nothing moves ends, one that lives does not, and there are no more than may be", async () => {
+test("an idle WebSocket closes, an active one stays open, and their number is limited", async () => {
   using state = folder();
   await using echo = await startEcho();
   const limits = { ...edgeConfig("").limits, quietForMs: 700 };
@@ -170,7 +170,7 @@ test("one on which nothing moves ends, one that lives does not, and there are no
   await until(() => alive.isClosed, "the other too when it falls silent", 4000);
 });
 
-test("an edge that ends leaves no WebSocket open", async () => {
+test("an edge closes all WebSockets when it stops", async () => {
   using state = folder();
   await using echo = await startEcho();
   const edge = await startWith(state.path, echo);
@@ -180,7 +180,7 @@ test("an edge that ends leaves no WebSocket open", async () => {
   await until(() => client.isClosed && echo.open.size === 0, "both sides are closed");
 });
 
-test("one that was asked for before the edge ends is not opened after that, and keeps nobody waiting", async () => {
+test("an upgrade in flight during shutdown is not completed, and does not delay the shutdown", async () => {
   using state = folder();
   let isClosed = false;
   await using echo = await startEcho((key) => {

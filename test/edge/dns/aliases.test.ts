@@ -1,4 +1,4 @@
-/** Addresses of a host elsewhere, while its name servers answer in part. */
+/** The addresses of a DNS alias while some of its lookups fail. */
 import assert from "node:assert/strict";
 import type { Resolver } from "node:dns/promises";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ function failing(code: string): Promise<never> {
   return Promise.reject(Object.assign(new Error(code), { code }));
 }
 
-test("a family that nobody answers for keeps its addresses, and one that is gone loses them", async () => {
+test("an address family keeps its addresses after a timeout, and loses them after NODATA", async () => {
   let old = () => Promise.resolve(["192.0.2.1"]);
   let young = () => Promise.resolve(["2001:db8::1"]);
   const resolver = { resolve4: () => old(), resolve6: () => young() } as unknown as Resolver;

@@ -1,4 +1,4 @@
-/** Secondaries hear of a change from the address that they know as their primary. */
+/** Secondaries receive NOTIFY from the address that they know as their primary. */
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";

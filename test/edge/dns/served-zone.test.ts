@@ -1,4 +1,4 @@
-/** The serial number of a zone with copies: the same at all edges, and never lower than a copy has it. */
+/** The serial of a zone with secondaries: the same at all edges, and never lower than a secondary's. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -41,7 +41,7 @@ function publish(zone: ServedZone, generation: number, at: number): Zone {
 const hasMail = (zone: Zone) =>
   zone.nodes.get(parseName("mail.shop.example.com.") ?? "")?.get(types.A)?.data[0] === "\xc0\0\x02\x02";
 
-test("a changed zone file gets a higher number within five minutes, which all edges give it", () => {
+test("a changed zone file gets a higher serial within five minutes, the same at all edges", () => {
   const [one, other] = [edge(), edge()];
   const before = publish(one, 1, now);
   writeFileSync(file, "mail A 192.0.2.2\n");
@@ -56,25 +56,25 @@ test("a changed zone file gets a higher number within five minutes, which all ed
   assert.deepEqual([serialOf(first), serialOf(second)], [serialOf(before) + 1, serialOf(before) + 1]);
 });
 
-test("the next table has a higher number also at an edge that started later, or whose clock is an hour slow", () => {
+test("the next table has a higher serial even at an edge that started later, or whose clock is an hour slow", () => {
   const before = serialOf(publish(edge(), 1, now));
   assert.ok(before < serialOf(publish(edge({}, now + 250), 2, now + 250)));
   assert.ok(before < serialOf(publish(edge(), 2, now - 3600)));
 });
 
-test("a copy also follows after the zone lost its signatures", () => {
+test("the serial still increases after DNSSEC is turned off", () => {
   const signed = serialOf(publish(edge({ dnssec: { keyFiles: [pemFile] } }), 1, now));
   assert.ok(signed < serialOf(publish(edge(), 1, now + 300)));
 });
 
-test("a copy looks again within a minute, whatever the SOA record of an old zone file says", () => {
+test("secondaries refresh within a minute, regardless of the SOA record in an old zone file", () => {
   writeFileSync(file, "@ SOA ns1 hostmaster 2015031101 3h 1h 4w 1h\n");
   const soa = soaOf(publish(edge(), 1, now)).data[0] ?? "";
   const numbers = [4, 3, 2, 1].map((left) => readU32(soa, soa.length - 4 * left));
   assert.deepEqual(numbers, [60, 15, 4 * 7 * 86_400, 3600]);
 });
 
-test("a zone file that has become empty changes nothing, and the state says so; one that begins empty is served", () => {
+test("a zone file that becomes empty is ignored and reported, and an initially empty one is accepted", () => {
   writeFileSync(file, "");
   assert.equal(edge().state.because, "no routing table yet");
   writeFileSync(file, "mail A 192.0.2.2\n");
@@ -88,7 +88,7 @@ test("a zone file that has become empty changes nothing, and the state says so; 
   }
 });
 
-test("a mistake that a reload finds is in the edge's log", { timeout: 20_000 }, async (t) => {
+test("a zone file error found during a reload is logged", { timeout: 20_000 }, async (t) => {
   writeFileSync(file, "mail A 192.0.2.1\n");
   const said = deferred<string>();
   const hear = (text: string, done: () => void) => {

@@ -171,7 +171,7 @@ test("SRV records with a worse priority get requests only when the better ones f
   assert.deepEqual(await ask(edge, 5), new Set([backup.port]));
 });
 
-test("an agent's probe passes while any instance is healthy, and then asks only that one", async () => {
+test("an agent's probe passes while any instance is healthy, and then checks only that one", async () => {
   await using all = await startInstances(5);
   const prober = new HttpProber();
   const group = endpointOf(

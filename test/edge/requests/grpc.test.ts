@@ -153,7 +153,7 @@ test("a write that the service refuses unread goes to another one", async () => 
   assert.deepEqual((await world.client.join(["a", "b"])).messages, ["a,b"]);
 });
 
-test("no write fails or runs twice at a server that ends its connections early and allows two streams", async () => {
+test("no write fails or runs twice at a server that closes its connections early and allows two streams", async () => {
   let executed = 0;
   using server = await startHttp2((stream) => {
     if (++executed % 5 === 0) stream.session?.close();
@@ -190,7 +190,7 @@ test("an upload that its client resets does not look complete to the service", a
   assert.deepEqual(events, ["data", `close ${constants.NGHTTP2_CANCEL}`]);
 });
 
-test("edges and agents leave a server whose gRPC health check says NOT_SERVING", async () => {
+test("edges and agents treat a server as unhealthy when its gRPC health check returns NOT_SERVING", async () => {
   await using sick = await startEcho();
   await using other = await startEcho();
   sick.isServing = false;

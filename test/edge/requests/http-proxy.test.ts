@@ -1,4 +1,4 @@
-/** What passes through the HTTP listener of an edge, and how it comes out. */
+/** How an edge forwards HTTP requests and responses. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
@@ -9,7 +9,7 @@ import { edgeConfig, folder, startHere } from "../parts/edges.ts";
 import { readAll, startOrigin } from "../parts/origins.ts";
 import { patient, service, signed, table, target } from "../parts/tables.ts";
 
-test("a request reaches the service of the edge's own region and says where it was", async () => {
+test("a request reaches the service in the edge's own region, and the response headers show its route", async () => {
   using state = folder();
   await using west = await startOrigin((request, response) => {
     response.setHeader("x-epoch", "7");
@@ -33,7 +33,7 @@ test("a request reaches the service of the edge's own region and says where it w
   assert.equal(answer.headers.get("x-holdfast-held-ms"), "0");
 });
 
-test("an edge without a table refuses, and says that it is not ready", async () => {
+test("an edge without a table refuses requests, and reports that it is not ready", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   const answer = await fetch(`${edge.http}/`);
@@ -45,7 +45,7 @@ test("an edge without a table refuses, and says that it is not ready", async () 
   assert.equal((await fetch(`${edge.http}/.holdfast/livez`)).status, 200);
 });
 
-test("bodies of every size arrive whole, small ones and streamed ones", async () => {
+test("buffered and streamed bodies of every size arrive complete", async () => {
   using state = folder();
   await using west = await startOrigin(async (request, response) => {
     const text = await readAll(request);
@@ -60,7 +60,7 @@ test("bodies of every size arrive whole, small ones and streamed ones", async ()
   }
 });
 
-test("methods that only some services know are passed on, and never repeated", async () => {
+test("extension methods are forwarded, and never retried", async () => {
   using state = folder();
   const seen: string[] = [];
   await using west = await startOrigin(({ method, url, socket }, response) => {
@@ -78,7 +78,7 @@ test("methods that only some services know are passed on, and never repeated", a
   assert.equal(seen.length, 6);
 });
 
-test("a connection that nobody takes is tried in the next region, whatever the method", async () => {
+test("after a refused connection, a request of any method is retried in the next region", async () => {
   using state = folder();
   await using central = await startOrigin((_request, response) => response.end("central"));
   await using edge = await startHere(edgeConfig(state.path));
@@ -99,7 +99,7 @@ test("UTF-8 in a target reaches the service as a browser would have sent it", as
   assert.match((await socket.toArray()).join(""), /\r\n\/voil%C3%A0\?q=%C3%B6/);
 });
 
-test("what clients say of others is believed of trusted networks only", async () => {
+test("forwarding headers are accepted only from trusted networks", async () => {
   await using west = await startOrigin(({ headers }, response) => {
     const said = ["for", "proto", "host", "port"].map((name) => headers[`x-forwarded-${name}`]);
     response.end(
@@ -138,7 +138,7 @@ test("what clients say of others is believed of trusted networks only", async ()
     ]);
 });
 
-test("a trace is passed on as it is, and begun only where that is asked for", async () => {
+test("traceparent is forwarded unchanged, and a trace is started only if configured", async () => {
   await using west = await startOrigin(({ headers }, response) => response.end(String(headers.traceparent)));
   const heard = async (traceparent: "pass" | "begin", headers: Record<string, string> = {}) => {
     using own = folder();
@@ -154,7 +154,7 @@ test("a trace is passed on as it is, and begun only where that is asked for", as
   assert.notEqual(begun[0], begun[1]);
 });
 
-test("early hints come before the answer, over HTTP/1.1 and HTTP/2, and never to a client of HTTP/1.0", async () => {
+test("early hints precede the response over HTTP/1.1 and HTTP/2, and are never sent to an HTTP/1.0 client", async () => {
   using state = folder();
   await using west = await startOrigin((request, response) => {
     response.writeEarlyHints({ link: "</a.css>; rel=preload; as=style" }, () => {
@@ -184,7 +184,7 @@ test("early hints come before the answer, over HTTP/1.1 and HTTP/2, and never to
   session.destroy();
 });
 
-test("a balancer that asks in HTTP/1.0 without a host gets an answer, and the service the address that it asked", async () => {
+test("an HTTP/1.0 request without Host is served, with the edge's address as its Host", async () => {
   using state = folder();
   await using west = await startOrigin((request, response) => response.end(`for ${request.headers.host}`));
   await using edge = await startHere(edgeConfig(state.path));

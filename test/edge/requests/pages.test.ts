@@ -39,7 +39,7 @@ for (const [name, first] of [
   ["slow", "head"],
   ["large", "x".repeat(300_000)],
 ] as const)
-  test(`a ${name} page of a living service reaches the client before it is complete`, async () => {
+  test(`a ${name} page of a responsive service reaches the client before it is complete`, async () => {
     let finish = () => {};
     await using world = await startWorld((response, path) => {
       if (path !== "/page") return void response.end();

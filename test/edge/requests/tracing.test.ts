@@ -13,7 +13,7 @@ interface Sent {
   readonly attributes: readonly { readonly key: string; readonly value: Readonly<Record<string, string>> }[];
 }
 
-test("a request of a recorded trace is one span below the client's, and the service's are below it", async () => {
+test("a sampled request gets one span, a child of the client's and the parent of the service's", async () => {
   using state = folder();
   const spans: Sent[] = [];
   await using collector = await startOrigin(async (request, response) => {
@@ -57,7 +57,7 @@ test("a request of a recorded trace is one span below the client's, and the serv
   );
 });
 
-test("a collector that is gone costs no request", async () => {
+test("an unreachable collector fails no request", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using edge = await startHere({

@@ -1,4 +1,4 @@
-/** EXCHANGE-7, EXCHANGE-8: answers that are no valid HTTP, and requests that end their service. The edge does not ask again and again. */
+/** EXCHANGE-7, EXCHANGE-8: the edge does not keep retrying after malformed responses, or requests that crash their service. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -58,7 +58,7 @@ for (const [what, bytes, because] of answers)
     assert.match(metrics, /breaker_open\{region="west"[^}]*\} 0/);
   });
 
-test("a request that always ends its connection is given up, while others are answered", async () => {
+test("the edge stops retrying a request that always breaks its connection while others succeed", async () => {
   using state = folder();
   let asked = 0;
   const listener: Listener = ({ url, socket }, response) => {

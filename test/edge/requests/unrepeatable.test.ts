@@ -1,4 +1,4 @@
-/** Requests that must not be repeated: the edge waits for their answer. */
+/** Non-idempotent requests: the edge waits for their response instead of retrying. */
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -10,7 +10,7 @@ import { patient, rules, service, signed, table, target } from "../parts/tables.
 
 const hasty = { ...rules, tryTimeoutMs: 100 };
 
-test("a request that must not be repeated takes no connection that its service may be closing", async () => {
+test("a non-idempotent request does not reuse a connection that its service may be closing", async () => {
   using state = folder();
   const sockets = new Set<Socket>();
   await using west = await startOrigin((request, response) => {
@@ -32,7 +32,7 @@ test("a request that must not be repeated takes no connection that its service m
   }
 });
 
-test("nor does it take one in the second half of the idle time that its service announces", async () => {
+test("a non-idempotent request does not reuse a connection after half of the announced keep-alive timeout", async () => {
   using state = folder();
   const sockets = new Set<Socket>();
   await using west = await startOrigin(({ socket }, response) => {
@@ -48,7 +48,7 @@ test("nor does it take one in the second half of the idle time that its service 
   assert.equal(sockets.size, 2);
 });
 
-test("EXCHANGE-5: an answer that comes late is better than an unknown outcome", async () => {
+test("EXCHANGE-5: the edge waits for a late response instead of reporting an unknown outcome", async () => {
   using state = folder();
   let seen = 0;
   await using west = await startOrigin(async (request, response) => {
@@ -67,7 +67,7 @@ test("EXCHANGE-5: an answer that comes late is better than an unknown outcome", 
   assert.deepEqual([answer.status, await answer.text(), seen], [200, "written", 1]);
 });
 
-test("EXCHANGE-5: a service that says late that it did nothing is asked again", async () => {
+test("EXCHANGE-5: a request is retried after a late nothing-done response", async () => {
   using state = folder();
   let seen = 0;
   await using west = await startOrigin(async (request, response) => {
@@ -85,7 +85,7 @@ test("EXCHANGE-5: a service that says late that it did nothing is asked again", 
   assert.deepEqual([answer.status, await answer.text(), seen], [200, "written", 2]);
 });
 
-test("EXCHANGE-5: it is waited for while its target takes connections, for as long as any answer may take", async () => {
+test("EXCHANGE-5: the edge waits until answerTimeoutMs while the target accepts connections", async () => {
   for (const isBusy of [false, true]) {
     using state = folder();
     // A service with one worker answers nobody meanwhile.
@@ -105,7 +105,7 @@ test("EXCHANGE-5: it is waited for while its target takes connections, for as lo
   }
 });
 
-test("EXCHANGE-5: a stall of the edge does not make a living target count as gone", async () => {
+test("EXCHANGE-5: a stall of the edge does not make a healthy target count as down", async () => {
   using state = folder();
   await using west = await startOrigin(async ({ method }, response) => {
     if (method === "POST") {

@@ -1,4 +1,4 @@
-/** Tables at an edge: only greater ones, only signed ones, never empty, and from disk when nobody else lives. */
+/** Tables at an edge: only newer ones, only signed ones, never empty, and from disk when no agent is running. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
@@ -32,7 +32,7 @@ test("a table with a forged signature, or by an unknown key, changes nothing and
   assert.equal(readdirSync(join(state.path, "tables")).length, 1);
 });
 
-test("what is no table is refused by its shape, also where there is none yet", async () => {
+test("a body that is not a table is refused, even before the first table", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   const headers = { authorization: `Bearer ${adminToken}` };
@@ -43,7 +43,7 @@ test("what is no table is refused by its shape, also where there is none yet", a
   }
 });
 
-test("an edge started again with nobody alive serves at once from disk, with the highest table it had", async () => {
+test("an edge restarted without any agent serves at once from its newest stored table", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("served"));
   const first = await startProcess(edgeConfig(state.path));
@@ -62,7 +62,7 @@ test("an edge started again with nobody alive serves at once from disk, with the
   assert.equal((await again.apply(signed(table(6, { services: services(west.port) })))).kind, "refused");
 });
 
-test("a table of a newer version is taken: unknown fields stay, unknown words cost no other service its route", async () => {
+test("a table from a newer version is accepted: unknown fields are kept, and unknown values affect no other service", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using central = await startOrigin((_request, response) => response.end("central"));
@@ -86,7 +86,7 @@ test("a table of a newer version is taken: unknown fields stay, unknown words co
   assert.equal((await edge.apply(newer)).kind, "unchanged");
 });
 
-test("what an edge that was killed was writing is gone when it is started again, and nothing else is", async () => {
+test("a restart removes the temporary files of a killed edge, and no other files", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("served"));
   const first = await startHere(edgeConfig(state.path));
@@ -105,7 +105,7 @@ test("what an edge that was killed was writing is gone when it is started again,
   assert.deepEqual(readdirSync(join(state.path, "evacuate")), ["notes.txt"]);
 });
 
-test("a newest table that is broken on disk gives way to the one before", async () => {
+test("the edge falls back to the previous table if the newest is corrupt on disk", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("served"));
   const first = await startHere(edgeConfig(state.path));
@@ -119,7 +119,7 @@ test("a newest table that is broken on disk gives way to the one before", async 
   assert.equal((await fetch(again.http)).headers.get("x-holdfast-generation"), "1");
 });
 
-test("an evacuation that lies ready works with nothing else alive, until a newer table makes it void", async () => {
+test("a stored evacuation table applies without any agent, until a newer table supersedes it", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using central = await startOrigin((_request, response) => response.end("central"));
@@ -156,7 +156,7 @@ test("an evacuation that lies ready works with nothing else alive, until a newer
   }
 });
 
-test("requests in flight are finished at SIGTERM, and the process ends with 0", async () => {
+test("on SIGTERM, requests in flight finish and the process exits with 0", async () => {
   using state = folder();
   let finish: (() => void) | null = null;
   await using west = await startOrigin((_request, response) => {
@@ -182,7 +182,7 @@ test("requests in flight are finished at SIGTERM, and the process ends with 0", 
   assert.equal(await exited, 0);
 });
 
-test("a port in use is named, and ends the process with 1", async () => {
+test("a port in use is reported, and the process exits with 1", async () => {
   using state = folder();
   await using taken = await startOrigin((_request, response) => response.end());
   const { spawnSync } = await import("node:child_process");
@@ -196,7 +196,7 @@ test("a port in use is named, and ends the process with 1", async () => {
   assert.match(run.stderr, new RegExp(`HOLDFAST_LISTEN: cannot listen on 127.0.0.1:${taken.port} for http`));
 });
 
-test("the admin listener tells nothing to who has no token", async () => {
+test("the admin listener returns 401 for table and state without a valid token", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   for (const path of ["/v1/table", "/v1/state"]) {

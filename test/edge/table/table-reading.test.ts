@@ -1,4 +1,4 @@
-/** A big table is read in a thread: the same comes out, what did not change keeps its object, and its end harms nobody. */
+/** A big table is read on a thread: the result is the same, unchanged services keep their objects, and the thread may exit. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -45,7 +45,9 @@ async function withThread(): Promise<TableReading> {
   return reading;
 }
 
-test("what a thread reads is what is read here, whatever was taken before", { timeout: 60_000 }, async () => {
+test("the reading thread and the main thread give the same result, whichever tables were adopted before", {
+  timeout: 60_000,
+}, async () => {
   const there = await withThread();
   const here = new TableReading(keys);
   let before: RoutingTable["services"] = {};
@@ -85,7 +87,7 @@ test("what a thread reads is what is read here, whatever was taken before", { ti
   await there.close();
 });
 
-test("a small table in between, a forged and a broken one leave the next as it is", {
+test("a small, a forged and an invalid table do not affect how the next one is read", {
   timeout: 60_000,
 }, async () => {
   const reading = await withThread();
@@ -111,7 +113,7 @@ test("a small table in between, a forged and a broken one leave the next as it i
   await reading.close();
 });
 
-test("a thread that ends in the middle leaves nobody waiting", { timeout: 60_000 }, async () => {
+test("a pending read completes when the thread exits", { timeout: 60_000 }, async () => {
   const reading = await withThread();
   const text = JSON.stringify(signed(table(5, { services: thousand() })));
   const pending = read(reading, text);

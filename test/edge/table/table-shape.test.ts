@@ -1,4 +1,4 @@
-/** What agents make of any topology is a table that edges take: one service that misfits would refuse it for all. */
+/** Edges must accept the table of any topology, because one invalid service would reject it for all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -7,7 +7,7 @@ import { sha256 } from "../../../src/edge/table/signature.ts";
 import { readRoute } from "../../../src/edge/table/table-shape.ts";
 import { topologyArb } from "../../core/config/arbitrary.ts";
 
-test("the table of any topology has the shape that edges ask for", () => {
+test("the table of any topology passes the edge's schema", () => {
   let withRules = 0;
   fc.assert(
     fc.property(topologyArb, (some) => {

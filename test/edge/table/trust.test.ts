@@ -1,4 +1,4 @@
-/** An edge goes over to another token and another signing key while it runs, and nobody without a key gives it one. */
+/** An edge rotates its token and signing key while it runs, and only on a signed update. */
 import assert from "node:assert/strict";
 import { createHash, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -40,7 +40,7 @@ function noticeBy(key: Key, number: number, tokens: readonly string[], keys: rea
   };
 }
 
-test("old and new are accepted, then the new alone, also after a restart", async () => {
+test("a rotation accepts old and new tokens, then only the new one, even after a restart", async () => {
   const folder = join(root, "rolled");
   const trust = await Trust.open(folder, given);
   const isIn = (one: Trust) =>
@@ -60,7 +60,7 @@ test("old and new are accepted, then the new alone, also after a restart", async
   assert.match(await again.take(noticeBy(next, 2, ["x"], [next])), /change 2, and 3 counts here/, "TRUST-2");
 });
 
-test("TRUST-1: with a token and without a key nobody may say whose tables count", async () => {
+test("TRUST-1: an update without a trusted signature cannot add a signing key", async () => {
   const trust = await Trust.open(join(root, "stranger"), given);
   assert.match(
     await trust.take(noticeBy(stranger, 9, ["x"], [stranger])),
@@ -71,7 +71,7 @@ test("TRUST-1: with a token and without a key nobody may say whose tables count"
   assert.deepEqual(Object.keys(trust.keys), ["old"]);
 });
 
-test("TRUST-3: a revoked token and key are refused at once though the disk takes nothing, and after a restart once it does", async () => {
+test("TRUST-3: a revocation applies at once on a failing disk, and survives a restart once it is saved", async () => {
   const folder = join(root, "full");
   const trust = await Trust.open(folder, given);
   // No file can take its place.
@@ -86,7 +86,7 @@ test("TRUST-3: a revoked token and key are refused at once though the disk takes
   assert.deepEqual([again.isToken("Bearer the token of before"), Object.keys(again.keys)], [false, ["next"]]);
 });
 
-test("TRUST-3: a configuration that was written since counts, whatever was told before", async () => {
+test("TRUST-3: a changed configuration overrides earlier updates", async () => {
   const folder = join(root, "configured");
   const trust = await Trust.open(folder, given);
   assert.equal(await trust.take(noticeBy(old, 5, ["told"], [next])), "");

@@ -48,7 +48,7 @@ async function newRoute(t: TestContext, holdMaxMs = 20_000, isFenced = () => fal
   return { routes, config, received, follow, open };
 }
 
-test("a change of primary closes the connections, and what was held never reaches the old server", async (t) => {
+test("a change of primary closes the connections, and held bytes never reach the old server", async (t) => {
   const { follow, open, received } = await newRoute(t);
   follow("west");
   const old = await open();
@@ -78,7 +78,7 @@ test("a connection continues after a cancelled switchover, and after a reload of
   await client.closed;
 });
 
-test("a client of a server that is down waits for the next primary's", async (t) => {
+test("a client whose server is down waits for the server beside the next primary", async (t) => {
   const { follow, open } = await newRoute(t);
   follow("down");
   const waiting = (await open()).ask("1");

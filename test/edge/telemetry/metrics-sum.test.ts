@@ -1,4 +1,4 @@
-/** Metrics of several processes as one: what is added up, and what never goes down. */
+/** Aggregating the metrics of several processes: which are summed, and which never decrease. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Metrics, metricsText } from "../../../src/edge/telemetry/metrics.ts";
@@ -22,7 +22,7 @@ const lines = (sum: MetricsSum, ...living: readonly Metrics[]) =>
     .split("\n")
     .filter((line) => !line.startsWith("#") && line !== "");
 
-test("counters, histograms and gauges are added up; of what each sees for itself the worst counts", () => {
+test("counters, histograms and gauges are summed, except for gauges that take the worst value", () => {
   const make = (by: number): Metrics => {
     const metrics = counted(3, by);
     metrics.histogram("holdfast_edge_request_seconds").observe(by === 1 ? 0.002 : 7);
@@ -46,7 +46,7 @@ test("counters, histograms and gauges are added up; of what each sees for itself
     assert.ok(told.includes(line), `${line} in\n${told.join("\n")}`);
 });
 
-test("what a process that ended had counted stays, its gauges go", () => {
+test("the counters of an exited process are retained, and its gauges are dropped", () => {
   const sum = new MetricsSum();
   const gone = counted(3, 5);
   gone.gauge("holdfast_edge_connections", {}, () => 9);
@@ -58,7 +58,7 @@ test("what a process that ended had counted stays, its gauges go", () => {
   assert.deepEqual(lines(sum), [`${requests}{service="orders",generation="3",status="2xx"} 7`]);
 });
 
-test("generations that the living have folded away are folded away of the dead too", () => {
+test("generations that running processes have merged into older are merged for exited processes too", () => {
   const sum = new MetricsSum();
   sum.retire(counted(3, 5).read());
   sum.retire(counted(8, 4).read());
@@ -69,7 +69,7 @@ test("generations that the living have folded away are folded away of the dead t
   ]);
 });
 
-test("a value that looks like a label is none", () => {
+test("a label value that looks like a generation label is not treated as one", () => {
   const sum = new MetricsSum();
   const odd = new Metrics();
   odd.counter(requests, { service: 'x,generation="3"', status: "2xx" }).add(1);

@@ -1,11 +1,11 @@
-/** What an edge says of itself: text or JSON on standard error, and always JSON on standard output. */
+/** The edge's own log: text or JSON on standard error, and always JSON on standard output. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { version } from "../../../src/core/model/version.ts";
 import { announce, complain, setUpLog } from "../../../src/edge/telemetry/own-log.ts";
 import { hearLog } from "../parts/hear-log.ts";
 
-test("complaints are text until the configuration wants JSON, and every JSON line names its process", () => {
+test("errors are logged as text unless JSON is configured, and every JSON line names its process", () => {
   const { events, complaints } = hearLog();
   setUpLog("west", "text");
   complain("the disk is full");

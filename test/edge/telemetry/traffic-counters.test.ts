@@ -1,4 +1,4 @@
-/** What is counted of requests: complete, and bounded whatever is asked. */
+/** Request counters are complete, and their cardinality is bounded for any input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -13,7 +13,7 @@ const seriesOf = (metrics: Metrics, name: string): readonly (readonly [labels: s
 const sumOf = (series: readonly (readonly [string, number])[]) =>
   series.reduce((sum, [, value]) => sum + value, 0);
 
-test("COUNTER-1: nothing that was counted is lost when generations pass, and only the newest are told apart", () => {
+test("COUNTER-1: no count is lost across generations, and only the newest have their own series", () => {
   fc.assert(
     fc.property(
       fc.array(fc.record({ newer: fc.nat(3), status: fc.constantFrom(200, 404, 500, 503) }), {
@@ -45,7 +45,7 @@ test("COUNTER-1: nothing that was counted is lost when generations pass, and onl
   );
 });
 
-test("COUNTER-2: there is an end to the series, and nothing goes uncounted beyond it", () => {
+test("COUNTER-2: the number of series is limited, and requests beyond the limit are still counted", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   for (let index = 0; index < 6000; index++)
@@ -68,7 +68,7 @@ test("COUNTER-2: there is an end to the series, and nothing goes uncounted beyon
   );
 });
 
-test("a status that no standard knows makes no series of its own", () => {
+test("statuses above 504 share one error series", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   for (let status = 500; status < 600; status++)
