@@ -95,13 +95,15 @@ test("singletons run and hooks say primary only beside a primary with a committe
     local: { sight: { state: "primary" } },
   };
   const lease = (change: object) => ({ lease: { record: { ...record, ...change } } });
+  const changing = (log: readonly object[]) => ({ tenure: { ...tenure, change: { log } } });
   const standby = { member: "pg-north", tenure: null };
   for (const [why, change, order, role] of [
     ["leading", {}, "run", "primary"],
     ["the store is not read yet", { lease: null, tenure: null }, "keep", undefined],
     ["the member is not inspected yet", { local: { sight: null } }, "keep", undefined],
     ["the renewal is late", { tenure: { ...tenure, frozen: "lease" } }, "keep", "primary"],
-    ["a switchover", { tenure: { ...tenure, change: {} } }, "stop", "primary"],
+    ["a switchover's checkpoint", changing([]), "keep", "primary"],
+    ["a switchover", changing([{ step: "prepare", event: "succeeded" }]), "stop", "primary"],
     ["the lease is lost", { tenure: { ...tenure, over: "expired" } }, "stop", "demoted"],
     [
       "another member claims",
