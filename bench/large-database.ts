@@ -80,7 +80,7 @@ const edgeUrl = ({ region }: Member) =>
 const agentLog = ({ region }: Member) => readFileSync(world.one(region, "agent").spec.logFile, "utf8");
 const incarnation = () =>
   lease()?.durable.standbys.find(({ member }) => member === standby.name)?.incarnation;
-const waitFor = (check: () => Promise<unknown> | unknown) =>
+const waitFor = (check: () => unknown) =>
   until(
     async () => (await check()) || undefined,
     1000,
@@ -97,8 +97,12 @@ async function sql(text: string, { dataDir, address }: Member = primary): Promis
     database: "orders",
   });
   await client.on("error", () => undefined).connect();
-  const [result] = [await client.query({ text, rowMode: "array" }).finally(() => client.end())].flat();
-  return String(result?.rows[0]?.[0]);
+  try {
+    const [result] = [await client.query({ text, rowMode: "array" })].flat();
+    return String(result?.rows[0]?.[0]);
+  } finally {
+    await client.end();
+  }
 }
 
 async function untilReplayed(): Promise<void> {
@@ -264,7 +268,8 @@ try {
   }
   await writers.stop();
   const client = await connect(edgeUrl(standby));
-  const lost = await writers.lost(client).finally(() => client.end());
+  const lost = await writers.lost(client);
+  await client.end();
   console.log(`${writers.acknowledged.length} rows acknowledged, ${lost} lost`);
   writeResults(values.json, { size, diskRate, results, lost });
   process.exitCode =

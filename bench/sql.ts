@@ -131,7 +131,9 @@ async function besideIdleSessions(): Promise<Sample[]> {
   const queries: Promise<unknown>[] = [];
   const timer = setInterval(
     () =>
-      queries.push(Promise.all(pools.map((pool) => pool[queries.length % idleSessions]?.query("select 1")))),
+      queries.push(
+        Promise.all(pools.map(async (pool) => pool[queries.length % idleSessions]?.query("select 1"))),
+      ),
     10,
   );
   const samples = await pgbenchInTurns(routes, reads, turns).finally(() => clearInterval(timer));

@@ -35,7 +35,7 @@ test("only lasting loss on all of its links, and on no others, counts against a 
     "loss everywhere": () => 15,
     "one bad link": (link) => (/central/.test(link) ? 0 : 50),
     "one interruption": (link, second) => (/west/.test(link) && second <= 15 ? 50 : 0),
-    "a firewall": (link) => (/^west/.test(link) ? 100 : 0),
+    "a firewall": (link) => (link.startsWith("west") ? 100 : 0),
   };
   for (const [name, lossOf] of Object.entries(harmless)) assert.equal(verdictAt(lossOf), null, name);
 });

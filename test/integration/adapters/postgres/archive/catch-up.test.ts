@@ -16,7 +16,11 @@ const settings = { wal_keep_size: "0", max_wal_size: "32MB", min_wal_size: "32MB
 
 async function query(lab: Lab, member: string, text: string) {
   const client = await lab.admin(member);
-  return (await client.query(text).finally(() => client.end())).rows[0];
+  try {
+    return (await client.query(text)).rows[0];
+  } finally {
+    await client.end();
+  }
 }
 
 /** Adds a row in each of `count` new segments. */

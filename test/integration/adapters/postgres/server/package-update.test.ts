@@ -22,7 +22,11 @@ test("a new cluster on a private installation", async (t) => {
   ok(await a.initialize({ epoch: 1 }, within(60_000)));
   const query = async (text: string) => {
     const client = await lab.admin("pg-a", "orders", "-c synchronous_commit=local");
-    return [await client.query(text).finally(() => client.end())].flat().at(-1)?.rows[0];
+    try {
+      return [await client.query(text)].flat().at(-1)?.rows[0];
+    } finally {
+      await client.end();
+    }
   };
   const restart = async () => {
     ok(await a.stopInOrder(within(20_000)));
