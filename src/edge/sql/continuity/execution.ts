@@ -152,8 +152,10 @@ export class Execution {
     this.state.addWords(words);
   }
 
-  #succeeded({ kind, name }: Statement, response: string, command: string): void {
+  #succeeded({ kind, name, modes }: Statement, response: string, command: string): void {
     const { transaction, state } = this;
+    if (modes !== undefined)
+      transaction.modes = [...transaction.modes.filter((mode) => !modes.includes(mode)), ...modes];
     if (kind === "begin") transaction.isInBlock = true;
     else if (kind === "rollback-to") transaction.hasUndone = true;
     else if (kind === "commit" || kind === "rollback") {

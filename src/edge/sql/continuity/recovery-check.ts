@@ -27,6 +27,9 @@ const changesSession = [
 const writes = String.raw`\m(?:insert|update|delete|merge|truncate|copy|create|alter|drop|grant|revoke|comment|refresh|reindex|cluster|analyze|import|reassign|security|execute|call|do|notify)\M`;
 /** CONTINUITY-11. In a trigger, `'update'` and `'delete'` are values of TG_OP. */
 const locks = String.raw`\m(?:(?:update|delete|truncate)\M(?!')|(?:merge|lock|share|create(?! rule)|alter|drop|grant|revoke|refresh|reindex|cluster|analyze|execute)\M)`;
+const readsTable = String.raw`\mselect\M.*\mfrom\M|\mtable\M`;
+/** Functions of `pg_trgm` and `isn`, which otherwise keep no session state. */
+const extensionSetters = "'set_limit', 'isn_weak'";
 /** Volatile functions of PostgreSQL and its common extensions that a second call does no harm to. */
 const harmless =
   "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
@@ -75,6 +78,7 @@ used as materialized (
     (select lanname from pg_language where oid = p.prolang) as language
   from reached r join objects c on ${isNamed} left join pg_proc p on c.kind = 'function' and p.oid = c.id)
 select 'state', name, null::text, null::text from used where root = 'session' and (body ~ $r$${changesSession}$r$
+  or language = 'c' and proname in (${extensionSetters})
   or language not in ('sql', 'plpgsql', 'c', 'internal') or kind = 'function' and not is_trigger and body ~ $r$\\mexecute\\M$r$)
 union all select 'state', extname::text, null, null from used, pg_depend, pg_extension e
   where root = 'session' and kind = 'function' and classid = 'pg_proc'::regclass and objid = id and deptype = 'e' and refobjid = e.oid
@@ -87,6 +91,11 @@ union all select 'advisory-lock', word, null, null from reached where root ~ '^s
 union all select 'lock', coalesce(proname::text, name), null, null from used where root ~ '^seen'
   and (body ~ $r$${locks}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql') and name <> '${anyStatement}'
     and proname <> all('{${harmless.replaceAll(" ", ",")}}'))
+union all select 'isolation', current_setting('default_transaction_isolation'), null, null
+union all select 'snapshot', coalesce(proname::text, name), null, null from used
+  where root ~ '^seen' and kind in ('function', 'rule') and name not in ('${anyStatement}', '${anyWrite}')
+    and ((root = 'seen-write' or body ~ $r$${writes}$r$) and body ~ $r$${readsTable}$r$
+      or kind = 'function' and pg_get_function_result(id) ~ 'refcursor')
 union all select 'notify', word, null, null from reached where root = 'transaction' and word in ('notify', 'pg_notify')
 union all select 'write', name, null, null from used where root = 'reads' and name <> all('{${harmless.replaceAll(" ", ",")}}')
   and (body ~ $r$${writes}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql'))
@@ -127,6 +136,9 @@ export interface Findings {
   readonly advisoryLock: string | null;
   /** CONTINUITY-11. A function, view or trigger that may have taken a lock for a statement whose result the client has seen. */
   readonly lock: string | null;
+  /** A function, rule or trigger that may have copied rows or opened a cursor for such a statement. */
+  readonly snapshot: string | null;
+  readonly defaultIsolation: string | null;
   /** The commit of a transaction without a ticket can have had this effect. */
   readonly effect: string | null;
   /** The transaction used a view whose command tags can count rows that left no WAL record (`ticket.ts`). */
@@ -143,6 +155,8 @@ export function findingsIn(rows: readonly StateItem[]): Findings {
     external: nameOf("external"),
     advisoryLock: nameOf("advisory-lock"),
     lock: nameOf("lock"),
+    snapshot: nameOf("snapshot"),
+    defaultIsolation: nameOf("isolation"),
     effect: nameOf("write") ?? nameOf("notify"),
     hasInsteadTrigger: first("instead-trigger") !== undefined,
     ticket: ticket ? { status: ticket.name, timeline: timelineOf(ticket.value ?? "") } : null,

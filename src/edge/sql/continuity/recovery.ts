@@ -38,6 +38,7 @@ export type RecoveryEnd =
 type Waiting<T> = Generator<void, T, void>;
 
 const idle = wire("Z", "I");
+const notPrepared = closed("a statement of its transaction cannot be prepared again");
 const run = (sql: string): string => ownStatement(sql).join("") + sync;
 const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
 
@@ -109,7 +110,7 @@ export class Recovery {
       if (transaction.hasUndone || (yield* this.#exchange(commands + sync)) === null)
         return closed("the settings of its transaction cannot be made again");
     }
-    yield* this.#prepareAgain([]);
+    if (!(yield* this.#prepareAgain([]))) return notPrepared;
     // CONTINUITY-7.
     if (transaction.sequences !== "unchanged")
       this.#tracker.execution.state.sequences = transaction.sequences && {
@@ -167,8 +168,10 @@ export class Recovery {
     // Outside a block only an error keeps the Sync from committing.
     if (!this.#tracker.isIdle) yield* this.#exchange(failingParse + sync);
     if (execution.transaction.isInBlock) yield* this.#exchange(run("rollback"));
-    yield* this.#prepareAgain(replayed);
-    if (!this.#tracker.isIdle || (needsBlock && (yield* this.#exchange(run("begin"))) === null))
+    if (!(yield* this.#prepareAgain(replayed))) return notPrepared;
+    // ROLLBACK AND CHAIN passes the modes on to the next transaction.
+    const begin = run(["begin", ...transaction.modes].join(" "));
+    if (!this.#tracker.isIdle || (needsBlock && (yield* this.#exchange(begin)) === null))
       return closed("its replay could not be rolled back");
     // ReadyForQuery must keep reporting a block that had already failed.
     if (transaction.isAborted) yield* this.#exchange(failingParse + sync);
@@ -178,11 +181,13 @@ export class Recovery {
     return { kind: "rolled-back", toClient: withheld, requests: textOf(pending), cause };
   }
 
-  /** Prepared statements outlast a rollback. One that PostgreSQL refuses by now is left out, as in a planned change. */
-  *#prepareAgain(alsoNames: readonly string[]): Waiting<void> {
+  /** Prepared statements outlast a rollback. False: PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
+  *#prepareAgain(alsoNames: readonly string[]): Waiting<boolean> {
     const { state } = this.#lost;
     const names = new Set([...state.changedNames, ...alsoNames]);
-    yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""));
+    // Drivers parse the unnamed statement for each use, so its loss does not cost the session.
+    if (names.delete("")) yield* this.#exchange(state.requestToPrepare(""));
+    return (yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""))) !== null;
   }
 
   /** Returns the response; null: it has an error. */

@@ -3,6 +3,7 @@
  *
  * - CONTINUITY-11. A failover releases all locks, and equal results do not show that no other session held one in between. So a transaction
  *   is replayed only if its client has seen nothing but reads, plain inserts, settings and savepoints, unless `replayAfterLocks` is set.
+ *   A replay also takes new snapshots, so the same applies if the transaction depends on rows that no compared response contains.
  * - CONTINUITY-14. A statement that may have crashed its server does not run again. Its connection closes, since 40001 would invite a retry.
  */
 import type { TimelineFork } from "../../../core/model/record.ts";
@@ -12,7 +13,14 @@ import type { Findings } from "./recovery-check.ts";
 import type { Statement, StatementKind } from "./statement.ts";
 
 export interface RollbackCause {
-  readonly code: "differs" | "second-failover" | "advisory-lock" | "lock" | "server-crash" | "not-recorded";
+  readonly code:
+    | "differs"
+    | "second-failover"
+    | "advisory-lock"
+    | "lock"
+    | "snapshot"
+    | "server-crash"
+    | "not-recorded";
   readonly because: string;
 }
 
@@ -35,10 +43,11 @@ export function mayHaveCrashedServer({ pending, coming }: Interruption, { crash 
 
 /** null: the transaction may be replayed. */
 export function replayRefusal(
-  { transaction, coming, seen }: Interruption,
+  lost: Interruption,
   findings: Findings,
   { replayAfterLocks, crash }: Failover,
 ): RollbackCause | null {
+  const { transaction, coming, seen } = lost;
   // A BEGIN alone has crashed no server, and may run any number of times.
   const isOnlyBegin =
     transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
@@ -54,10 +63,36 @@ export function replayRefusal(
     };
   if (findings.advisoryLock !== null)
     return { code: "advisory-lock", because: `it has called ${findings.advisoryLock}` };
+  if (replayAfterLocks) return null;
   const locking = seen.find((statement) => !isLockFree(statement));
   const source = locking ? summaryOf(locking) : findings.lock;
-  if (source === null || replayAfterLocks) return null;
-  return { code: "lock", because: `its client may rely on a lock taken by ${source}` };
+  if (source !== null) return { code: "lock", because: `its client may rely on a lock taken by ${source}` };
+  const reader = snapshotReader(lost, findings);
+  return reader === null
+    ? null
+    : { code: "snapshot", because: `a replay would change the snapshot of ${reader}` };
+}
+
+/** What depends on a snapshot of the old primary, beyond the responses that a replay compares; null: nothing. */
+function snapshotReader({ transaction, coming, seen }: Interruption, findings: Findings): string | null {
+  const queries = seen?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
+  const copying = queries.find(mayCopyRows);
+  if (copying) return summaryOf(copying);
+  if (findings.snapshot !== null) return findings.snapshot;
+  // The remaining snapshots matter only to later statements.
+  if (!transaction.isInBlock || coming[0]?.kind === "commit") return null;
+  const cursor = queries.find(({ words }) => words[0] === "declare");
+  if (cursor) return summaryOf(cursor);
+  const level =
+    transaction.modes.findLast((mode) => mode.startsWith("isolation")) ?? findings.defaultIsolation;
+  const keepsSnapshot = ["repeatable read", "serializable"].some((name) => level?.endsWith(name));
+  return keepsSnapshot && queries.length > 0 ? "the whole transaction" : null;
+}
+
+function mayCopyRows({ kind, words }: Statement): boolean {
+  return (
+    kind === "write" && (words.includes("table") || (words.includes("select") && words.includes("from")))
+  );
 }
 
 /** Whether the text locks neither a table nor an existing row. `recovery-check.ts` inspects the functions, views and triggers behind it. */

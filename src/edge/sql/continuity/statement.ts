@@ -5,6 +5,7 @@
  * of the next primary (`recovery-check.ts`).
  */
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
+import { beginsInnerWrite } from "../text/effects.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
 import { parseValueQuery } from "../text/value-query.ts";
 
@@ -39,6 +40,8 @@ export interface Statement {
   readonly sql: string;
   /** Keywords and identifiers. */
   readonly words: readonly string[];
+  /** Of BEGIN and SET TRANSACTION, such as `read only`. */
+  readonly modes?: readonly string[];
 }
 
 export const opaque: Statement = { kind: "opaque", name: "", sql: "", words: [] };
@@ -58,6 +61,16 @@ const transactionSettings = new Set([
   "transaction_deferrable",
   "constraints",
 ]);
+const transactionModes = [
+  "isolation level serializable",
+  "isolation level repeatable read",
+  "isolation level read committed",
+  "isolation level read uncommitted",
+  "read only",
+  "read write",
+  "not deferrable",
+  "deferrable",
+].map((mode) => mode.split(" "));
 /** Common words before a parenthesis. A word that is missing here costs a round trip before COMMIT, and no correctness. */
 const notOwnFunctions = new Set(
   `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
@@ -98,6 +111,7 @@ function classifyOne(tokens: readonly string[]): Statement {
   const first = tokens[0] ?? "";
   if (first === "set" || first === "reset") return classifySet(tokens);
   const kind = kinds.get(first);
+  if (kind === "begin") return { ...classifyQuery(kind, tokens), modes: modesIn(tokens) };
   if (kind !== undefined) return classifyQuery(kind, tokens);
   const rest = tokens.filter((word, at) => at > 0 && !["work", "transaction", "prepare"].includes(word));
   const [next = ""] = rest;
@@ -114,13 +128,21 @@ function simple(kind: StatementKind, name = ""): Statement {
   return { kind, name, sql: "", words: [] };
 }
 
+function modesIn(tokens: readonly string[]): readonly string[] {
+  return tokens.flatMap((_, at) => {
+    const mode = transactionModes.find((words) => words.every((word, next) => tokens[at + next] === word));
+    return mode === undefined || tokens[at - 1] === "not" ? [] : [mode.join(" ")];
+  });
+}
+
 function classifySet(tokens: readonly string[]): Statement {
   const command = tokens.join(" ");
   if (command === "set session authorization default" || command === "reset session authorization")
     return simple("setting", "session_authorization");
   const { name, isLocal } = parseSet(tokens, 0);
   if (name === null || isUnrepeatable(name) || name === "authorization" || name === "session") return opaque;
-  if (tokens.at(-2) === "from") return opaque;
+  if (tokens.at(-2) === "from" || name === "transaction_isolation") return opaque;
+  if (name === "transaction") return { ...simple("local"), modes: modesIn(tokens) };
   if (isLocal || transactionSettings.has(name)) return simple("local");
   return simple("setting", settingKey(name, tokens));
 }
@@ -148,7 +170,7 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     if (token === "into" && before !== "insert" && before !== "merge") return opaque;
     if (token === "hold" && before === "with") return opaque;
     if (kind !== "read" && kind !== "call") continue;
-    if (modifying.has(token) && (before === "(" || before === ")")) kind = "write";
+    if (beginsInnerWrite(tokens, at)) kind = "write";
     else if (tokens[at + 1] === "(" && !notOwnFunctions.has(word)) kind = "call";
   }
   const calls = words.includes("set_config") ? setConfigCalls(tokens) : [];

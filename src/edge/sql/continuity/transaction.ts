@@ -51,6 +51,8 @@ export class Transaction {
   statements: Statement[] | null = [];
   /** CONTINUITY-7. null: not known. */
   sequences: SequenceValues | "unchanged" | null = "unchanged";
+  /** What BEGIN and SET TRANSACTION have set. A later mode overrides an earlier one. */
+  modes: readonly string[] = [];
   /** Session settings, which take effect if it commits. */
   settings: (readonly [key: string, command: string])[] = [];
 

@@ -55,8 +55,8 @@ const modifying = setOf("insert update delete merge");
 const writingWords = setOf(
   "into create security nextval setval lo_creat lo_create lo_from_bytea lo_import lo_put lo_truncate lo_truncate64 lo_unlink lowrite pg_logical_emit_message",
 );
-/** These seed the random generator, or run a text as SQL. */
-const opaqueFunctions = setOf("setseed query_to_xml query_to_xml_and_xmlschema ts_stat ts_rewrite");
+/** These change a variable of the backend, or run a text as SQL. */
+const opaqueFunctions = setOf("setseed isn_weak query_to_xml query_to_xml_and_xmlschema ts_stat ts_rewrite");
 const ddlCommands = setOf("create alter drop");
 const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
 /** In PL/pgSQL, a statement also begins after these. */
@@ -84,6 +84,12 @@ export function effectsOfBody(body: string, isTrigger: boolean): TextEffects {
   const analysis = new Analysis(isTrigger);
   analysis.addCode(tokenize(body), 1);
   return analysis;
+}
+
+/** Whether a write begins here, in or after a WITH query. That ends with a parenthesis, `SEARCH ... SET column` or `CYCLE ... USING column`. */
+export function beginsInnerWrite(tokens: readonly string[], at: number): boolean {
+  if (!modifying.has(tokens[at] ?? "")) return false;
+  return ["(", ")"].includes(tokens[at - 1] ?? "") || ["set", "using"].includes(tokens[at - 2] ?? "");
 }
 
 function preparedCommandOf(tokens: readonly string[]): PreparedCommand | null {
@@ -146,10 +152,7 @@ class Analysis implements TextEffects {
         this.#addCommand(tokens, at);
       }
       if (opaqueFunctions.has(word)) this.words.add(marker.hidesState).add(marker.writes);
-      if (
-        !hasWriteTag &&
-        (writingWords.has(word) || ((before === "(" || before === ")") && modifying.has(token)))
-      )
+      if (!hasWriteTag && (writingWords.has(word) || beginsInnerWrite(tokens, at)))
         this.words.add(marker.writes);
       if (command === "do") hasCode = true;
       else if (ddlCommands.has(command) && callingObjects.has(token)) {

@@ -12,6 +12,8 @@ const kindsOf: Readonly<Record<string, string>> = {
     "read",
   "with d as (delete from t returning *) select * from d": "write",
   "with d as (select 1) update t set a = 1": "write",
+  "with recursive d as (table t) cycle a set b using c insert into t table d": "write",
+  'with recursive d as (table t) search depth first by a set "b" delete from t': "write",
   'select "delete" from t': "read",
   "insert into t values (1); END WORK": "write commit",
   "start transaction read only; lock t; savepoint a; rollback work to a; abort":
@@ -45,6 +47,7 @@ for (const sql of [
   "commit and chain",
   "commit prepared 'a'",
   "prepare transaction 'a'",
+  "set transaction_isolation = 'serializable'",
   "call p()",
   "do $$ begin end $$",
   "explain analyze delete from t",

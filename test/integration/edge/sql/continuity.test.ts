@@ -123,9 +123,48 @@ const lockCases = [
   { before: ["begin", sql], after: [["commit", "40001"], isUsable] },
 ]);
 
+const snapshotCases = [
+  ["begin", "insert into notes (tag) select 'copy' from counted"],
+  ["begin", "select copy_rows()"],
+  ["begin", "declare c cursor for table counted"],
+  ["begin isolation level repeatable read", "table counted"],
+  ["begin", "set transaction isolation level serializable", "table counted"],
+  ["set default_transaction_isolation = 'repeatable read'", "begin", "table counted"],
+].map((statements): [string, Case] => [
+  `CONTINUITY-11: a replay does not replace the snapshot of ${statements.join("; ")}`,
+  { before: statements, after: [["commit", "40001"], isUsable] },
+]);
+
 const cases: Readonly<Record<string, Case>> = {
   ...Object.fromEntries(lockCases),
+  ...Object.fromEntries(snapshotCases),
   ...sequenceCases,
+  "a lost commit in repeatable read is replayed": {
+    before: ["begin isolation level repeatable read", note("repeatable")],
+    inFlight: ["lost", "commit", "COMMIT"],
+    rows: ["repeatable", 1],
+  },
+  "ROLLBACK AND CHAIN keeps the modes of a lost transaction": {
+    before: ["begin isolation level serializable, not deferrable", "set transaction read only", "select 1"],
+    after: [
+      ["rollback and chain", "ROLLBACK"],
+      ["show transaction_isolation", "serializable"],
+      ["show transaction_read_only", "on"],
+      ["show transaction_deferrable", "off"],
+    ],
+  },
+  "a session closes if a named statement needs the search path of its lost transaction": {
+    before: ["begin", "set local search_path = tenant", ["delete from stock", [], "clear"]],
+    after: [isClosed],
+  },
+  "a session continues if only its unnamed statement needs that search path": {
+    before: ["begin", "set local search_path = tenant", ["delete from stock where n = $1", [1]]],
+    after: [["commit", "40001"], isUsable],
+  },
+  "a session that set_limit has changed is closed": {
+    before: ["begin", "select set_limit(0.9)"],
+    after: [isClosed],
+  },
   "a session continues right after a COPY in the extended protocol": {
     before: ["set app.a = 'copied'", { raw: copy + wire("d", "before\n") + wire("c") + sync }],
     after: [["show app.a", "copied"]],
@@ -356,7 +395,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "an open transaction is replayed, with its savepoints and errors": {
     before: [
-      "begin isolation level serializable",
+      "begin isolation level read uncommitted",
       note("open"),
       "savepoint a",
       note("open"),
@@ -364,7 +403,7 @@ const cases: Readonly<Record<string, Case>> = {
       "rollback to a",
     ],
     after: [
-      ["show transaction_isolation", "serializable"],
+      ["show transaction_isolation", "read uncommitted"],
       ["commit", "COMMIT"],
     ],
     rows: ["open", 1],
@@ -397,9 +436,11 @@ const cases: Readonly<Record<string, Case>> = {
 
 before(async () => {
   await world.start(isThorough ? 18 : undefined);
-  await world.observer.query(`set role app;
+  await world.observer.query(`create extension pg_trgm; create schema tenant authorization app; set role app;
+    create table tenant.stock (n int);
     create table notes (id bigserial primary key, tag text not null);
     ${sequenced.map((name) => `create table ids_${name} (id int generated always as identity (start 7));`).join("")}
+    create function copy_rows() returns void language sql as $$ insert into notes (tag) select tag from notes where false $$;
     create table ruled (n int);
     create rule answer as on insert to ruled do instead select 7;
     create table locked (n int);
