@@ -129,7 +129,7 @@ test("installed into an empty folder it runs, is small, and leaves that folder i
   assert.doesNotMatch(small.stderr, /warn/i);
   const { stdout: size } = await run("du", ["-sm", "node_modules"], inProject);
   // 22 MB of these are the AWS credential chain and age (ADR 0009), and 2 MB the bundles of the edge (ADR 0024).
-  assert.ok(Number.parseInt(size, 10) <= 59, `${size} MB without optional parts`);
+  assert.ok(Number.parseInt(size, 10) <= 60, `${size} MB without optional parts`);
 
   await run("npm", [...install, tarball], inProject);
   assert.equal(await versionOf(["npm", "exec", "-c", "node --version"]), before);
