@@ -90,12 +90,15 @@ test("under load a region is drained, taken out, and brought back: nothing is lo
     recordFile: join(records, "drain.json"),
   });
   await eventually("orders are acknowledged", 60_000, () => (load.latest()?.totals.acknowledged ?? 0) > 20);
+  // The demo does not wait for its services, and a drained region keeps serving while all others are down (DRAIN-1).
+  await eventually("the service is healthy in every region", 60_000, async () => {
+    const [service] = (await status()).services;
+    return service?.targets.length === edges.length && !service.down?.length;
+  });
 
-  assert.match(
-    await done("drain", region, "--reason", "a test"),
-    new RegExp(`^${region} is drained, until you run`),
-  );
-  assert.equal((await answering()).has(region), false);
+  const output = await done("drain", region, "--reason", "a test");
+  assert.match(output, new RegExp(`^${region} is drained, until you run`));
+  assert.equal((await answering()).has(region), false, output);
   const drained = (await status()).regions.find(({ name }) => name === region);
   assert.deepEqual([drained?.state, drained?.drains?.[0]?.why], ["drained", "a test"]);
   assert.match(await done("undrain", region), new RegExp(`^${region} gets requests again`));

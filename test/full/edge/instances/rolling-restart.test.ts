@@ -50,7 +50,9 @@ async function restartAndScale(
   const total = () => west.reduce((sum, { served }) => sum + served, 0);
   const untilServing = (some: readonly TestInstance[]) => {
     const before = some.map(({ served }) => served);
-    return until(() => some.every(({ served }, at) => served > (before[at] as number)), "they get requests");
+    const areServing = () => some.every(({ served }, at) => served > (before[at] as number));
+    // An instance that is killed with four requests in flight is ejected for 30 s (OUTLIER-3).
+    return until(areServing, "they get requests", 60_000);
   };
   // By chance, one of ten instances misses 200 requests once in a billion times.
   const untilDrained = async (some: readonly TestInstance[]) => {
