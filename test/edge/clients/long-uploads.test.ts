@@ -8,7 +8,7 @@ import { readAll } from "../parts/origins.ts";
 import { openRaw } from "../parts/raw-client.ts";
 import { shortLimits, startServed } from "../parts/served.ts";
 
-const limits = { ...shortLimits, bodyWithinMs: 1500 };
+const limits = { ...shortLimits, headWithinMs: 1500, bodyWithinMs: 1500 };
 const http2 = { tls: true, cleartext: true, streamsMax: 100, resetBurst: 50, resetsPerSecond: 1 };
 const pieces = 12;
 

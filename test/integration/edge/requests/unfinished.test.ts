@@ -78,7 +78,7 @@ test("EXCHANGE-6: clients that stop in the middle of an upload do not eject its 
 });
 
 test("who has sent a long body in time may wait for the answer, over HTTP/1.1 and HTTP/2", async () => {
-  const limits = { ...shortLimits, bodyWithinMs: 3000 };
+  const limits = { ...shortLimits, headWithinMs: 3000, bodyWithinMs: 3000 };
   const answersOf = async (more: Partial<EdgeConfig>, ask: (http: string) => Promise<string>) => {
     using state = folder();
     await using it = await startServed(
