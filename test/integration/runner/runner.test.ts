@@ -18,8 +18,8 @@ test("every test file is in one tier, and the full tier runs each once", () => {
   assert.deepEqual(planned.sort(), all);
   const firstTwo = [...select(root, null, []).files, ...select(root, "integration", []).files];
   const others = remainder(root).filter((file) => !firstTwo.includes(file));
-  const inNoShard = "test/full/kubernetes/kubelet.test.ts";
-  assert.deepEqual([...firstTwo, ...others, inNoShard].sort(), all);
+  const inNoShard = ["test/full/kubernetes/kubelet.test.ts", "test/full/lifecycle/lifecycle.test.ts"];
+  assert.deepEqual([...firstTwo, ...others, ...inNoShard].sort(), all);
   assert.deepEqual(select(root, null, ["runner/runner."]).files.map(tierOf), ["integration"]);
 });
 
