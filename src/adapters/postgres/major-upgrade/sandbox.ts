@@ -5,6 +5,7 @@
 import { closeSync, existsSync, fstatSync, openSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
+import { execve } from "../../../host/become.ts";
 import type { OsUser } from "../server/os-user.ts";
 
 export interface Sandbox {
@@ -62,7 +63,7 @@ function loadCalls() {
 
 /** 0: the kernel lacks Landlock, a system call filter forbids it, or `koffi` is not installed. */
 function landlockVersion(): number {
-  if (process.platform !== "linux" || !process.execve) return 0;
+  if (process.platform !== "linux" || !execve) return 0;
   try {
     return loadCalls().create(calls.createRuleset, null, 0, askVersion);
   } catch {
