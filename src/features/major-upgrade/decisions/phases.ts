@@ -77,7 +77,7 @@ export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
       const { step, status } = record.members[member.name] ?? {};
       return (step === "clean" && status !== "running") || isSilent(facts, member);
     });
-    if (!isClean) return undefined;
+    if (!isClean || awaitsStandbys(facts)) return undefined;
     const left = dataStore.members.find(
       ({ name }) => action === "drop-old" && !hasSucceeded(record, name, "clean"),
     );
@@ -113,6 +113,13 @@ export function nextRecord(facts: RunFacts): UpgradeRecord | undefined {
   const unhealthy = unhealthyReason(facts);
   if (unhealthy === "") return { ...record, phase: "pausing" };
   return seen.seenAt + restartWithinMs < now ? withFailure(record, unhealthy) : undefined;
+}
+
+/** After a pause, a run is done when the standbys stream again, which the next run requires. A lost host is not waited for. */
+function awaitsStandbys(facts: RunFacts): boolean {
+  const { record, seenAt } = facts.seen;
+  if (!record.resumed || seenAt + restartWithinMs < facts.now) return false;
+  return unhealthyReason(facts) !== "" && !facts.dataStore.members.some((member) => isSilent(facts, member));
 }
 
 function failureOf(facts: RunFacts, lease: LeaseRecord): string {
