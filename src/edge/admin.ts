@@ -20,16 +20,16 @@ import { listen, stopServer } from "./listen.ts";
 import type { OwnCertificate } from "./own-certificate.ts";
 import type { Relay } from "./relay.ts";
 import type { GateControl } from "./sql/gate/gate-control.ts";
-import type { HolderOutcome, TableHolder } from "./table/table-holder.ts";
-import { textOf } from "./table/table-reading.ts";
+import { openEnum } from "./table/open-enum.ts";
+import type { ApplyOutcome, TableHolder } from "./table/table-holder.ts";
+import { textOf } from "./table/table-loader.ts";
 import type { Trust } from "./table/trust.ts";
-import { word } from "./table/word.ts";
 import type { TimedFault } from "./upstreams/service-plan.ts";
 
 /** Ample: 1,000 services with three targets each take 0.7 MB. */
 const bodyMaxBytes = 8 * 1024 * 1024;
 
-export interface AdminWorld {
+export interface AdminContext {
   readonly holder: TableHolder;
   readonly gates: ReadonlyMap<string, GateControl>;
   readonly trust: Trust;
@@ -41,16 +41,16 @@ export interface AdminWorld {
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
-  knowRoles(store: string, terms: MoveTerms): void;
+  setRoles(store: string, terms: MoveTerms): void;
   inject(fault: TimedFault): void;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
   countOrder(member: string, outcome: "obeyed" | "refused"): void;
   /** Why the edge is not ready; empty if it is ready. */
-  whyNotReady(): string;
+  notReadyReason(): string;
 }
 
-interface Answer {
+interface AdminResponse {
   readonly status: number;
   readonly body: unknown;
 }
@@ -66,7 +66,7 @@ const gateOrder = z.object({
   epoch: z.number().int().nonnegative(),
   // A mode of a newer version becomes `hold`: sessions stay open, and nothing passes until the next order that this version
   // knows.
-  mode: word(["open", "login", "hold", "closed"], "hold"),
+  mode: openEnum(["open", "login", "hold", "closed"], "hold"),
   holdAt: instant,
   cutAt: instant,
   lostRegions: z.array(z.string()).default([]),
@@ -85,7 +85,7 @@ const signedTrust = z.object({ trust: z.string(), keyId: z.string(), signature: 
 
 const drainRequest = z.object({ member: z.string(), waitMs: z.number().min(0).max(60_000) });
 
-const nextTold = z.object({
+const prepareRequest = z.object({
   member: z.string(),
   next: z.object({
     member: z.string(),
@@ -94,7 +94,7 @@ const nextTold = z.object({
   }),
 });
 
-const rolesTold = z.object({
+const rolesRequest = z.object({
   dataStore: z.string(),
   storedKeys: z.record(z.string(), z.string()),
   serverKeys: z.record(z.string(), z.string()).default({}),
@@ -110,24 +110,24 @@ const faultOrder = z.object({
 });
 
 export class AdminServer {
-  readonly #world: AdminWorld;
+  readonly #context: AdminContext;
   readonly #server: Server;
   readonly #probes = new Set<Socket>();
 
-  constructor(world: AdminWorld) {
-    this.#world = world;
+  constructor(context: AdminContext) {
+    this.#context = context;
     this.#server = createServer({ requestTimeout: 30_000, keepAliveTimeout: 65_000 }, (request, response) => {
       void this.#serve(request, response);
     });
-    this.#server.on("connect", (request, socket: Socket, first) => {
+    this.#server.on("connect", (request, socket: Socket, earlyBytes) => {
       const isProbe = request.url === probeAuthority && this.#isPeer(request);
-      if (!isProbe) return world.relay.tunnel(request, socket, first, this.#hasLinkKey(request));
+      if (!isProbe) return context.relay.tunnel(request, socket, earlyBytes, this.#hasLinkKey(request));
       this.#probes.add(socket.on("close", () => this.#probes.delete(socket)));
       socket.setNoDelay(true).on("error", () => socket.destroy());
       socket.write("HTTP/1.1 200 OK\r\n\r\n");
-      respondToProbes(socket, () => world.reaches());
+      respondToProbes(socket, () => context.reaches());
     });
-    serveBoth(this.#server, world.certificate.live);
+    serveBoth(this.#server, context.certificate.live);
   }
 
   listen(address: Address): Promise<Address> {
@@ -141,11 +141,11 @@ export class AdminServer {
 
   /** RELAY-3 */
   #isPeer(request: IncomingMessage): boolean {
-    return this.#world.relay.whyRefused(request.socket) === "" || this.#hasLinkKey(request);
+    return this.#context.relay.refusalReason(request.socket) === "" || this.#hasLinkKey(request);
   }
 
   #hasLinkKey({ headers }: IncomingMessage): boolean {
-    const { certificate, trust } = this.#world;
+    const { certificate, trust } = this.#context;
     return !certificate.live.isRequired && trust.isLinkKey(String(headers["x-holdfast-link-key"]));
   }
 
@@ -153,66 +153,66 @@ export class AdminServer {
     // Node omits the body of a response to HEAD.
     const route = `${request.method === "HEAD" ? "GET" : request.method} ${request.url}`;
     if (route === "GET /metrics") {
-      const text = await this.#world.metrics();
+      const text = await this.#context.metrics();
       if (response.destroyed) return;
       response.writeHead(200, { "content-type": "text/plain; version=0.0.4; charset=utf-8" });
       response.end(text);
       return;
     }
-    let answer: Answer;
+    let result: AdminResponse;
     try {
-      answer = await this.#answer(route, request);
+      result = await this.#route(route, request);
     } catch (error) {
-      answer = { status: 400, body: { error: (error as Error).message } };
+      result = { status: 400, body: { error: (error as Error).message } };
     }
     if (response.destroyed) return;
-    const text = JSON.stringify(answer.body);
-    response.writeHead(answer.status, { "content-type": "application/json", "cache-control": "no-store" });
+    const text = JSON.stringify(result.body);
+    response.writeHead(result.status, { "content-type": "application/json", "cache-control": "no-store" });
     response.end(text);
   }
 
-  async #answer(route: string, request: IncomingMessage): Promise<Answer> {
+  async #route(route: string, request: IncomingMessage): Promise<AdminResponse> {
     if (route === "GET /livez") return { status: 200, body: { live: true } };
     if (route === "GET /readyz") {
-      const because = this.#world.whyNotReady();
+      const because = this.#context.notReadyReason();
       const ready = because === "";
       return { status: ready ? 200 : 503, body: { ready, because } };
     }
     // The relay accepts certificates instead of the token.
-    if (route.startsWith("GET /v1/instances/")) return this.#world.relay.list(request);
+    if (route.startsWith("GET /v1/instances/")) return this.#context.relay.list(request);
     if (route === "GET /v1/serving" && this.#isPeer(request))
-      return { status: 200, body: { services: await this.#world.serving() } };
-    if (!this.#world.trust.isToken(request.headers.authorization))
+      return { status: 200, body: { services: await this.#context.serving() } };
+    if (!this.#context.trust.isToken(request.headers.authorization))
       return { status: 401, body: { error: "the admin token is missing or wrong" } };
-    const because = this.#world.certificate.whyRefused(request);
+    const because = this.#context.certificate.refusalReason(request);
     if (because !== "") return { status: 403, body: { error: because } };
     switch (route) {
       case "GET /v1/table":
-        return { status: 200, body: asItCame(this.#world.holder) };
+        return { status: 200, body: rawTable(this.#context.holder) };
       case "POST /v1/table":
-        return holderAnswer(await this.#world.holder.apply(await readBytes(request)));
+        return tableResponse(await this.#context.holder.apply(await readBytes(request)));
       case "GET /v1/state":
-        return { status: 200, body: await this.#world.state() };
+        return { status: 200, body: await this.#context.state() };
       case "GET /v1/traffic":
-        return { status: 200, body: await this.#world.traffic() };
+        return { status: 200, body: await this.#context.traffic() };
       case "GET /v1/sessions":
         return {
           status: 200,
           body: Object.fromEntries(
             await Promise.all(
-              [...this.#world.gates].map(async ([member, gate]) => [member, await gate.sessions()]),
+              [...this.#context.gates].map(async ([member, gate]) => [member, await gate.sessions()]),
             ),
           ),
         };
       case "PUT /v1/trust": {
-        const because = await this.#world.trust.take(await readJson(request, signedTrust));
-        return { status: because === "" ? 200 : 409, body: { number: this.#world.trust.number, because } };
+        const because = await this.#context.trust.applyUpdate(await readJson(request, signedTrust));
+        return { status: because === "" ? 200 : 409, body: { number: this.#context.trust.number, because } };
       }
       case "GET /v1/certificate":
-        return { status: 200, body: this.#world.certificate.view };
+        return { status: 200, body: this.#context.certificate.view };
       case "PUT /v1/certificate": {
-        const { certificate, trust } = this.#world;
-        const because = await certificate.take(await readJson(request, signedTrust), trust.keys);
+        const { certificate, trust } = this.#context;
+        const because = await certificate.applyUpdate(await readJson(request, signedTrust), trust.keys);
         return { status: because === "" ? 200 : 409, body: { because } };
       }
       case "POST /v1/gate":
@@ -222,25 +222,25 @@ export class AdminServer {
         return { status: 200, body: await Promise.all(orders.map((order) => this.#order(order))) };
       }
       case "POST /v1/gate/readers":
-        return this.#atGate(await readJson(request, readersOrder), async (gate, order) =>
-          obeyed(await gate.orderReaders(order)),
+        return this.#withGate(await readJson(request, readersOrder), async (gate, order) =>
+          orderResult(await gate.orderReaders(order)),
         );
       case "POST /v1/gate/drain":
-        return this.#atGate(await readJson(request, drainRequest), async (gate, { waitMs }) => ({
+        return this.#withGate(await readJson(request, drainRequest), async (gate, { waitMs }) => ({
           open: await gate.drain(waitMs),
         }));
       case "POST /v1/gate/prepare":
-        return this.#atGate(await readJson(request, nextTold), async (gate, { next }) => ({
+        return this.#withGate(await readJson(request, prepareRequest), async (gate, { next }) => ({
           told: await gate.prepareMoves(next),
         }));
       case "PUT /v1/fault": {
         const { forMs, ...fault } = await readJson(request, faultOrder);
-        this.#world.inject({ ...fault, until: monotonicNow() + forMs });
+        this.#context.inject({ ...fault, until: monotonicNow() + forMs });
         return { status: 200, body: { forMs } };
       }
       case "POST /v1/roles": {
-        const { dataStore, ...terms } = await readJson(request, rolesTold);
-        this.#world.knowRoles(dataStore, terms);
+        const { dataStore, ...terms } = await readJson(request, rolesRequest);
+        this.#context.setRoles(dataStore, terms);
         return { status: 200, body: { roles: Object.keys(terms.storedKeys).length } };
       }
       default:
@@ -248,48 +248,48 @@ export class AdminServer {
     }
   }
 
-  #order(order: z.infer<typeof gateOrder>): Promise<Answer> {
-    return this.#atGate(order, async (gate) => {
+  #order(order: z.infer<typeof gateOrder>): Promise<AdminResponse> {
+    return this.#withGate(order, async (gate) => {
       const refusal = await gate.order(order, order.lostRegions);
-      this.#world.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
-      return obeyed(refusal);
+      this.#context.countOrder(order.member, refusal === "" ? "obeyed" : "refused");
+      return orderResult(refusal);
     });
   }
 
   /** Runs a validated order on the member's gate, and maps the result to an HTTP response. */
-  async #atGate<T extends { readonly member: string }>(
+  async #withGate<T extends { readonly member: string }>(
     order: T,
     act: (gate: GateControl, order: T) => object | Promise<object>,
-  ): Promise<Answer> {
-    const gate = this.#world.gates.get(order.member);
+  ): Promise<AdminResponse> {
+    const gate = this.#context.gates.get(order.member);
     if (!gate) return { status: 404, body: { error: `this edge has no gate for member ${order.member}` } };
     const body = await act(gate, order);
     return { status: "obeyed" in body && !body.obeyed ? 409 : 200, body };
   }
 
-  async #evacuate(route: string, request: IncomingMessage): Promise<Answer> {
+  async #evacuate(route: string, request: IncomingMessage): Promise<AdminResponse> {
     const match = /^(POST|PUT) \/v1\/evacuate\/([^/?]+)$/.exec(route);
     if (!match) return { status: 404, body: { error: `there is no route ${route}` } };
     const region = decodeURIComponent(match[2] as string);
-    if (match[1] === "POST") return holderAnswer(await this.#world.holder.evacuate(region));
-    return holderAnswer(await this.#world.holder.keepEvacuation(region, await readBytes(request)));
+    if (match[1] === "POST") return tableResponse(await this.#context.holder.evacuate(region));
+    return tableResponse(await this.#context.holder.storeEvacuation(region, await readBytes(request)));
   }
 }
 
 /** The signed table with all fields, also those that this version does not know, because the signature covers them. */
-function asItCame({ signed, bytes }: TableHolder): unknown {
+function rawTable({ signed, bytes }: TableHolder): unknown {
   return signed && JSON.parse(textOf(bytes));
 }
 
-const obeyed = (because: string) => ({ obeyed: because === "", because });
+const orderResult = (because: string) => ({ obeyed: because === "", because });
 
-function holderAnswer(outcome: HolderOutcome): Answer {
+function tableResponse(outcome: ApplyOutcome): AdminResponse {
   const status = { applied: 200, unchanged: 200, refused: 409, unknown: 504 }[outcome.kind];
   return { status, body: outcome };
 }
 
-async function readJson<T>(request: IncomingMessage, shape: z.ZodType<T>): Promise<T> {
-  return shape.parse(JSON.parse(textOf(await readBytes(request))));
+async function readJson<T>(request: IncomingMessage, schema: z.ZodType<T>): Promise<T> {
+  return schema.parse(JSON.parse(textOf(await readBytes(request))));
 }
 
 /** Reads the body into shared memory, so that another thread can read a big table without a copy. */

@@ -46,11 +46,16 @@ const certificates = {
   reloadEveryMs: z.number().min(100).default(10_000),
 };
 
-const hasCertificate = (one: { readonly certificates: readonly unknown[]; readonly acme?: unknown }) =>
-  one.certificates.length > 0 || one.acme !== undefined;
-const without = { path: ["certificates"], message: "there is neither a certificate nor an authority (acme)" };
+const hasCertificate = (listener: { readonly certificates: readonly unknown[]; readonly acme?: unknown }) =>
+  listener.certificates.length > 0 || listener.acme !== undefined;
+const missingCertificateIssue = {
+  path: ["certificates"],
+  message: "there is neither a certificate nor an authority (acme)",
+};
 
-const tls = z.strictObject({ listen: address, ...certificates }).refine(hasCertificate, without);
+const tls = z
+  .strictObject({ listen: address, ...certificates })
+  .refine(hasCertificate, missingCertificateIssue);
 
 /** TLS for SQL clients, on the addresses of `tcp` and `gates`. The default certificate is that of `processTls`. */
 const tcpTls = z.strictObject({

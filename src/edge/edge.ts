@@ -14,12 +14,12 @@ import { CertificateOrders } from "./acme/orders.ts";
 import { AdminServer } from "./admin.ts";
 import { type EdgeConfig, processesMax } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
-import { NameService } from "./dns/dns.ts";
+import { DnsServer } from "./dns/dns.ts";
 import { LinkMonitor } from "./links/link-monitor.ts";
 import { WithdrawalLoop } from "./links/withdrawal-loop.ts";
 import { LiveConfig } from "./live-config.ts";
 import { OwnCertificate } from "./own-certificate.ts";
-import type { Front, ServingAddresses } from "./processes/front.ts";
+import type { Frontend, ServingAddresses } from "./processes/frontend.ts";
 import { Serving, sqlTlsOf } from "./processes/serving.ts";
 import { Workers } from "./processes/workers.ts";
 import { Relay } from "./relay.ts";
@@ -31,7 +31,7 @@ import { Trust } from "./table/trust.ts";
 import { TcpRoutes } from "./tcp-routes/tcp-routes.ts";
 import { LogSink } from "./telemetry/log-sink.ts";
 import { Metrics } from "./telemetry/metrics.ts";
-import { announce, complain } from "./telemetry/own-log.ts";
+import { logError, logEvent } from "./telemetry/process-log.ts";
 
 export interface RunningEdge extends ServingAddresses {
   readonly admin: Address;
@@ -45,14 +45,14 @@ export interface RunningEdge extends ServingAddresses {
 }
 
 /** Time for the last lines of the access log, because the disk may be slow. */
-const logEndsWithinMs = 1000;
+const logFlushTimeoutMs = 1000;
 /** Frequent enough, because renewal tools replace a certificate days before it expires. */
-const lookAtCertificateEveryMs = 10_000;
-const metricsEndWithinMs = 500;
+const certificateCheckEveryMs = 10_000;
+const metricsFlushTimeoutMs = 500;
 
 /** Starts an edge. `file`: the configuration file to watch for changes; null keeps the initial configuration. */
-export async function startEdge(started: EdgeConfig, file: string | null = null): Promise<RunningEdge> {
-  const { adminToken, ...config } = started;
+export async function startEdge(initialConfig: EdgeConfig, file: string | null = null): Promise<RunningEdge> {
+  const { adminToken, ...config } = initialConfig;
   const metrics = new Metrics();
   const trust = await Trust.open(config.stateDir, { token: adminToken, keys: config.keys });
   const certificate = await OwnCertificate.open(config.stateDir, config.processTls ?? null);
@@ -62,7 +62,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     config.processes === "auto" ? Math.min(processesMax, availableParallelism()) : config.processes;
   // Each of several processes loads its own certificates.
   const sqlTls = processes === 1 ? sqlTlsOf(config, metrics) : null;
-  const front: Front =
+  const front: Frontend =
     processes === 1
       ? new Serving({
           config,
@@ -73,8 +73,8 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
           localGates: (at) => localGateAt(gates.byMember, at),
         })
       : new Workers({ config, processes, metrics, lines, trust: certificate.live });
-  const names = config.dns
-    ? new NameService({ edge: config.name, config: config.dns, token: adminToken }, metrics)
+  const dnsServer = config.dns
+    ? new DnsServer({ edge: config.name, config: config.dns, token: adminToken }, metrics)
     : null;
   const relayFile = join(config.stateDir, "relayed-instances.json");
   const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
@@ -85,7 +85,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
   });
   client.linkKey = trust.linkKey;
   trust.onKeys = (keys) => {
-    holder.believe(keys);
+    holder.setKeys(keys);
     client.linkKey = trust.linkKey;
     front.updatePaths(monitor.view, trust.linkKey);
   };
@@ -94,24 +94,24 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     client,
     checkServices: () => front.checkServices(),
     onChange: ({ services, isRefusing }) => {
-      names?.withdraw(config.region, services);
+      dnsServer?.withdraw(config.region, services);
       front.refuseClients(isRefusing);
     },
   });
   metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reaches).length);
   metrics.gauge("holdfast_edge_second_paths", {}, () => Object.keys(monitor.view.detours).length);
   metrics.gauge("holdfast_edge_withdrawn_services", {}, () => withdrawal.current.services.length);
-  const tellGate = (gate: GateControl, { stores }: RoutingTable): void => {
+  const applyTableToGate = (gate: GateControl, { stores }: RoutingTable): void => {
     const store = gate.config.dataStore === null ? undefined : stores[gate.config.dataStore];
     if (store) gate.follow(store.epoch, store.changing);
   };
-  const gates = new MemberGates(config.gates, (one) => {
+  const gates = new MemberGates(config.gates, (gateConfig) => {
     const gate =
       front instanceof Workers
-        ? front.shareGate(one)
-        : new MemberGate(one, metrics, sqlTls, certificate.live);
-    const { member, dataStore } = one;
-    if (holder.table) tellGate(gate, holder.table);
+        ? front.shareGate(gateConfig)
+        : new MemberGate(gateConfig, metrics, sqlTls, certificate.live);
+    const { member, dataStore } = gateConfig;
+    if (holder.table) applyTableToGate(gate, holder.table);
     if (dataStore !== null)
       gate.onLogin = (epoch) => {
         const at = gate.listensAt;
@@ -128,7 +128,7 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
 
   const epochs = new Map<string, number>();
   /** Logs each change of primary, with the same ids as the agents' logs and spans. */
-  const tellWriters = ({ stores }: RoutingTable): void => {
+  const logPrimaryChanges = ({ stores }: RoutingTable): void => {
     const topology = config.processTls?.topology;
     for (const [dataStore, { epoch, writer }] of Object.entries(stores)) {
       const before = epochs.get(dataStore) ?? epoch;
@@ -136,38 +136,38 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       if (epoch <= before) continue;
       // The ids derive from the topology's name, and the table has only its digest.
       const ids = topology === undefined ? {} : failoverFields(topology, dataStore, epoch, config.region);
-      announce({ event: "writer-changed", dataStore, epoch, writer: writer?.member ?? null, ...ids });
+      logEvent({ event: "writer-changed", dataStore, epoch, writer: writer?.member ?? null, ...ids });
     }
   };
-  const follow = (): void => {
+  const applyTable = (): void => {
     const { table, bytes } = holder;
     if (!table) return;
-    tellWriters(table);
+    logPrimaryChanges(table);
     // Sessions to the old primary close before any request reaches the new one (SAFE-4).
-    for (const gate of gates.byMember.values()) tellGate(gate, table);
+    for (const gate of gates.byMember.values()) applyTableToGate(gate, table);
     routes.follow(table);
     front.follow(table, bytes);
     relay.follow(table);
     monitor.follow(table);
-    names?.follow(table);
+    dnsServer?.follow(table);
   };
-  holder.onApplied(follow);
-  holder.whatLags = async () => front.whatLags();
-  follow();
+  holder.onApplied(applyTable);
+  holder.describeLag = async () => front.describeLag();
+  applyTable();
   metrics.gauge("holdfast_edge_build_info", { version: speaks.version }, () => 1);
   metrics.gauge("holdfast_edge_table_generation", {}, () => front.served?.generation ?? 0);
   metrics.gauge("holdfast_edge_table_epoch", {}, () => front.served?.epoch ?? 0);
 
-  const live =
+  const liveConfig =
     file === null
       ? null
-      : new LiveConfig(file, started, async ({ tcp, tcpReads, tcpRoutes, gates: wanted }) => {
-          const troubles = [
+      : new LiveConfig(file, initialConfig, async ({ tcp, tcpReads, tcpRoutes, gates: wanted }) => {
+          const problems = [
             await front.changeSql({ tcp, tcpReads }),
             ...(await gates.change(wanted)),
             ...(await routes.change(tcpRoutes)),
           ];
-          return troubles.filter((trouble) => trouble !== "").join("; ");
+          return problems.filter((problem) => problem !== "").join("; ");
         });
 
   const state = async (): Promise<unknown> => {
@@ -200,11 +200,11 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       ...(monitor.sites.length > 0 && {
         paths: { ...monitor.view, reaches: monitor.reaches, withdrawn: withdrawal.current.services },
       }),
-      ...(live && { configuration: live.view }),
-      ...(names && { dns: names.zones }),
+      ...(liveConfig && { configuration: liveConfig.view }),
+      ...(dnsServer && { dns: dnsServer.zones }),
     };
   };
-  const whyNotReady = (): string => {
+  const notReadyReason = (): string => {
     if (holder.table === null) return "no routing table yet";
     return front.serving.length === 0 ? "none of the edge's processes serves requests" : "";
   };
@@ -219,21 +219,21 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
       (await front.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),
     state,
     traffic: async () => ({ services: await front.traffic() }),
-    knowRoles: (store, terms) => front.knowRoles(store, terms),
+    setRoles: (store, terms) => front.setRoles(store, terms),
     inject: (fault) => front.inject(fault),
     metrics: async () => front.metrics(),
     countOrder: (member, outcome) => metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
-    whyNotReady,
+    notReadyReason,
   });
 
-  const showCertificates = () => Promise.all([front.reload(), sqlTls?.reload()]);
-  const orders = new CertificateOrders(config, metrics, showCertificates);
+  const reloadCertificates = () => Promise.all([front.reload(), sqlTls?.reload()]);
+  const orders = new CertificateOrders(config, metrics, reloadCertificates);
   const reload = async (): Promise<void> => {
-    names?.reload();
+    dnsServer?.reload();
     orders.retry();
-    await Promise.all([showCertificates(), lines?.reopen(), certificate.look(), live?.look()]);
+    await Promise.all([reloadCertificates(), lines?.reopen(), certificate.reload(), liveConfig?.reload()]);
   };
-  const looking = setInterval(() => void certificate.look(), lookAtCertificateEveryMs).unref();
+  const certificateTimer = setInterval(() => void certificate.reload(), certificateCheckEveryMs).unref();
 
   const exporter = config.metrics
     ? new MetricsExporter({
@@ -245,20 +245,20 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     : null;
 
   const close = async (): Promise<void> => {
-    clearInterval(looking);
+    clearInterval(certificateTimer);
     monitor.close();
     withdrawal.close();
-    live?.close();
+    liveConfig?.close();
     await orders.close();
-    await exporter?.close(metricsEndWithinMs);
+    await exporter?.close(metricsFlushTimeoutMs);
     routes.close();
     await front.close();
     sqlTls?.close();
-    await lines?.end(logEndsWithinMs);
+    await lines?.end(logFlushTimeoutMs);
     await gates.close();
     await relay.close();
     await admin.close(500);
-    await names?.close();
+    await dnsServer?.close();
     await holder.close();
   };
 
@@ -266,13 +266,13 @@ export async function startEdge(started: EdgeConfig, file: string | null = null)
     const addresses = {
       admin: await admin.listen(config.admin),
       ...(await front.listen()),
-      ...(names && { dns: await names.listen() }),
+      ...(dnsServer && { dns: await dnsServer.listen() }),
       gates: await gates.listen(),
     };
     // A route whose port is in use must not keep the region's gates from starting. With a configuration file, the edge
     // retries every second.
-    for (const trouble of await routes.change(config.tcpRoutes)) complain(trouble);
-    live?.start();
+    for (const problem of await routes.change(config.tcpRoutes)) logError(problem);
+    liveConfig?.start();
     void orders.start();
     return { ...addresses, reload, close };
   } catch (error) {

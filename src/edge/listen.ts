@@ -33,9 +33,9 @@ export function listen(server: Server, address: Address, what: string): Promise<
 export function stopServer(server: HttpServer, graceMs: number): Promise<void> {
   return new Promise((resolve) => {
     if (!server.listening) return resolve();
-    const hardEnd = setTimeout(() => server.closeAllConnections(), graceMs);
+    const forceCloseTimer = setTimeout(() => server.closeAllConnections(), graceMs);
     server.close(() => {
-      clearTimeout(hardEnd);
+      clearTimeout(forceCloseTimer);
       resolve();
     });
     server.closeIdleConnections();

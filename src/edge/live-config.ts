@@ -4,13 +4,13 @@
  */
 import { stat } from "node:fs/promises";
 import { type EdgeConfig, readConfig } from "./config.ts";
-import { announce } from "./telemetry/own-log.ts";
+import { logEvent } from "./telemetry/process-log.ts";
 
 /** Fields that are applied without a restart. */
 const liveFields = ["tcp", "tcpReads", "tcpRoutes", "gates"] as const satisfies readonly (keyof EdgeConfig)[];
 export type LiveFields = Pick<EdgeConfig, (typeof liveFields)[number]>;
 
-const lookEveryMs = 1000;
+const checkEveryMs = 1000;
 
 export interface ConfigView {
   /** Why the file, or a part of it, is not in effect; empty if everything except `needsRestart` is. */
@@ -21,34 +21,34 @@ export interface ConfigView {
 
 export class LiveConfig {
   readonly #file: string;
-  readonly #started: EdgeConfig;
-  readonly #take: (next: LiveFields) => Promise<string>;
+  readonly #initial: EdgeConfig;
+  readonly #apply: (next: LiveFields) => Promise<string>;
   #timer: NodeJS.Timeout | null = null;
-  #looking: Promise<void> | null = null;
+  #reloading: Promise<void> | null = null;
   /** The file's fingerprint when it was last read. */
-  #mark = "";
+  #fingerprint = "";
   #live: LiveFields;
   /** Whether a part of `#live` could not be applied and must be retried. */
-  #isUnfinished = false;
+  #needsApply = false;
   view: ConfigView = { problem: "", needsRestart: [] };
 
-  /** `started`: the configuration at startup. `take` applies changes, and resolves with an error message, or "" on success. */
-  constructor(file: string, started: EdgeConfig, take: (next: LiveFields) => Promise<string>) {
+  /** `initial`: the configuration at startup. `apply` applies changes, and resolves with an error message, or "" on success. */
+  constructor(file: string, initial: EdgeConfig, apply: (next: LiveFields) => Promise<string>) {
     this.#file = file;
-    this.#started = started;
-    this.#live = started;
-    this.#take = take;
+    this.#initial = initial;
+    this.#live = initial;
+    this.#apply = apply;
   }
 
   start(): void {
-    this.#timer = setInterval(() => void this.look(), lookEveryMs).unref();
+    this.#timer = setInterval(() => void this.reload(), checkEveryMs).unref();
   }
 
-  look(): Promise<void> {
-    this.#looking ??= this.#look().finally(() => {
-      this.#looking = null;
+  reload(): Promise<void> {
+    this.#reloading ??= this.#reloadIfChanged().finally(() => {
+      this.#reloading = null;
     });
-    return this.#looking;
+    return this.#reloading;
   }
 
   close(): void {
@@ -56,17 +56,17 @@ export class LiveConfig {
     this.#timer = null;
   }
 
-  async #look(): Promise<void> {
+  async #reloadIfChanged(): Promise<void> {
     // The synchronous read follows only after this asynchronous stat, so that a hung disk blocks no request.
-    const mark = await markOf(this.#file);
+    const fingerprint = await fingerprintOf(this.#file);
     if (this.#timer === null) return;
-    const isNew = mark !== "" && mark !== this.#mark;
-    this.#mark = mark;
+    const isNew = fingerprint !== "" && fingerprint !== this.#fingerprint;
+    this.#fingerprint = fingerprint;
     if (isNew) this.#read();
-    if (!this.#isUnfinished) return;
-    const problem = await this.#take(this.#live).catch((error: Error) => error.message);
-    this.#isUnfinished = problem !== "";
-    this.#tell({ ...this.view, problem });
+    if (!this.#needsApply) return;
+    const problem = await this.#apply(this.#live).catch((error: Error) => error.message);
+    this.#needsApply = problem !== "";
+    this.#setView({ ...this.view, problem });
   }
 
   #read(): void {
@@ -75,32 +75,35 @@ export class LiveConfig {
       next = readConfig(this.#file);
     } catch (error) {
       // The cause may be in another file, such as the token file, so the next poll reads the configuration again.
-      this.#mark = "";
-      this.#isUnfinished = false;
-      return this.#tell({ ...this.view, problem: `${(error as Error).message}; the edge goes on as it is` });
+      this.#fingerprint = "";
+      this.#needsApply = false;
+      return this.#setView({
+        ...this.view,
+        problem: `${(error as Error).message}; the edge goes on as it is`,
+      });
     }
-    const fields = Object.keys({ ...this.#started, ...next }) as (keyof EdgeConfig)[];
+    const fields = Object.keys({ ...this.#initial, ...next }) as (keyof EdgeConfig)[];
     const isLive = (field: string) => (liveFields as readonly string[]).includes(field);
     const changed = liveFields.filter((field) => differs(this.#live, next, field));
-    if (changed.length > 0) announce({ event: "configuration-changed", fields: changed });
+    if (changed.length > 0) logEvent({ event: "configuration-changed", fields: changed });
     this.#live = next;
-    this.#isUnfinished = true;
-    const needsRestart = fields.filter((field) => !isLive(field) && differs(this.#started, next, field));
-    this.#tell({ ...this.view, needsRestart });
+    this.#needsApply = true;
+    const needsRestart = fields.filter((field) => !isLive(field) && differs(this.#initial, next, field));
+    this.#setView({ ...this.view, needsRestart });
   }
 
-  #tell(view: ConfigView): void {
+  #setView(view: ConfigView): void {
     const before = this.view;
     this.view = view;
     if (view.problem !== "" && view.problem !== before.problem)
-      announce({ event: "configuration-refused", because: view.problem });
+      logEvent({ event: "configuration-refused", because: view.problem });
     if (view.needsRestart.length > 0 && differs(before, view, "needsRestart"))
-      announce({ event: "restart-needed", file: this.#file, fields: view.needsRestart });
+      logEvent({ event: "restart-needed", file: this.#file, fields: view.needsRestart });
   }
 }
 
 /** A fingerprint that changes with the file; empty if stat fails. */
-async function markOf(file: string): Promise<string> {
+async function fingerprintOf(file: string): Promise<string> {
   try {
     const { ino, size, mtimeMs } = await stat(file);
     return `${ino} ${size} ${mtimeMs}`;

@@ -9,12 +9,12 @@ import { readConfig } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
 import { type RunningEdge, startEdge } from "./edge.ts";
 import { ListenError } from "./listen.ts";
-import { tooFewFiles } from "./open-files.ts";
-import { setUpCollector } from "./processes/gc-flags.ts";
-import { announce, complain, exitAfterLog, setUpLog } from "./telemetry/own-log.ts";
+import { openFilesWarning } from "./open-files.ts";
+import { setGcFlags } from "./processes/gc-flags.ts";
+import { exitAfterLog, logError, logEvent, setUpLog } from "./telemetry/process-log.ts";
 
 /** Nice value: ahead of a local PostgreSQL, whose sessions would each delay the edge, but behind agents and fencers. */
-const besideMember = -5;
+const niceWithLocalMember = -5;
 
 async function start(): Promise<RunningEdge> {
   const { values } = parseArgs({ options: { config: { type: "string" } } });
@@ -23,39 +23,39 @@ async function start(): Promise<RunningEdge> {
   setUpLog(config.region, config.log ?? "text");
   connectLocally();
   keepNames(join(config.stateDir, namesFile), config.names);
-  if (config.gates.length > 0) comeFirst(besideMember);
-  const few = tooFewFiles(config.connectionsMax);
-  if (few !== "") complain(few);
+  if (config.gates.length > 0) comeFirst(niceWithLocalMember);
+  const warning = openFilesWarning(config.connectionsMax);
+  if (warning !== "") logError(warning);
   return startEdge(config, values.config);
 }
 
-setUpCollector();
+setGcFlags();
 try {
   const edge = await start();
   const { http, https, admin, tcp, tcpReads, gates, dns } = edge;
-  let ending = false;
-  const end = (): void => {
-    if (ending) return;
-    ending = true;
+  let isStopping = false;
+  const stop = (): void => {
+    if (isStopping) return;
+    isStopping = true;
     edge.close().then(
       () => exitAfterLog(0),
       (error: unknown) => {
-        complain(`the edge did not stop in order: ${String(error)}`);
+        logError(`the edge did not stop in order: ${String(error)}`);
         return exitAfterLog(1);
       },
     );
   };
-  process.on("SIGTERM", end).on("SIGINT", end);
+  process.on("SIGTERM", stop).on("SIGINT", stop);
   // The process that started the edge may die and close the pipe; the edge continues (TABLE-4), and Node still warns there.
   process.stderr.on("error", () => undefined);
   process.on("SIGHUP", () => void edge.reload());
   // Printed last, because the reader may send a signal at once.
-  announce({
+  logEvent({
     ...{ event: "edge-started", version, pid: process.pid },
     ...{ http, https, admin, tcp, tcpReads, gates, dns },
   });
 } catch (error) {
   if (!(error instanceof ConfigError || error instanceof ListenError)) throw error;
-  complain(`${error.code}: ${error.message}`);
+  logError(`${error.code}: ${error.message}`);
   await exitAfterLog(1);
 }

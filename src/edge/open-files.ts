@@ -2,16 +2,16 @@
 import { readFileSync } from "node:fs";
 
 /** File descriptors per client: its own connection, and the one to its service. */
-const perClient = 2;
+const filesPerClient = 2;
 
 /** Returns a warning, or "" if the limit is sufficient or unknown. `limits`: the content of /proc/self/limits. */
-export function tooFewFiles(connectionsMax: number, limits = limitsHere()): string {
+export function openFilesWarning(connectionsMax: number, limits = readProcessLimits()): string {
   const files = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
-  if (perClient * connectionsMax <= files) return "";
-  return `the edge may have ${files} files open, which is enough for some ${Math.floor(files / perClient)} clients, and not for ${connectionsMax} (connectionsMax): beyond that the system refuses connections without a line in any log; raise the limit (LimitNOFILE in a unit, "ulimit -Hn" in a shell)`;
+  if (filesPerClient * connectionsMax <= files) return "";
+  return `the edge may have ${files} files open, which is enough for some ${Math.floor(files / filesPerClient)} clients, and not for ${connectionsMax} (connectionsMax): beyond that the system refuses connections without a line in any log; raise the limit (LimitNOFILE in a unit, "ulimit -Hn" in a shell)`;
 }
 
-function limitsHere(): string {
+function readProcessLimits(): string {
   try {
     return readFileSync("/proc/self/limits", "utf8");
   } catch {

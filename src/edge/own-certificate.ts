@@ -22,17 +22,17 @@ import { whyNot } from "../host/trust/peer.ts";
 import { isRevoked, revocationsIn } from "../host/trust/revocations.ts";
 import { askerOf, isLatePlainText } from "../host/trust/serve-both.ts";
 import { ownPairFile } from "./clients/certificates.ts";
-import { readIfThere, writeWhole } from "./table/kept-tables.ts";
 import { type PublicKeys, sha256, verifyText } from "./table/signature.ts";
-import { textOf } from "./table/table-reading.ts";
-import { announce } from "./telemetry/own-log.ts";
+import { textOf } from "./table/table-loader.ts";
+import { readIfExists, writeAtomically } from "./table/table-store.ts";
+import { logEvent } from "./telemetry/process-log.ts";
 
 const file = "certificate.json";
 
 /** The leaf with its key, the CA certificates and the revocation lists, in PEM. */
-const shown = z.object({ leaf: z.string(), authorities: z.string(), revoked: z.string() });
-const kept = shown.extend({ number: z.number().default(0), isRequired: z.boolean() });
-const notice = z.object({
+const pemSchema = z.object({ leaf: z.string(), authorities: z.string(), revoked: z.string() });
+const storedSchema = pemSchema.extend({ number: z.number().default(0), isRequired: z.boolean() });
+const updateSchema = z.object({
   /** The number of the last change of the shared secrets that the agent knows. */
   number: z.int().nonnegative(),
   certificate: z.string(),
@@ -47,44 +47,44 @@ export const certificateConfig = z.strictObject({
   /** Regions whose agents may control this edge. */
   agents: z.array(z.string()),
   /** The initial certificate. If absent, the edge's agent delivers one. */
-  first: shown.optional(),
+  first: pemSchema.optional(),
   /** Paths of the three PEM files, if operators or their tools renew them. If absent, the agent renews the certificate. */
-  files: shown.optional(),
+  files: pemSchema.optional(),
 });
 type CertificateConfig = z.infer<typeof certificateConfig>;
 
 export class OwnCertificate {
   readonly live = new LiveTrust(null);
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #config: CertificateConfig | null;
   #key = "";
   #number = 0;
-  #offered = "";
+  #exportedPair = "";
   /** The update that is not on disk yet, or null. */
-  #unsaved: z.infer<typeof kept> | null = null;
+  #unsaved: z.infer<typeof storedSchema> | null = null;
   /** Serializes writes, so that an older update never overwrites a newer one. */
   #saving: Promise<void> = Promise.resolve();
-  #diskTrouble = "";
+  #saveError = "";
   /** The last contents read from `files`, and why they were rejected. */
-  #read = "";
-  #trouble = "";
+  #lastRead = "";
+  #loadError = "";
 
-  private constructor(folder: string, config: CertificateConfig | null) {
-    this.#folder = folder;
+  private constructor(directory: string, config: CertificateConfig | null) {
+    this.#directory = directory;
     this.#config = config;
   }
 
-  static async open(folder: string, config: CertificateConfig | null): Promise<OwnCertificate> {
-    const own = new OwnCertificate(folder, config);
+  static async open(directory: string, config: CertificateConfig | null): Promise<OwnCertificate> {
+    const own = new OwnCertificate(directory, config);
     if (config === null) return own;
-    const bytes = await readIfThere(join(folder, file));
-    const found = bytes && kept.safeParse(jsonIfAny(textOf(bytes))).data;
+    const bytes = await readIfExists(join(directory, file));
+    const stored = bytes && storedSchema.safeParse(jsonIfAny(textOf(bytes))).data;
     // The configured certificate is newer than the stored one if the edge was down for a long time.
-    const isKeptBest = found && (!config.first || endOf(config.first) <= endOf(found));
-    const texts = isKeptBest ? found : config.first;
-    if (texts) own.#use(texts, found?.isRequired ?? false);
-    if (isKeptBest) own.#number = found.number;
-    await own.look();
+    const prefersStored = stored && (!config.first || expiryOf(config.first) <= expiryOf(stored));
+    const texts = prefersStored ? stored : config.first;
+    if (texts) own.#use(texts, stored?.isRequired ?? false);
+    if (prefersStored) own.#number = stored.number;
+    await own.reload();
     return own;
   }
 
@@ -106,12 +106,12 @@ export class OwnCertificate {
    * Loads changes to `files`, and retries a failed save. Never rejects: the current certificate stays in use while a file is
    * unusable.
    */
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     await this.#save();
-    await this.#offerToListeners();
+    await this.#exportForListeners();
     const { files } = this.#config ?? {};
     if (files === undefined) return;
-    const bytesAt = async (path: string) => (await readIfThere(path)) ?? Buffer.alloc(0);
+    const bytesAt = async (path: string) => (await readIfExists(path)) ?? Buffer.alloc(0);
     try {
       const texts = {
         leaf: textOf(await bytesAt(files.leaf)),
@@ -119,37 +119,37 @@ export class OwnCertificate {
         revoked: revocationsIn(await bytesAt(files.revoked)),
       };
       const read = JSON.stringify(texts);
-      if (read === this.#read) return;
+      if (read === this.#lastRead) return;
       // Skip the first read: the configuration has the same contents, which may be older than what an agent has delivered.
-      if (this.#read !== "") this.#use(texts, this.live.isRequired);
-      this.#read = read;
-      this.#trouble = "";
+      if (this.#lastRead !== "") this.#use(texts, this.live.isRequired);
+      this.#lastRead = read;
+      this.#loadError = "";
     } catch (error) {
       const { message } = error as Error;
-      if (message !== this.#trouble)
-        announce({ event: "certificate-refused", file: files.leaf, because: message });
-      this.#trouble = message;
+      if (message !== this.#loadError)
+        logEvent({ event: "certificate-refused", file: files.leaf, because: message });
+      this.#loadError = message;
     }
   }
 
   /** Applies a signed certificate update. Resolves with the reason for a refusal, or "" once it is in effect. */
-  async take({ trust: text, keyId, signature }: SignedTrust, keys: PublicKeys): Promise<string> {
+  async applyUpdate({ trust: text, keyId, signature }: SignedTrust, keys: PublicKeys): Promise<string> {
     if (this.#config === null) return "this edge was configured by an older version: start it again";
     const invalid = verifyText(text, keyId, signature, keys);
     if (invalid !== "") return invalid;
-    const told = notice.safeParse(jsonIfAny(text)).data;
-    if (told === undefined) return "it is no certificate for an edge";
-    const { number, authorities, revoked, isRequired } = told;
+    const update = updateSchema.safeParse(jsonIfAny(text)).data;
+    if (update === undefined) return "it is no certificate for an edge";
+    const { number, authorities, revoked, isRequired } = update;
     if (number < this.#number) return `it is of change ${number}, and ${this.#number} counts here`;
     const { credentials } = this.live;
-    const isOld = credentials !== null && isRevoked(revoked, credentials.certificate);
-    if (isOld && told.certificate !== "" && credentials.texts.leaf.includes(this.#key)) {
+    const isCurrentRevoked = credentials !== null && isRevoked(revoked, credentials.certificate);
+    if (isCurrentRevoked && update.certificate !== "" && credentials.texts.leaf.includes(this.#key)) {
       this.#key = makeKey();
       return "its key was revoked, and it has another one now";
     }
     // If the update has no certificate, the edge keeps the one that the operator provided.
-    const kept = told.certificate === "" ? credentials?.texts.leaf : undefined;
-    const texts = { leaf: kept ?? this.#key + told.certificate, authorities, revoked };
+    const currentLeaf = update.certificate === "" ? credentials?.texts.leaf : undefined;
+    const texts = { leaf: currentLeaf ?? this.#key + update.certificate, authorities, revoked };
     try {
       new Credentials(texts);
     } catch (error) {
@@ -163,14 +163,14 @@ export class OwnCertificate {
   }
 
   /** Writes the key and certificate to a file, because listeners also run in other processes and reload them from there. */
-  async #offerToListeners(): Promise<void> {
+  async #exportForListeners(): Promise<void> {
     const { texts } = this.live.credentials ?? {};
     const pair = texts && `${texts.leaf}\n${texts.authorities}`;
-    if (pair === undefined || pair === this.#offered) return;
+    if (pair === undefined || pair === this.#exportedPair) return;
     try {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-      await replaceFileLater(ownPairFile(this.#folder), pair);
-      this.#offered = pair;
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await replaceFileLater(ownPairFile(this.#directory), pair);
+      this.#exportedPair = pair;
     } catch {
       // The next poll retries. `#write` already reports a failing disk.
     }
@@ -185,21 +185,21 @@ export class OwnCertificate {
   async #write(): Promise<void> {
     const unsaved = this.#unsaved;
     if (unsaved === null) return;
-    let trouble = "";
+    let problem = "";
     try {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-      await writeWhole(this.#folder, file, Buffer.from(JSON.stringify(unsaved)));
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await writeAtomically(this.#directory, file, Buffer.from(JSON.stringify(unsaved)));
       if (this.#unsaved === unsaved) this.#unsaved = null;
     } catch (error) {
-      trouble = (error as NodeJS.ErrnoException).code ?? (error as Error).message;
+      problem = (error as NodeJS.ErrnoException).code ?? (error as Error).message;
     }
-    if (trouble !== "" && trouble !== this.#diskTrouble)
-      announce({ event: "certificate-unsaved", because: trouble });
-    this.#diskTrouble = trouble;
+    if (problem !== "" && problem !== this.#saveError)
+      logEvent({ event: "certificate-unsaved", because: problem });
+    this.#saveError = problem;
   }
 
   /** Why the request is refused regardless of its token; empty if it is allowed. */
-  whyRefused({ socket, method }: IncomingMessage): string {
+  refusalReason({ socket, method }: IncomingMessage): string {
     const { credentials } = this.live;
     if (credentials === null || this.#config === null) return "";
     const peer = askerOf(socket);
@@ -211,7 +211,7 @@ export class OwnCertificate {
     return whyNot(peer.identity, { topology, roles: ["agent"], regions: agents });
   }
 
-  #use(texts: z.infer<typeof shown>, isRequired: boolean): void {
+  #use(texts: z.infer<typeof pemSchema>, isRequired: boolean): void {
     const credentials = new Credentials(texts);
     this.#key =
       /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]+?-----END [A-Z ]*PRIVATE KEY-----\n?/.exec(texts.leaf)?.[0] ??
@@ -226,6 +226,6 @@ function makeKey(): string {
   return privateKey.export({ type: "pkcs8", format: "pem" }) as string;
 }
 
-function endOf(texts: z.infer<typeof shown>): number {
+function expiryOf(texts: z.infer<typeof pemSchema>): number {
   return new Credentials(texts).endsAt;
 }

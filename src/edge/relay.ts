@@ -23,7 +23,7 @@ import { askerOf } from "../host/trust/serve-both.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
 /** Connect timeout. It is shorter than the relay client's, which can thus distinguish a silent instance from a silent edge. */
-const withinMs: SpanMs = 1000;
+const connectTimeoutMs: SpanMs = 1000;
 
 export class Relay {
   readonly #region: string;
@@ -62,27 +62,27 @@ export class Relay {
   }
 
   async list({ socket, url = "" }: IncomingMessage): Promise<{ status: number; body: unknown }> {
-    const refusal = this.whyRefused(socket);
+    const refusal = this.refusalReason(socket);
     if (refusal !== "") return { status: 403, body: { error: refusal } };
     const group = this.#groups.get(url);
     if (!group) return { status: 404, body: { error: "the routing table has no such private endpoint" } };
-    const { instances, problem } = await this.#discovery.findSoon(group, withinMs);
+    const { instances, problem } = await this.#discovery.findSoon(group, connectTimeoutMs);
     if (instances === null) return { status: 503, body: { error: problem || "DNS has not responded yet" } };
     return { status: 200, body: { instances } };
   }
 
-  tunnel({ url = "" }: IncomingMessage, client: Socket, first: Buffer, hasLinkKey: boolean): void {
+  tunnel({ url = "" }: IncomingMessage, client: Socket, earlyBytes: Buffer, hasLinkKey: boolean): void {
     client.on("error", () => client.destroy());
     const refuse = (status: string) => client.end(`HTTP/1.1 ${status}\r\n\r\n`, () => client.destroy());
-    const isCertified = this.whyRefused(client) === "";
+    const isCertified = this.refusalReason(client) === "";
     if (!isCertified && !hasLinkKey) return void refuse("403 Forbidden");
     const isAllowed = (isCertified && this.#isPrivateInstance(url)) || this.#isDestination(url);
     if (!isAllowed) return void refuse("404 Not Found");
     if (this.#tunnelsMax <= this.#tunnels.size) return void refuse("503 Service Unavailable");
     const colon = url.lastIndexOf(":");
-    const place = { host: url.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(url.slice(colon + 1)) };
-    const instance = connect({ ...place, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 });
-    const timer = setTimeout(() => instance.destroy(), withinMs);
+    const address = { host: url.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(url.slice(colon + 1)) };
+    const instance = connect({ ...address, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 });
+    const timer = setTimeout(() => instance.destroy(), connectTimeoutMs);
     let isOpen = false;
     this.#tunnels.add(client);
     client.setNoDelay(true).setKeepAlive(true, 10_000);
@@ -102,7 +102,7 @@ export class Relay {
         clearTimeout(timer);
         isOpen = true;
         client.write("HTTP/1.1 200 OK\r\n\r\n");
-        if (first.length > 0) client.unshift(first);
+        if (earlyBytes.length > 0) client.unshift(earlyBytes);
         // An HTTP/2 server speaks at once. Its bytes wait for the client's, so that they do not arrive as a part of this response.
         client.once("data", () => instance.pipe(client)).pipe(instance);
       });
@@ -114,7 +114,7 @@ export class Relay {
   }
 
   /** RELAY-3 */
-  whyRefused(socket: Socket): string {
+  refusalReason(socket: Socket): string {
     const peer = askerOf(socket);
     const topology = this.#trust.credentials?.identity.topology;
     if (peer === null || topology === undefined) return "private instances are reached over mutual TLS only";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { RoutingTable, ServiceRoute } from "../../src/core/model/routing.ts";
 import { canonicalJson } from "../../src/core/traffic/canonical.ts";
-import { type ReadTable, TableReader } from "../../src/edge/table/table-reader.ts";
+import { type ParsedTable, TableReader } from "../../src/edge/table/table-reader.ts";
 import { Metrics } from "../../src/edge/telemetry/metrics.ts";
 import { ServicePlans } from "../../src/edge/upstreams/service-plan.ts";
 import { service, signed, table, target } from "./parts/tables.ts";
@@ -21,7 +21,7 @@ function thousand(changed: Readonly<Record<string, Partial<ServiceRoute>>> = {})
   return Object.fromEntries(entries);
 }
 
-async function read(reader: TableReader, next: RoutingTable): Promise<ReadTable> {
+async function read(reader: TableReader, next: RoutingTable): Promise<ParsedTable> {
   const outcome = await reader.read(JSON.stringify(signed(next)));
   assert.ok(outcome.kind === "fits", "it does not fit");
   reader.adopt(outcome);
@@ -116,7 +116,7 @@ test("incremental parsing yields the same signed and digested texts as parsing t
           const expected = (JSON.parse(sent) as { table: RoutingTable }).table;
           assert.deepEqual(outcome.signed.table, expected);
           assert.equal(outcome.canonical, canonicalJson(expected));
-          assert.equal(outcome.undigested, canonicalJson({ ...expected, digest: undefined }));
+          assert.equal(outcome.digestInput, canonicalJson({ ...expected, digest: undefined }));
           reader.adopt(outcome);
         }
       },

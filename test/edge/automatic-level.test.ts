@@ -81,11 +81,11 @@ function shopAt(route: ServiceRoute) {
     /** The level after so many seconds with so many requests each. */
     after(seconds: number, requests: number, beside = 0): number {
       for (let look = 0; look < seconds; look++) {
-        for (let request = 0; request < requests; request++) level.came();
+        for (let request = 0; request < requests; request++) level.countRequest();
         second++;
-        level.look(second * 1000, 1000, beside);
+        level.sample(second * 1000, 1000, beside);
       }
-      return level.stand.level;
+      return level.current.level;
     },
     [Symbol.dispose]: () => plans.close(),
   };
@@ -112,7 +112,7 @@ test("the load of the edge's other workers counts towards the level", () => {
 
 test("requests from before a service had levels do not count as load", () => {
   using shop = shopAt(service([target("west", 1)]));
-  for (let request = 0; request < 100_000; request++) shop.level.came();
+  for (let request = 0; request < 100_000; request++) shop.level.countRequest();
   shop.follow(service([target("west", 1)], carried));
   assert.equal(shop.after(10, 50), 0);
 });

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { test } from "node:test";
 import { request } from "undici";
-import { fitToRequest } from "../../src/edge/cache/kept-answer.ts";
-import { StaleStore } from "../../src/edge/cache/stale-store.ts";
+import { applyConditions } from "../../src/edge/cache/conditional-requests.ts";
+import { ResponseCache } from "../../src/edge/cache/response-cache.ts";
 import { edgeConfig, folder, startHere, until } from "./parts/edges.ts";
 import { startOrigin } from "./parts/origins.ts";
 import { rules, service, signed, table, target } from "./parts/tables.ts";
@@ -87,19 +87,19 @@ test("a response requested before a write and received after it is not cached", 
 });
 
 test("HTTP and HTTPS responses are cached separately, and a write invalidates both", () => {
-  const store = new StaleStore("edge", true);
+  const store = new ResponseCache("edge", true);
   const by = (scheme: string) => ({
-    ...{ service: "orders", method: "GET", path: "/", since: store.changes },
+    ...{ service: "orders", method: "GET", path: "/", since: store.invalidations },
     headers: ["host", "orders.example", "x-forwarded-proto", scheme],
   });
   const location = ["cache-control", "max-age=60", "location", "https://orders.example/"];
   const told = (scheme: string) => {
     const reused = store.reuse(by(scheme));
-    return reused?.kind === "answer" ? reused.answer.status : null;
+    return reused?.kind === "answer" ? reused.response.status : null;
   };
-  store.keep(by("http"), { status: 301, headers: location, body: null }, "west", 60_000);
+  store.store(by("http"), { status: 301, headers: location, body: null }, "west", 60_000);
   assert.deepEqual(["http", "https"].map(told), [301, null]);
-  store.keep(by("https"), { status: 200, headers: location.slice(0, 2), body: null }, "west", 60_000);
+  store.store(by("https"), { status: 200, headers: location.slice(0, 2), body: null }, "west", 60_000);
   assert.deepEqual(["http", "https"].map(told), [301, 200]);
   store.invalidate(by("https"), [], 60_000);
   assert.deepEqual(["http", "https"].map(told), [null, null]);
@@ -124,10 +124,10 @@ test("a 304, 206, 412 or 416 does not replace the cached response", async () => 
 });
 
 test("headers and paths count towards the size limit of the cache", () => {
-  const store = new StaleStore("edge", false);
+  const store = new ResponseCache("edge", false);
   const headers = ["cache-control", "max-age=60", "x-large", "y".repeat(60_000)];
   for (let n = 0; n < 3000; n++)
-    store.keep(
+    store.store(
       { service: "orders", method: "GET", path: `/${n}`, headers: [], since: 0 },
       { status: 200, headers, body: null },
       "west",
@@ -236,6 +236,6 @@ test("Range applies to GET and is ignored for HEAD", () => {
     region: "west",
   };
   const range = ["range", "bytes=0-1"];
-  assert.equal(fitToRequest(answer, range, "GET")?.status, 206);
-  assert.deepEqual(fitToRequest(answer, range, "HEAD"), answer);
+  assert.equal(applyConditions(answer, range, "GET")?.status, 206);
+  assert.deepEqual(applyConditions(answer, range, "HEAD"), answer);
 });

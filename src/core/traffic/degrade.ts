@@ -4,7 +4,7 @@ import type { ServiceMode, ServiceRoute } from "../model/routing.ts";
 import type { ClassName, Level, Treatment } from "../model/traffic/degradation.ts";
 
 /** The current level of a service, and its effects. */
-export interface Stand {
+export interface LevelState {
   readonly level: number;
   /** Name of the level in the topology; empty: level 0. */
   readonly name: string;
@@ -15,7 +15,7 @@ export interface Stand {
 }
 
 /** `automatic`: the level that an edge sets on its own. It never lowers an ordered level, nor exceeds the allowed one. */
-export function standAt(route: ServiceRoute, automatic: number): Stand {
+export function levelStateAt(route: ServiceRoute, automatic: number): LevelState {
   const { levels } = route;
   if (levels === undefined) return { level: 0, name: "", mode: route.mode, classes: {}, flags: "" };
   const ordered = route.level ?? 0;
@@ -30,7 +30,7 @@ export function standAt(route: ServiceRoute, automatic: number): Stand {
   };
 }
 
-export function treatmentOf({ classes }: Stand, name: ClassName): Treatment {
+export function treatmentOf({ classes }: LevelState, name: ClassName): Treatment {
   return Object.hasOwn(classes, name) ? (classes[name] as Treatment) : "serve";
 }
 

@@ -16,7 +16,7 @@ export interface HoldFacts {
   /** Other requests that this edge holds now. */
   readonly held: number;
   /** Whether an event wakes the request. Its own checks are then only a reserve. */
-  readonly isTold: boolean;
+  readonly isWokenByEvent: boolean;
 }
 
 interface Pauses {
@@ -35,7 +35,7 @@ export function decideHold(rules: ServiceRules, facts: HoldFacts): HoldDecision 
     return { kind: "give-up", because: `${facts.held} requests are held already` };
   const leftMs = facts.arrivedAt + rules.holdMaxMs - facts.now;
   if (leftMs <= 0) return { kind: "give-up", because: `held for ${rules.holdMaxMs} ms` };
-  const { firstMs, longestMs } = facts.isTold ? told : looking;
+  const { firstMs, longestMs } = facts.isWokenByEvent ? told : looking;
   const backoffMs = Math.min(longestMs, firstMs * 2 ** Math.min(facts.pauses, 10));
   return { kind: "wait", pauseMs: Math.min(backoffMs, leftMs) };
 }

@@ -54,7 +54,7 @@ export interface Write {
   readonly now: InstantMs;
   readonly tookMs: SpanMs;
   /** How long a try may take. */
-  readonly patienceMs: SpanMs;
+  readonly timeoutMs: SpanMs;
   /** Writes under way now. */
   readonly underWay: number;
 }
@@ -76,10 +76,10 @@ export function afterWriterBusy(returning: Returning, { now, tookMs, underWay }:
 export function afterWriteSucceeded(returning: Returning, write: Write): Returning {
   const { limit } = returning;
   if (limit === Number.POSITIVE_INFINITY) return returning;
-  const { tookMs, patienceMs } = write;
+  const { tookMs, timeoutMs } = write;
   const fastestMs = Math.min(returning.fastestMs, tookMs);
   const next = { ...returning, fastestMs };
-  const share = 2 * fastestMs < tookMs ? tookMs / patienceMs : 0;
+  const share = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
   if (share > 0.5) return afterWriterBusy(next, write);
   const grown = limit + (share > 0.25 ? 1 / limit : 1);
   return enough < grown ? unlimited : { ...next, limit: grown };

@@ -7,9 +7,9 @@
 import { createHash, createPrivateKey, createPublicKey } from "node:crypto";
 import type { EdgeConfig } from "../config.ts";
 
-const path = "/.well-known/acme-challenge/";
+const challengePrefix = "/.well-known/acme-challenge/";
 /** 128 bits or more in base64url (RFC 8555, 8.3). */
-const token = /^[\w-]{22,256}$/;
+const tokenPattern = /^[\w-]{22,256}$/;
 
 /** The account's public key as a JWK, with its members in the order of RFC 7638. */
 export function publicJwk(account: string): { readonly [name: string]: string | undefined } {
@@ -39,10 +39,10 @@ export class Challenges {
   }
 
   /** Returns the key authorization, or null if the request is not a challenge for this edge. `host` may include a port. */
-  answer(host: string, asked: string): string | null {
-    if (!asked.startsWith(path)) return null;
-    const given = asked.slice(path.length);
+  keyAuthorization(host: string, requestPath: string): string | null {
+    if (!requestPath.startsWith(challengePrefix)) return null;
+    const token = requestPath.slice(challengePrefix.length);
     const name = host.replace(/:\d*$/, "").toLowerCase();
-    return token.test(given) && this.#names.has(name) ? `${given}.${this.#thumbprint}` : null;
+    return tokenPattern.test(token) && this.#names.has(name) ? `${token}.${this.#thumbprint}` : null;
   }
 }

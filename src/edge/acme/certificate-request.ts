@@ -19,15 +19,15 @@ export function certificateRequest(names: readonly string[], key: KeyObject): Bu
   const publicKey = createPublicKey(key).export({ type: "spki", format: "der" });
   const hosts = der(tags.sequence, ...names.map((name) => der(dnsName, Buffer.from(name, "latin1"))));
   const extensions = sequence(sequence(subjectAltName, der(tags.bytes, hosts)));
-  const asked = sequence(
+  const requestInfo = sequence(
     der(tags.integer, Buffer.from([0])),
     // The subject is empty, because RFC 2818 deprecated host names in it.
     sequence(),
     publicKey,
     der(attributes, sequence(extensionRequest, der(tags.set, extensions))),
   );
-  const signature = Buffer.concat([Buffer.from([0]), sign("sha256", asked, key)]);
-  return sequence(asked, sequence(ecdsaWithSha256), der(tags.bits, signature));
+  const signature = Buffer.concat([Buffer.from([0]), sign("sha256", requestInfo, key)]);
+  return sequence(requestInfo, sequence(ecdsaWithSha256), der(tags.bits, signature));
 }
 
 function sequence(...parts: readonly Uint8Array[]): Buffer {

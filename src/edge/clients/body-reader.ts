@@ -1,7 +1,7 @@
 /** Separates the bodies of requests from the other bytes of an HTTP/1.1 connection (RFC 9112 section 6). */
 import { ChunkedReader } from "./chunked.ts";
 import type { RequestHead } from "./request-head.ts";
-import { kept } from "./slab.ts";
+import { copyIfShared } from "./slab.ts";
 
 export class BodyReader {
   #chunked: ChunkedReader | null = null;
@@ -24,7 +24,7 @@ export class BodyReader {
    * Returns the body bytes in `piece`, or null if the chunked encoding is invalid.
    * The chunks are copied into one buffer, because chunks of one byte would take a hundred times their size.
    */
-  take(piece: Buffer): Buffer | null {
+  read(piece: Buffer): Buffer | null {
     let body: Buffer;
     if (this.#chunked !== null) {
       const chunks: Buffer[] = [];
@@ -35,7 +35,7 @@ export class BodyReader {
       this.surplusBytes = this.#chunked.leftover;
     } else {
       const rest = this.#contentLength - this.bytes;
-      body = kept(piece.subarray(0, rest));
+      body = copyIfShared(piece.subarray(0, rest));
       this.isAtEnd = body.length === rest;
       this.surplusBytes = piece.length - body.length;
     }

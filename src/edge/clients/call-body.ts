@@ -6,22 +6,22 @@
 import type { Readable, Writable } from "node:stream";
 import type { InstantMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { bodyWholeUpToBytes } from "./client-limits.ts";
+import { bufferedBodyMaxBytes } from "./client-limits.ts";
 
 /** Each piece may keep a whole read buffer in memory. */
 const piecesMax = 1024;
 
 /** The memory for buffered bodies that the streams of one client share. */
 export interface BodyBudget {
-  readonly mayKeep: boolean;
-  keeps(bytes: number): void;
+  readonly canBuffer: boolean;
+  addBuffered(bytes: number): void;
 }
 
 export class CallBody {
   readonly #source: Readable;
   readonly #budget: BodyBudget;
   #pieces: Buffer[] = [];
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   #sink: Writable | null = null;
   /** CALL-1 */
   isReplayable = true;
@@ -32,7 +32,7 @@ export class CallBody {
   constructor(source: Readable, budget: BodyBudget) {
     this.#source = source;
     this.#budget = budget;
-    source.on("data", (bytes: Buffer) => this.#take(bytes));
+    source.on("data", (bytes: Buffer) => this.#onData(bytes));
   }
 
   /** Called when the client half-closes its stream, but not when it resets it. */
@@ -63,20 +63,22 @@ export class CallBody {
   release(): void {
     this.isReplayable = false;
     this.#pieces = [];
-    this.#budget.keeps(-this.#keptBytes);
-    this.#keptBytes = 0;
+    this.#budget.addBuffered(-this.#bufferedBytes);
+    this.#bufferedBytes = 0;
   }
 
   get #isFull(): boolean {
-    return bodyWholeUpToBytes < this.#keptBytes || piecesMax < this.#pieces.length || !this.#budget.mayKeep;
+    return (
+      bufferedBodyMaxBytes < this.#bufferedBytes || piecesMax < this.#pieces.length || !this.#budget.canBuffer
+    );
   }
 
-  #take(bytes: Buffer): void {
+  #onData(bytes: Buffer): void {
     if (this.#sink?.write(bytes) === false) this.#source.pause();
     if (!this.isReplayable) return;
     this.#pieces.push(bytes);
-    this.#keptBytes += bytes.length;
-    this.#budget.keeps(bytes.length);
+    this.#bufferedBytes += bytes.length;
+    this.#budget.addBuffered(bytes.length);
     if (!this.#isFull) return;
     // While the call is held, flow control makes the client wait.
     if (this.#sink === null) this.#source.pause();

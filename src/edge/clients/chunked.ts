@@ -9,7 +9,7 @@ export type ChunkedOutcome = "more" | "end" | "error";
 
 export class ChunkedReader {
   #phase: "size" | "data" | "data-end" | "trailer" | "over" = "size";
-  #rest = 0;
+  #remainingBytes = 0;
   #line = "";
   /** Number of bytes in the last piece after the end of the body. */
   leftover = 0;
@@ -19,11 +19,11 @@ export class ChunkedReader {
     let at = 0;
     while (at < piece.length) {
       if (this.#phase === "data") {
-        const taken = Math.min(this.#rest, piece.length - at);
+        const taken = Math.min(this.#remainingBytes, piece.length - at);
         onData(piece.subarray(at, at + taken));
         at += taken;
-        this.#rest -= taken;
-        if (this.#rest === 0) this.#phase = "data-end";
+        this.#remainingBytes -= taken;
+        if (this.#remainingBytes === 0) this.#phase = "data-end";
         continue;
       }
       const newline = piece.indexOf(10, at);
@@ -47,8 +47,8 @@ export class ChunkedReader {
       case "size": {
         const size = sizeLine.exec(line)?.[1];
         if (size === undefined) return "error";
-        this.#rest = Number.parseInt(size, 16);
-        this.#phase = this.#rest === 0 ? "trailer" : "data";
+        this.#remainingBytes = Number.parseInt(size, 16);
+        this.#phase = this.#remainingBytes === 0 ? "trailer" : "data";
         return "more";
       }
       case "data-end":

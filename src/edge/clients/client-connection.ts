@@ -13,23 +13,23 @@
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { BodyReader } from "./body-reader.ts";
-import { bodyWholeUpToBytes, type ClientLimits, headMaxBytes } from "./client-limits.ts";
-import { type ClientPeer, localEndOf, type TrustedNetworks } from "./client-peer.ts";
+import { bufferedBodyMaxBytes, type ClientLimits, headMaxBytes } from "./client-limits.ts";
+import { type ClientPeer, localAuthorityOf, type TrustedNetworks } from "./client-peer.ts";
 import { responseHeadText } from "./fields.ts";
-import { readOpening } from "./proxy-protocol.ts";
+import { parseProxyHeader } from "./proxy-protocol.ts";
 import { hasBareLineFeed, parseRequestHead, type RequestHead } from "./request-head.ts";
 import { reset } from "./reset.ts";
-import type { RequestHandler, Responder, Switched } from "./responder.ts";
-import { acceptWithSlab, kept, writeDirect } from "./slab.ts";
+import type { RequestHandler, Responder, UpgradedClient } from "./responder.ts";
+import { acceptWithSlab, copyIfShared, writeDirect } from "./slab.ts";
 import type { WebSocketEnd } from "./websocket.ts";
 import { flushSoon } from "./write-batch.ts";
 
 /** Largest body that is written together with its head. Copying a larger one costs more than a second buffer. */
 const oneWriteUpToBytes = 16 * 1024;
 const headEnd = Buffer.from("\r\n\r\n");
-const goOn = "HTTP/1.1 100 Continue\r\n\r\n";
+const continueResponse = "HTTP/1.1 100 Continue\r\n\r\n";
 /** The first bytes of an HTTP/2 client (RFC 9113 section 3.4), which a strict HTTP/1.1 parser reads as a request line. */
-const priorKnowledge = "PRI * HTTP/2.0";
+const http2Preface = "PRI * HTTP/2.0";
 
 /**
  * The edge reads and drops what a refused client still sends, so that the client sees the refusal: until it is silent for
@@ -42,31 +42,31 @@ export interface RequestOwner extends RequestHandler {
   readonly limits: ClientLimits;
   readonly networks: TrustedNetworks;
   closed(connection: ClientConnection): void;
-  /** Whether clients may speak HTTP/2 without negotiation; `takeHttp2` then takes over the connection. */
-  readonly takesPriorKnowledge: boolean;
-  takeHttp2(socket: Socket, peer: ClientPeer): void;
+  /** Whether clients may speak HTTP/2 without negotiation; `acceptHttp2` then takes over the connection. */
+  readonly acceptsPriorKnowledge: boolean;
+  acceptHttp2(socket: Socket, peer: ClientPeer): void;
   /** Time of the last sweep, in milliseconds. */
-  readonly roughNow: number;
+  readonly coarseNow: number;
   /** Whether the edge is stopping, so that every connection ends with its response. */
-  readonly isEnding: boolean;
+  readonly isClosing: boolean;
 }
 
 type Phase = "head" | "body" | "stream" | "answer" | "over";
 
 export class ClientConnection implements Responder {
   /** Called once if the client goes away before its response is complete. */
-  onGone: (() => void) | null = null;
+  onAbort: (() => void) | null = null;
   /** Called when the client has read enough after `chunk` returned false. */
-  onTaken: (() => void) | null = null;
-  /** On the clock of `roughNow`. */
+  onDrain: (() => void) | null = null;
+  /** On the clock of `coarseNow`. */
   deadline: number;
   peer: ClientPeer;
   /** Whether the next response closes the connection, so that the client opens another one, perhaps to another edge. */
-  isLeaving = false;
+  isDraining = false;
   #socket: Socket;
   /** The socket reads into the slab as soon as the client turns out to speak HTTP/1. */
   #awaitsSlab: boolean;
-  readonly #localEnd = () => localEndOf(this.#socket);
+  readonly #localAuthority = () => localAuthorityOf(this.#socket);
   readonly #owner: RequestOwner;
   #phase: Phase = "head";
   /** Bytes that are read and not yet parsed. */
@@ -79,35 +79,35 @@ export class ClientConnection implements Responder {
   #body: BodyReader | null = null;
   #stream: PassThrough | null = null;
   #isReadToEnd = true;
-  #isAnswering = false;
+  #isResponding = false;
   /** The client has a part of the response. */
-  #hasBegun = false;
+  #hasSentHead = false;
   /** How the client recognizes the end of a streamed response. */
-  #endsBy: "length" | "last-chunk" | "closing" = "length";
+  #framing: "length" | "last-chunk" | "closing" = "length";
   /** Whether the response headers announced a persistent connection. */
   #keepsAlive = false;
   #isLingering = false;
   #lingersUntil = 0;
-  #isFirst = true;
+  #isFirstRequest = true;
   /** Not null: the connection carries a WebSocket. */
-  #end: WebSocketEnd | null = null;
+  #webSocket: WebSocketEnd | null = null;
 
   constructor(accepted: Socket, peer: ClientPeer, owner: RequestOwner) {
     this.#owner = owner;
     this.peer = peer;
     const onBytes = (bytes: Buffer): void => this.#read(bytes);
     // TLS delivers its own buffers, and `node:http2` accepts no socket with `onread`.
-    const isPlain = peer.scheme === "http" && !owner.takesPriorKnowledge;
+    const isPlain = peer.scheme === "http" && !owner.acceptsPriorKnowledge;
     this.#awaitsSlab = peer.scheme === "http" && !isPlain;
     this.#socket = this.#watch(
       isPlain ? acceptWithSlab(accepted, true, onBytes) : accepted.on("data", onBytes),
     );
-    this.deadline = owner.roughNow + owner.limits.headWithinMs;
+    this.deadline = owner.coarseNow + owner.limits.headWithinMs;
   }
 
   #watch(socket: Socket): Socket {
     socket
-      .on("drain", () => this.#drained())
+      .on("drain", () => this.#onSocketDrain())
       // A half-closed connection looks like a closed one. Half-closing is rare, and a client that left must free its resources.
       .on("end", () => this.destroy())
       .on("error", () => this.destroy())
@@ -116,7 +116,7 @@ export class ClientConnection implements Responder {
   }
 
   /** Switches to the shared read buffer, so that HTTP/1.1 costs no more on a listener that also accepts HTTP/2. */
-  #takeSlab(): void {
+  #switchToSlab(): void {
     this.#awaitsSlab = false;
     const accepted = this.#socket;
     if (accepted.readableLength > 0) return;
@@ -137,14 +137,15 @@ export class ClientConnection implements Responder {
     this.#phase = "over";
     this.flush();
     // A normal close would make a truncated response look complete.
-    const isCut = this.#endsBy === "closing" && (this.#isAnswering || this.#socket.writableLength > 0);
-    if (isCut) reset(this.#socket);
+    const isTruncated =
+      this.#framing === "closing" && (this.#isResponding || this.#socket.writableLength > 0);
+    if (isTruncated) reset(this.#socket);
     else this.#socket.destroy();
     this.#stream?.destroy();
     this.#owner.closed(this);
-    const gone = this.onGone;
-    this.onGone = this.onTaken = null;
-    gone?.();
+    const onAbort = this.onAbort;
+    this.onAbort = this.onDrain = null;
+    onAbort?.();
   }
 
   /** CLIENT-3. */
@@ -152,20 +153,20 @@ export class ClientConnection implements Responder {
     const { headWithinMs, bodyWithinMs } = this.#owner.limits;
     if (this.#phase === "head" && this.#unread !== null)
       this.#refuse(408, `its head was not complete within ${headWithinMs} ms`);
-    else if (this.#phase !== "body" && (this.#phase !== "stream" || this.#hasBegun)) this.destroy();
+    else if (this.#phase !== "body" && (this.#phase !== "stream" || this.#hasSentHead)) this.destroy();
     // The service is applying backpressure, so the stall is not the client's fault.
-    else if (this.#stream?.writableNeedDrain) this.#bodyMoves();
+    else if (this.#stream?.writableNeedDrain) this.#extendBodyDeadline();
     else {
-      const gone = this.onGone;
-      this.onGone = this.onTaken = null;
-      this.#isAnswering = false;
-      gone?.();
+      const onAbort = this.onAbort;
+      this.onAbort = this.onDrain = null;
+      this.#isResponding = false;
+      onAbort?.();
       this.#refuse(408, `its body stopped after ${this.#body?.bytes ?? 0} bytes, for ${bodyWithinMs} ms`);
     }
   }
 
-  #bodyMoves(): void {
-    this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.bodyWithinMs);
+  #extendBodyDeadline(): void {
+    this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.bodyWithinMs);
   }
 
   // --- the request ---
@@ -173,53 +174,60 @@ export class ClientConnection implements Responder {
   #read(bytes: Buffer): void {
     this.flush();
     if (this.#isLingering) {
-      if (this.#end !== null) this.#end.onBytes?.(bytes);
+      if (this.#webSocket !== null) this.#webSocket.onBytes?.(bytes);
       else
         this.deadline = Math.max(
           this.deadline,
-          Math.min(this.#lingersUntil, this.#owner.roughNow + lingerMs),
+          Math.min(this.#lingersUntil, this.#owner.coarseNow + lingerMs),
         );
       return;
     }
     if (this.#phase === "stream") {
-      this.#bodyMoves();
+      this.#extendBodyDeadline();
       this.#readStream(bytes);
       return;
     }
     this.#unread = this.#unread === null ? bytes : Buffer.concat([this.#unread, bytes]);
     if (this.#phase === "body") {
-      this.#bodyMoves();
+      this.#extendBodyDeadline();
       this.#readBody();
     }
     // CLIENT-1. Not paused for a few bytes, because the end of a paused connection is not noticed.
     else if (this.#phase === "answer" || this.#socket.writableNeedDrain) {
       if (headMaxBytes < this.#unread.length) this.#socket.pause();
     } else this.#readHead();
-    if (this.#unread !== null) this.#unread = kept(this.#unread);
+    if (this.#unread !== null) this.#unread = copyIfShared(this.#unread);
   }
 
   #readHead(): void {
-    if (this.#isFirst && this.peer.isTrusted && this.peer.scheme === "http" && !this.#readOpening()) return;
+    if (
+      this.#isFirstRequest &&
+      this.peer.isTrusted &&
+      this.peer.scheme === "http" &&
+      !this.#readProxyHeader()
+    )
+      return;
     let all = this.#unread as Buffer;
     // RFC 9112 section 2.2: one empty line before a request is ignored.
     if (all.length >= 2 && all[0] === 13 && all[1] === 10) all = all.subarray(2);
     const end = all.indexOf(headEnd);
     if (end < 0 || headMaxBytes < end) {
       // The deadline of a head counts from its first byte; later bytes do not extend it.
-      this.deadline = Math.min(this.deadline, this.#owner.roughNow + this.#owner.limits.headWithinMs);
+      this.deadline = Math.min(this.deadline, this.#owner.coarseNow + this.#owner.limits.headWithinMs);
       if (hasBareLineFeed(all)) this.#refuse(400, "a line that ends without a carriage return");
       else if (headMaxBytes < all.length) this.#refuse(431, `a head of more than ${headMaxBytes} bytes`);
       return;
     }
     const text = all.toString("latin1", 0, end);
-    const head = parseRequestHead(text, this.peer, "1.1", this.#localEnd);
+    const head = parseRequestHead(text, this.peer, "1.1", this.#localAuthority);
     if ("status" in head) {
-      if (this.#isFirst && text === priorKnowledge && this.#owner.takesPriorKnowledge) this.#speakHttp2();
+      if (this.#isFirstRequest && text === http2Preface && this.#owner.acceptsPriorKnowledge)
+        this.#switchToHttp2();
       else this.#refuse(head.status, head.because);
       return;
     }
-    this.#isFirst = false;
-    if (this.#awaitsSlab) this.#takeSlab();
+    this.#isFirstRequest = false;
+    if (this.#awaitsSlab) this.#switchToSlab();
     const next = end + 4;
     this.#unread = next < all.length ? all.subarray(next) : null;
     this.#head = head;
@@ -227,24 +235,24 @@ export class ClientConnection implements Responder {
       this.#serve(null);
       return;
     }
-    this.#isReadToEnd = this.#hasBegun = false;
+    this.#isReadToEnd = this.#hasSentHead = false;
     this.#chunks = [];
     this.#body ??= new BodyReader();
     this.#body.begin(head);
     this.#phase = "body";
-    this.deadline = this.#owner.roughNow + this.#owner.limits.bodyWithinMs;
-    if (head.expectsContinue) this.#socket.write(goOn, "latin1");
-    if (bodyWholeUpToBytes < (head.contentLength ?? 0)) this.#startStream();
+    this.deadline = this.#owner.coarseNow + this.#owner.limits.bodyWithinMs;
+    if (head.expectsContinue) this.#socket.write(continueResponse, "latin1");
+    if (bufferedBodyMaxBytes < (head.contentLength ?? 0)) this.#startStream();
     else if (this.#unread !== null) this.#readBody();
   }
 
   /** Reads a load balancer's optional PROXY protocol header. Returns false if more bytes are needed. */
-  #readOpening(): boolean {
+  #readProxyHeader(): boolean {
     const all = this.#unread as Buffer;
-    const opening = readOpening(all);
-    if (opening.kind !== "named") return opening.kind === "none";
-    if (opening.client !== null) this.peer = this.#owner.networks.peer(opening.client, this.peer.scheme);
-    this.#unread = opening.bytes < all.length ? all.subarray(opening.bytes) : null;
+    const header = parseProxyHeader(all);
+    if (header.kind !== "named") return header.kind === "none";
+    if (header.client !== null) this.peer = this.#owner.networks.peer(header.client, this.peer.scheme);
+    this.#unread = header.bytes < all.length ? all.subarray(header.bytes) : null;
     return this.#unread !== null;
   }
 
@@ -252,20 +260,20 @@ export class ClientConnection implements Responder {
     const bytes = this.#unread;
     if (bytes === null) return;
     this.#unread = null;
-    const body = this.#take(bytes);
+    const body = this.#decodeBody(bytes);
     if (body === null) return;
     if (body.length > 0) this.#chunks.push(body);
     if (this.#isReadToEnd) {
       const whole = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
       this.#chunks = [];
       this.#serve(whole);
-    } else if (bodyWholeUpToBytes < (this.#body?.bytes ?? 0)) this.#startStream();
+    } else if (bufferedBodyMaxBytes < (this.#body?.bytes ?? 0)) this.#startStream();
   }
 
   /** Returns the part of the body in `bytes`. Bytes after its end stay unread. null: the request was refused. */
-  #take(bytes: Buffer): Buffer | null {
+  #decodeBody(bytes: Buffer): Buffer | null {
     const reader = this.#body as BodyReader;
-    const body = reader.take(bytes);
+    const body = reader.read(bytes);
     if (body === null) {
       this.#refuse(400, "a body that is not well chunked");
       return null;
@@ -285,7 +293,7 @@ export class ClientConnection implements Responder {
     const unread = this.#unread;
     this.#unread = null;
     const head = this.#head as RequestHead;
-    this.#isAnswering = true;
+    this.#isResponding = true;
     this.#owner.serve(head, stream, this);
     if (unread !== null) this.#readStream(unread);
   }
@@ -293,7 +301,7 @@ export class ClientConnection implements Responder {
   #readStream(bytes: Buffer): void {
     const stream = this.#stream;
     if (stream === null) return;
-    const body = this.#take(bytes);
+    const body = this.#decodeBody(bytes);
     if (body === null) return;
     if (body.length > 0 && !stream.write(body)) this.#socket.pause();
     if (!this.#isReadToEnd) return;
@@ -302,26 +310,26 @@ export class ClientConnection implements Responder {
     this.#phase = "answer";
     // The body timeout no longer applies, but the timeout for a client that does not read still does.
     if (!this.#socket.writableNeedDrain)
-      this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.quietForMs);
+      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.quietForMs);
     this.#socket.resume();
   }
 
   #serve(body: Buffer | null): void {
     this.#phase = "answer";
-    this.#isAnswering = true;
+    this.#isResponding = true;
     this.deadline = Number.POSITIVE_INFINITY;
     this.#owner.serve(this.#head as RequestHead, body, this);
   }
 
   #refuse(status: number, because: string): void {
     // The client already has the beginning of a response.
-    if (this.#isAnswering) {
+    if (this.#isResponding) {
       this.destroy();
       return;
     }
     this.#isReadToEnd = false;
     this.#phase = "answer";
-    this.#isAnswering = true;
+    this.#isResponding = true;
     this.#owner.refuse(status, because, this);
   }
 
@@ -329,13 +337,13 @@ export class ClientConnection implements Responder {
 
   /** Not for HTTP/1.0 clients (RFC 9110 section 15.2). */
   interim(status: number, headers: readonly string[]): void {
-    if (!this.#isAnswering || this.#head?.knowsChunks !== true) return;
+    if (!this.#isResponding || this.#head?.supportsChunked !== true) return;
     this.#socket.write(`${responseHeadText(status, headers)}\r\n`, "latin1");
   }
 
   /** Sends a complete response. `headers` contain its length if it has one. */
-  whole(status: number, headers: readonly string[], body: Buffer | null): void {
-    if (!this.#isAnswering) return;
+  respond(status: number, headers: readonly string[], body: Buffer | null): void {
+    if (!this.#isResponding) return;
     const text = this.#headText(status, headers);
     const hasBody = body !== null && this.#head?.method !== "HEAD";
     if (!hasBody) this.#writeWhole(text);
@@ -347,7 +355,7 @@ export class ClientConnection implements Responder {
       this.#socket.write(body);
       this.#socket.uncork();
     }
-    this.#answered();
+    this.#finishResponse();
   }
 
   #writeWhole(text: string): void {
@@ -362,90 +370,90 @@ export class ClientConnection implements Responder {
     writeDirect(this.#socket, this.#unsent);
     this.#unsent = "";
     if (this.#socket.writableLength > 0)
-      this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.takenWithinMs);
+      this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.takenWithinMs);
   }
 
   /** Begins a streamed response. Without a length it is chunked, or ends with the connection (HTTP/1.0). */
   begin(status: number, headers: readonly string[], hasLength: boolean): void {
-    if (!this.#isAnswering) return;
-    this.#endsBy = hasLength ? "length" : this.#head?.knowsChunks ? "last-chunk" : "closing";
-    const coding = this.#endsBy === "last-chunk" ? ["transfer-encoding", "chunked"] : [];
+    if (!this.#isResponding) return;
+    this.#framing = hasLength ? "length" : this.#head?.supportsChunked ? "last-chunk" : "closing";
+    const coding = this.#framing === "last-chunk" ? ["transfer-encoding", "chunked"] : [];
     this.#socket.write(this.#headText(status, [...headers, ...coding]), "latin1");
-    if (this.#isReadToEnd) this.deadline = this.#owner.roughNow + this.#owner.limits.quietForMs;
+    if (this.#isReadToEnd) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
   }
 
-  /** False: wait for `onTaken`. */
+  /** False: wait for `onDrain`. */
   chunk(bytes: Buffer): boolean {
-    if (!this.#isAnswering || bytes.length === 0) return true;
-    if (this.#endsBy !== "last-chunk") return this.#written(this.#socket.write(bytes));
+    if (!this.#isResponding || bytes.length === 0) return true;
+    if (this.#framing !== "last-chunk") return this.#afterWrite(this.#socket.write(bytes));
     this.#socket.cork();
     this.#socket.write(`${bytes.length.toString(16)}\r\n`, "latin1");
     this.#socket.write(bytes);
-    const flows = this.#socket.write("\r\n", "latin1");
+    const canWriteMore = this.#socket.write("\r\n", "latin1");
     this.#socket.uncork();
-    return this.#written(flows);
+    return this.#afterWrite(canWriteMore);
   }
 
   end(): void {
-    if (!this.#isAnswering) return;
-    if (this.#endsBy === "last-chunk") this.#socket.write("0\r\n\r\n", "latin1");
-    this.#answered();
+    if (!this.#isResponding) return;
+    if (this.#framing === "last-chunk") this.#socket.write("0\r\n\r\n", "latin1");
+    this.#finishResponse();
   }
 
-  #written(flows: boolean): boolean {
+  #afterWrite(canWriteMore: boolean): boolean {
     const { takenWithinMs, quietForMs } = this.#owner.limits;
-    this.deadline = this.#owner.roughNow + (flows ? quietForMs : takenWithinMs);
-    return flows;
+    this.deadline = this.#owner.coarseNow + (canWriteMore ? quietForMs : takenWithinMs);
+    return canWriteMore;
   }
 
   /** Sends the head of a 101 and hands over the socket, with the bytes that the client has already sent. */
-  switchProtocols(headers: readonly string[]): Switched | null {
-    if (!this.#isAnswering) return null;
+  switchProtocols(headers: readonly string[]): UpgradedClient | null {
+    if (!this.#isResponding) return null;
     const upgrade = ["connection", "upgrade", "upgrade", "websocket"];
     this.#socket.write(`${responseHeadText(101, [...upgrade, ...headers])}\r\n`, "latin1");
-    const ahead = this.#giveUp();
+    const earlyBytes = this.#releaseSocket();
     this.#isLingering = true;
-    this.#end = { socket: this.#socket, onBytes: null };
-    return { end: this.#end, ahead };
+    this.#webSocket = { socket: this.#socket, onBytes: null };
+    return { end: this.#webSocket, earlyBytes };
   }
 
   /** Stops using the socket without closing it. Returns the bytes that are read and not yet parsed. */
-  #giveUp(): Buffer | null {
+  #releaseSocket(): Buffer | null {
     const unread = this.#unread;
-    this.#isAnswering = false;
+    this.#isResponding = false;
     this.#phase = "over";
     this.#unread = null;
-    this.onGone = this.onTaken = null;
+    this.onAbort = this.onDrain = null;
     this.#owner.closed(this);
     return unread;
   }
 
-  #speakHttp2(): void {
-    const unread = this.#giveUp();
+  #switchToHttp2(): void {
+    const unread = this.#releaseSocket();
     this.#socket.removeAllListeners("data");
     this.#socket.pause();
     if (unread !== null) this.#socket.unshift(unread);
-    this.#owner.takeHttp2(this.#socket, this.peer);
+    this.#owner.acceptHttp2(this.#socket, this.peer);
   }
 
-  #drained(): void {
-    if (this.#isAnswering) this.deadline = this.#owner.roughNow + this.#owner.limits.quietForMs;
-    this.onTaken?.();
+  #onSocketDrain(): void {
+    if (this.#isResponding) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
+    this.onDrain?.();
     this.#readNext();
   }
 
   #headText(status: number, headers: readonly string[]): string {
-    this.#hasBegun = true;
+    this.#hasSentHead = true;
     const text = responseHeadText(status, headers);
-    const isWanted = !this.isLeaving && !this.#owner.isEnding && this.#endsBy !== "closing";
-    this.#keepsAlive = isWanted && this.#isReadToEnd && (this.#head?.keepAlive ?? false);
+    const mayKeepAlive = !this.isDraining && !this.#owner.isClosing && this.#framing !== "closing";
+    this.#keepsAlive = mayKeepAlive && this.#isReadToEnd && (this.#head?.keepAlive ?? false);
     if (!this.#keepsAlive) return `${text}connection: close\r\n\r\n`;
-    return this.#head?.knowsChunks === false ? `${text}connection: keep-alive\r\n\r\n` : `${text}\r\n`;
+    return this.#head?.supportsChunked === false ? `${text}connection: keep-alive\r\n\r\n` : `${text}\r\n`;
   }
 
-  #answered(): void {
-    this.#isAnswering = false;
-    this.onGone = this.onTaken = null;
+  #finishResponse(): void {
+    this.#isResponding = false;
+    this.onAbort = this.onDrain = null;
     if (!this.#keepsAlive) {
       this.#linger();
       return;
@@ -454,10 +462,10 @@ export class ClientConnection implements Responder {
     this.#phase = "head";
     const { takenWithinMs, idleForMs } = this.#owner.limits;
     // A client that does not know yet that the edge is stopping may send one more request, and learns it from the response.
-    const waitMs = this.#owner.isEnding ? lingerMs : idleForMs;
+    const waitMs = this.#owner.isClosing ? lingerMs : idleForMs;
     // With TLS the response is always still buffered at this point, so the longer timeout applies.
-    const toTakeMs = this.#socket.writableLength > 0 ? takenWithinMs : 0;
-    this.deadline = this.#owner.roughNow + Math.max(toTakeMs, waitMs);
+    const sendTimeoutMs = this.#socket.writableLength > 0 ? takenWithinMs : 0;
+    this.deadline = this.#owner.coarseNow + Math.max(sendTimeoutMs, waitMs);
     // In a later turn of the event loop, so that many pipelined requests do not deepen the stack.
     if (this.#unread !== null && !this.#socket.writableNeedDrain) setImmediate(() => this.#readNext());
   }
@@ -466,20 +474,20 @@ export class ClientConnection implements Responder {
   #readNext(): void {
     if (this.#phase !== "head" || this.#unread === null || this.#socket.writableNeedDrain) return;
     this.#socket.resume();
-    this.deadline = this.#owner.roughNow + this.#owner.limits.headWithinMs;
+    this.deadline = this.#owner.coarseNow + this.#owner.limits.headWithinMs;
     this.#readHead();
   }
 
   /** CLIENT-2. Lingering close: half-closes and keeps reading briefly, because a reset could make the client lose the response. */
   #linger(): void {
     this.#isLingering = true;
-    this.#lingersUntil = this.#owner.roughNow + lingerMaxMs;
+    this.#lingersUntil = this.#owner.coarseNow + lingerMaxMs;
     this.#unread = null;
     this.#stream?.destroy();
     this.#stream = null;
     this.#phase = "answer";
     this.deadline =
-      this.#owner.roughNow +
+      this.#owner.coarseNow +
       lingerMs +
       (this.#socket.writableLength > 0 ? this.#owner.limits.takenWithinMs : 0);
     this.#socket.end();

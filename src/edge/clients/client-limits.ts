@@ -5,7 +5,7 @@ export const headMaxBytes = 32 * 1024;
 /** Node's servers ignore all fields after the first 2000, and those that the edge adds come last. */
 export const fieldsMax = 1900;
 /** Bodies up to this size are buffered, so that they can be sent again. Memory must hold this for every held request. */
-export const bodyWholeUpToBytes = 1024 * 1024;
+export const bufferedBodyMaxBytes = 1024 * 1024;
 
 /** CLIENT-3 of `client-connection.ts`. Shorter: slow clients are cut off; longer: each of them occupies a connection for longer. */
 export interface ClientLimits {

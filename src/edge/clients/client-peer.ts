@@ -35,7 +35,7 @@ export class TrustedNetworks {
   }
 
   peer(remoteAddress: string | undefined, scheme: Scheme): ClientPeer {
-    const address = plain(remoteAddress ?? "unknown");
+    const address = unmapIpv4(remoteAddress ?? "unknown");
     const node = address.includes(":") ? `"[${address}]"` : address;
     return { address, scheme, isTrusted: this.has(address), node };
   }
@@ -57,12 +57,12 @@ export function isNetwork(text: string): boolean {
 }
 
 /** The local address that the client connected to, formatted for a Host header. */
-export function localEndOf({ localAddress = "localhost", localPort = 80 }: Socket): string {
-  const address = plain(localAddress);
+export function localAuthorityOf({ localAddress = "localhost", localPort = 80 }: Socket): string {
+  const address = unmapIpv4(localAddress);
   return `${address.includes(":") ? `[${address}]` : address}:${localPort}`;
 }
 
 /** Unwraps IPv4 addresses, which a listener on `::` sees as `::ffff:192.0.2.1`. */
-function plain(address: string): string {
+function unmapIpv4(address: string): string {
   return address.startsWith("::ffff:") && isIP(address.slice(7)) === 4 ? address.slice(7) : address;
 }

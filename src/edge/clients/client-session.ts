@@ -36,7 +36,7 @@ export interface Http2Limits {
 export interface SessionOwner extends RequestHandler {
   readonly limits: ClientLimits;
   readonly http2: Http2Limits;
-  readonly roughNow: number;
+  readonly coarseNow: number;
   closed(session: ClientSession): void;
 }
 
@@ -55,12 +55,12 @@ export class ClientSession implements StreamOwner {
   readonly #session: ServerHttp2Session;
   readonly #owner: SessionOwner;
   readonly #streams = new Set<ClientStream>();
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   #idleUntil: number;
 
   constructor(socket: Socket, peer: ClientPeer, owner: SessionOwner) {
     this.#owner = owner;
-    this.#idleUntil = owner.roughNow + owner.limits.headWithinMs;
+    this.#idleUntil = owner.coarseNow + owner.limits.headWithinMs;
     const { streamsMax, resetBurst, resetsPerSecond } = owner.http2;
     const options = {
       settings: {
@@ -82,9 +82,9 @@ export class ClientSession implements StreamOwner {
         stream.on("error", () => undefined);
         // The client has already reset the stream. In a rapid-reset attack most streams end here.
         if (stream.closed || stream.destroyed) return;
-        const one = new ClientStream(stream, peer, this);
-        this.#streams.add(one);
-        one.read(fields, (flags & constants.NGHTTP2_FLAG_END_STREAM) === 0);
+        const clientStream = new ClientStream(stream, peer, this);
+        this.#streams.add(clientStream);
+        clientStream.read(fields, (flags & constants.NGHTTP2_FLAG_END_STREAM) === 0);
       })
       .on("error", () => this.destroy())
       .on("close", () => {
@@ -119,21 +119,21 @@ export class ClientSession implements StreamOwner {
     return this.#owner.limits;
   }
 
-  get roughNow(): number {
-    return this.#owner.roughNow;
+  get coarseNow(): number {
+    return this.#owner.coarseNow;
   }
 
-  get mayKeep(): boolean {
-    return this.#keptBytes < bodiesMaxBytes;
+  get canBuffer(): boolean {
+    return this.#bufferedBytes < bodiesMaxBytes;
   }
 
-  keeps(bytes: number): void {
-    this.#keptBytes += bytes;
+  addBuffered(bytes: number): void {
+    this.#bufferedBytes += bytes;
   }
 
   closed(stream: ClientStream): void {
     this.#streams.delete(stream);
-    this.#idleUntil = this.#owner.roughNow + this.#owner.limits.idleForMs;
+    this.#idleUntil = this.#owner.coarseNow + this.#owner.limits.idleForMs;
   }
 
   serve(head: RequestHead, body: Buffer | Readable | null, responder: Responder): void {

@@ -3,7 +3,7 @@ import type { ServerHttp2Stream, ServerStreamResponseOptions } from "node:http2"
 import { PassThrough } from "node:stream";
 import { isGrpcType } from "../../core/traffic/endpoints/grpc.ts";
 import { type BodyBudget, CallBody } from "./call-body.ts";
-import { bodyWholeUpToBytes, type ClientLimits } from "./client-limits.ts";
+import { bufferedBodyMaxBytes, type ClientLimits } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
 import { valuesOf } from "./fields.ts";
 import { fieldsOf, headTextOf } from "./http2-head.ts";
@@ -15,13 +15,13 @@ const noError = 0;
 
 export interface StreamOwner extends RequestHandler, BodyBudget {
   readonly limits: ClientLimits;
-  readonly roughNow: number;
+  readonly coarseNow: number;
   closed(stream: ClientStream): void;
 }
 
 export class ClientStream implements Responder {
-  onGone: (() => void) | null = null;
-  onTaken: (() => void) | null = null;
+  onAbort: (() => void) | null = null;
+  onDrain: (() => void) | null = null;
   deadline = Number.POSITIVE_INFINITY;
   readonly peer: ClientPeer;
   readonly protocol = "HTTP/2";
@@ -31,14 +31,14 @@ export class ClientStream implements Responder {
   #chunks: Buffer[] = [];
   #bytes = 0;
   #body: PassThrough | null = null;
-  #isAnswering = false;
+  #isResponding = false;
   #trailers: readonly string[] = [];
 
   constructor(stream: ServerHttp2Stream, peer: ClientPeer, owner: StreamOwner) {
     this.#stream = stream;
     this.peer = peer;
     this.#owner = owner;
-    stream.on("drain", () => this.#drained()).on("close", () => this.#closed());
+    stream.on("drain", () => this.#onStreamDrain()).on("close", () => this.#closed());
   }
 
   /** `fields`: alternating names and values, including pseudo-header fields. */
@@ -46,7 +46,7 @@ export class ClientStream implements Responder {
     const text = headTextOf(fields);
     const head = typeof text === "string" ? parseRequestHead(text, this.peer, "2.0") : text;
     if ("status" in head) {
-      this.#isAnswering = true;
+      this.#isResponding = true;
       this.#owner.refuse(head.status, head.because, this);
     } else if (head.method === "POST" && isGrpcType(valuesOf(fields, "content-type")[0] ?? ""))
       this.#readCall(head);
@@ -61,67 +61,67 @@ export class ClientStream implements Responder {
 
   expire(): void {
     const isComplete = this.#stream.readableEnded || this.#stream.headersSent;
-    if (isComplete || this.#isCut || this.call !== null) this.destroy();
+    if (isComplete || this.#isReset || this.call !== null) this.destroy();
     // The service is applying backpressure, so the stall is not the client's fault.
-    else if (this.#body?.writableNeedDrain) this.#bodyMoves();
+    else if (this.#body?.writableNeedDrain) this.#extendBodyDeadline();
     else {
-      const gone = this.onGone;
-      this.onGone = this.onTaken = null;
-      gone?.();
-      this.#isAnswering = true;
+      const onAbort = this.onAbort;
+      this.onAbort = this.onDrain = null;
+      onAbort?.();
+      this.#isResponding = true;
       const because = `its body stopped for ${this.#owner.limits.bodyWithinMs} ms`;
       this.#owner.refuse(408, because, this);
     }
   }
 
-  #bodyMoves(): void {
-    this.deadline = Math.max(this.deadline, this.#owner.roughNow + this.#owner.limits.bodyWithinMs);
+  #extendBodyDeadline(): void {
+    this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.bodyWithinMs);
   }
 
   #readBody(head: RequestHead): void {
-    this.deadline = this.#owner.roughNow + this.#owner.limits.bodyWithinMs;
-    this.#stream.on("data", () => this.#bodyMoves());
-    const gather = (bytes: Buffer): void => {
+    this.deadline = this.#owner.coarseNow + this.#owner.limits.bodyWithinMs;
+    this.#stream.on("data", () => this.#extendBodyDeadline());
+    const onData = (bytes: Buffer): void => {
       this.#bytes += bytes.length;
-      this.#owner.keeps(bytes.length);
+      this.#owner.addBuffered(bytes.length);
       this.#chunks.push(bytes);
-      if (bodyWholeUpToBytes < this.#bytes || !this.#owner.mayKeep) {
-        this.#stream.off("data", gather).off("end", whole);
+      if (bufferedBodyMaxBytes < this.#bytes || !this.#owner.canBuffer) {
+        this.#stream.off("data", onData).off("end", onEnd);
         this.#startStream(head);
       }
     };
-    const whole = (): void => {
-      if (this.#isCut) return;
+    const onEnd = (): void => {
+      if (this.#isReset) return;
       const body = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
       this.#chunks = [];
       this.#serve(head, body.length === 0 ? null : body);
     };
     if (head.expectsContinue) this.#stream.additionalHeaders({ ":status": 100 });
-    if (bodyWholeUpToBytes < (head.contentLength ?? 0)) this.#startStream(head);
-    else this.#stream.on("data", gather).on("end", whole);
+    if (bufferedBodyMaxBytes < (head.contentLength ?? 0)) this.#startStream(head);
+    else this.#stream.on("data", onData).on("end", onEnd);
   }
 
   /** A call may pause in either direction, so only `quietForMs` limits it. */
   #readCall(head: RequestHead): void {
     const call = new CallBody(this.#stream, this.#owner);
     this.call = call;
-    this.#isAnswering = true;
-    this.#quiet();
+    this.#isResponding = true;
+    this.#resetIdleDeadline();
     this.#stream
       .on("data", () => {
-        if (this.#isAnswering && !this.#stream.writableNeedDrain) this.#quiet();
+        if (this.#isResponding && !this.#stream.writableNeedDrain) this.#resetIdleDeadline();
       })
       .on("end", () => {
-        if (!this.#isCut) call.complete();
+        if (!this.#isReset) call.complete();
       });
     // The message of a unary call mostly arrives with its head.
     setImmediate(() => {
-      if (!this.#isCut) this.#owner.serve(head, null, this);
+      if (!this.#isReset) this.#owner.serve(head, null, this);
     });
   }
 
   /** Whether the stream was reset before its body was complete. `node:http2` emits `end` then too. */
-  get #isCut(): boolean {
+  get #isReset(): boolean {
     return this.#stream.closed || this.#stream.aborted;
   }
 
@@ -130,24 +130,24 @@ export class ClientStream implements Responder {
     this.#body = body;
     for (const chunk of this.#chunks) body.write(chunk);
     this.#chunks = [];
-    this.#keepsNothing();
+    this.#releaseBudget();
     this.#stream.on("end", () => this.#endBody(body)).pipe(body, { end: false });
-    this.#isAnswering = true;
+    this.#isResponding = true;
     this.#owner.serve(head, body, this);
   }
 
   #endBody(body: PassThrough): void {
-    if (this.#isCut) {
+    if (this.#isReset) {
       body.destroy();
       return;
     }
     body.end();
     // The body timeout no longer applies, but the timeout for a client that does not read still does.
-    if (this.#isAnswering && !this.#stream.writableNeedDrain) this.#quiet();
+    if (this.#isResponding && !this.#stream.writableNeedDrain) this.#resetIdleDeadline();
   }
 
   #serve(head: RequestHead, body: Buffer | null): void {
-    this.#isAnswering = true;
+    this.#isResponding = true;
     this.deadline = Number.POSITIVE_INFINITY;
     this.#owner.serve(head, body, this);
   }
@@ -155,7 +155,7 @@ export class ClientStream implements Responder {
   // --- the response ---
 
   interim(status: number, headers: readonly string[]): void {
-    if (!this.#isAnswering || this.#stream.destroyed || this.#stream.closed) return;
+    if (!this.#isResponding || this.#stream.destroyed || this.#stream.closed) return;
     try {
       this.#stream.additionalHeaders({ ":status": status, ...fieldsOf(headers) });
     } catch {
@@ -163,7 +163,7 @@ export class ClientStream implements Responder {
     }
   }
 
-  whole(status: number, headers: readonly string[], body: Buffer | null): void {
+  respond(status: number, headers: readonly string[], body: Buffer | null): void {
     if (!this.#respond(status, headers)) return;
     if (body !== null && this.#stream.writable) this.#stream.write(body);
     this.end();
@@ -175,7 +175,7 @@ export class ClientStream implements Responder {
 
   begin(status: number, headers: readonly string[]): void {
     if (!this.#respond(status, headers, { waitForTrailers: true })) return;
-    this.#quiet();
+    this.#resetIdleDeadline();
     this.#stream.once("wantTrailers", () => this.#sendTrailers());
   }
 
@@ -198,21 +198,21 @@ export class ClientStream implements Responder {
   }
 
   chunk(bytes: Buffer): boolean {
-    if (!this.#isAnswering || !this.#stream.writable) return true;
-    const flows = this.#stream.write(bytes);
-    this.#quiet();
-    if (!flows) this.deadline = this.#owner.roughNow + this.#owner.limits.takenWithinMs;
-    return flows;
+    if (!this.#isResponding || !this.#stream.writable) return true;
+    const canWriteMore = this.#stream.write(bytes);
+    this.#resetIdleDeadline();
+    if (!canWriteMore) this.deadline = this.#owner.coarseNow + this.#owner.limits.takenWithinMs;
+    return canWriteMore;
   }
 
   end(trailers?: readonly string[]): void {
-    if (!this.#isAnswering) return;
+    if (!this.#isResponding) return;
     if (trailers) this.#trailers = trailers;
     this.call?.release();
-    this.#isAnswering = false;
-    this.onGone = this.onTaken = null;
-    this.#keepsNothing();
-    this.deadline = this.#owner.roughNow + this.#owner.limits.takenWithinMs;
+    this.#isResponding = false;
+    this.onAbort = this.onDrain = null;
+    this.#releaseBudget();
+    this.deadline = this.#owner.coarseNow + this.#owner.limits.takenWithinMs;
     const stream = this.#stream;
     if (this.call !== null) this.#stopRequest();
     else if (!stream.readableEnded && stream.listenerCount("wantTrailers") === 0)
@@ -226,7 +226,7 @@ export class ClientStream implements Responder {
   }
 
   #respond(status: number, headers: readonly string[], options?: ServerStreamResponseOptions): boolean {
-    if (!this.#isAnswering || this.#stream.destroyed || this.#stream.closed) return false;
+    if (!this.#isResponding || this.#stream.destroyed || this.#stream.closed) return false;
     try {
       this.#stream.respond({ ":status": status, ...fieldsOf(headers, this.call !== null) }, options);
       return true;
@@ -237,29 +237,29 @@ export class ClientStream implements Responder {
     }
   }
 
-  #quiet(): void {
-    this.deadline = this.#owner.roughNow + this.#owner.limits.quietForMs;
+  #resetIdleDeadline(): void {
+    this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
   }
 
-  #drained(): void {
-    if (!this.#isAnswering) return;
-    this.#quiet();
-    this.onTaken?.();
+  #onStreamDrain(): void {
+    if (!this.#isResponding) return;
+    this.#resetIdleDeadline();
+    this.onDrain?.();
   }
 
-  #keepsNothing(): void {
-    this.#owner.keeps(-this.#bytes);
+  #releaseBudget(): void {
+    this.#owner.addBuffered(-this.#bytes);
     this.#bytes = 0;
   }
 
   #closed(): void {
-    this.#keepsNothing();
+    this.#releaseBudget();
     this.call?.release();
     this.#body?.destroy();
-    this.#isAnswering = false;
+    this.#isResponding = false;
     this.#owner.closed(this);
-    const gone = this.onGone;
-    this.onGone = this.onTaken = null;
-    gone?.();
+    const onAbort = this.onAbort;
+    this.onAbort = this.onDrain = null;
+    onAbort?.();
   }
 }

@@ -29,14 +29,14 @@ export function listOf(values: readonly string[]): readonly string[] {
 }
 
 export function without(headers: readonly string[], ...lowerNames: readonly string[]): string[] {
-  const kept: string[] = [];
+  const remaining: string[] = [];
   for (let at = 0; at < headers.length; at += 2)
     if (!lowerNames.includes((headers[at] as string).toLowerCase()))
-      kept.push(headers[at] as string, headers[at + 1] as string);
-  return kept;
+      remaining.push(headers[at] as string, headers[at + 1] as string);
+  return remaining;
 }
 
 /** Copies texts for long storage, because a substring keeps its whole source in memory. The texts must not contain line feeds. */
-export function copied(texts: readonly string[]): readonly string[] {
+export function copyStrings(texts: readonly string[]): readonly string[] {
   return texts.length === 0 ? [] : Buffer.from(texts.join("\n"), "latin1").toString("latin1").split("\n");
 }

@@ -1,5 +1,5 @@
 /** The rules for header fields that pass through the edge: which it strips, adds and refuses (RFC 9110 section 7.6). */
-import { copied } from "./fields.ts";
+import { copyStrings } from "./fields.ts";
 
 /** Hop-by-hop fields, and fields that the edge sets itself. It never trusts `x-holdfast-*` from clients. */
 const stripped: ReadonlySet<string> = new Set([
@@ -21,7 +21,7 @@ const ownResponseFields: ReadonlySet<string> = new Set([
   "x-holdfast-retry",
 ]);
 
-type Kind =
+type FieldKind =
   | ("pass" | "strip" | "host" | "length" | "coding" | "connection" | "keep-alive" | "expect")
   | (
       | "forwarded"
@@ -34,7 +34,7 @@ type Kind =
     )
   | ("key" | "id" | "retry" | "retry-after");
 
-const kinds: ReadonlyMap<string, Kind> = new Map([
+const kinds: ReadonlyMap<string, FieldKind> = new Map([
   ["host", "host"],
   ["content-length", "length"],
   ["transfer-encoding", "coding"],
@@ -57,50 +57,51 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
  * Detects `Transfer_Encoding` and the like: many application servers read `_` as `-`, and would see a field that the edge has not
  * checked.
  */
-function isDisguised(lower: string): boolean {
+function isUnderscoreAlias(lower: string): boolean {
   if (!lower.includes("_")) return false;
   const plain = lower.replaceAll("_", "-");
   return kinds.has(plain) || stripped.has(plain) || /^x-(holdfast|forwarded)-/.test(plain);
 }
 
 /** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
-const known = new Map<string, Kind>();
+const kindCache = new Map<string, FieldKind>();
 
 /** Classifies a field name; null if it is not a valid token. */
-export function kindOf(name: string): Kind | null {
-  const found = known.get(name);
+export function kindOf(name: string): FieldKind | null {
+  const found = kindCache.get(name);
   if (found !== undefined) return found;
   if (!tokenPattern.test(name)) return null;
   const lower = name.toLowerCase();
-  const isOurs = stripped.has(lower) || lower.startsWith("x-holdfast-") || isDisguised(lower);
+  const isStripped = stripped.has(lower) || lower.startsWith("x-holdfast-") || isUnderscoreAlias(lower);
   const kind =
-    kinds.get(lower) ?? (isOurs ? "strip" : lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass");
+    kinds.get(lower) ??
+    (isStripped ? "strip" : lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass");
   // Limited, because spellings come from clients. Copied, because a substring would keep its whole head in memory.
-  if (known.size < 1000 && name.length <= 64) known.set(copied([name])[0] as string, kind);
+  if (kindCache.size < 1000 && name.length <= 64) kindCache.set(copyStrings([name])[0] as string, kind);
   return kind;
 }
 
 /** Whether a field of a response is the service's own, such as `x-holdfast-epoch`, and not one that the edge sets. */
-export function isServicesOwn(name: string): boolean {
+export function isServiceField(name: string): boolean {
   const lower = name.toLowerCase();
   return lower.startsWith("x-holdfast-") && !ownResponseFields.has(lower);
 }
 
 /** Removes the fields that `Connection` names. Fields for framing and routing stay. */
-export function removeNamed(headers: string[], named: ReadonlySet<string>): void {
+export function removeConnectionFields(headers: string[], named: ReadonlySet<string>): void {
   for (let at = headers.length - 2; at >= 0; at -= 2) {
     const name = headers[at] as string;
     const kind = kindOf(name);
-    const isOfThisHop = kind === "pass" || kind === "key" || kind === "trace" || kind === "strip";
-    if (isOfThisHop && named.has(name.toLowerCase())) headers.splice(at, 2);
+    const isRemovable = kind === "pass" || kind === "key" || kind === "trace" || kind === "strip";
+    if (isRemovable && named.has(name.toLowerCase())) headers.splice(at, 2);
   }
 }
 
 const tokenPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 /** Tab, printable ASCII and the bytes above it: no line ends or other control characters. */
-export const saneValue = /^[\t\x20-\x7e\x80-\xff]*$/;
+export const fieldValuePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 /** The text from `at` on without surrounding spaces and tabs. `trim` would remove more than those. */
-export function valueBehind(line: string, at: number): string {
+export function trimmedValue(line: string, at: number): string {
   let begin = at;
   let end = line.length;
   while (begin < end && isBlank(line.charCodeAt(begin))) begin++;

@@ -8,13 +8,13 @@ import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
-import { complain } from "../telemetry/own-log.ts";
+import { logError } from "../telemetry/process-log.ts";
 import type { Certificates } from "./certificates.ts";
 import { ClientConnection, type RequestOwner } from "./client-connection.ts";
 import type { ClientLimits } from "./client-limits.ts";
 import { type ClientPeer, type Scheme, TrustedNetworks } from "./client-peer.ts";
 import { ClientSession, type Http2Limits, type SessionOwner } from "./client-session.ts";
-import { readBefore } from "./proxy-protocol.ts";
+import { readProxyHeader } from "./proxy-protocol.ts";
 import type { RequestHead } from "./request-head.ts";
 import { reset } from "./reset.ts";
 import type { RequestHandler, Responder } from "./responder.ts";
@@ -41,20 +41,20 @@ export class HttpListener implements RequestOwner, SessionOwner {
   readonly #connections = new Set<ClientConnection>();
   readonly #sessions = new Set<ClientSession>();
   /** Client addresses from PROXY protocol headers, by the TCP socket underneath TLS. */
-  readonly #named = new WeakMap<Socket, string>();
+  readonly #proxiedAddresses = new WeakMap<Socket, string>();
   readonly #sweeper: NodeJS.Timeout;
   readonly #options: ListenerOptions;
   readonly #addresses = new Map<Server, Address>();
   /** Listeners that `refuseClients` has closed, and that are not being reopened. */
   readonly #suspended = new Set<Server>();
   #isRefusing = false;
-  #hardEnd: NodeJS.Timeout | null = null;
+  #forceCloseTimer: NodeJS.Timeout | null = null;
   readonly limits: ClientLimits;
   /** If any service uses HTTP/2, the plain listener accepts HTTP/2 regardless of `http2.cleartext`. */
   hasHttp2Service = false;
   readonly networks: TrustedNetworks;
-  roughNow = monotonicNow();
-  isEnding = false;
+  coarseNow = monotonicNow();
+  isClosing = false;
 
   constructor(handler: RequestHandler, options: ListenerOptions) {
     this.#handler = handler;
@@ -70,7 +70,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
     return this.#connections.size + this.#sessions.size;
   }
 
-  get takesPriorKnowledge(): boolean {
+  get acceptsPriorKnowledge(): boolean {
     return this.hasHttp2Service || this.#options.http2.cleartext;
   }
 
@@ -80,7 +80,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
 
   listen(address: Address): Promise<Address> {
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      if (this.#mayTake(socket)) this.#takeHttp1(socket, "http");
+      if (this.#admit(socket)) this.#acceptHttp1(socket, "http");
     });
     this.#servers.push(server);
     return this.#listen(server, address, "http");
@@ -90,26 +90,26 @@ export class HttpListener implements RequestOwner, SessionOwner {
     const failed = metrics.counter("holdfast_edge_tls_failed_total");
     const server = createTlsServer(
       {
-        ...certificates.first,
-        SNICallback: (name, take) => take(null, certificates.contextFor(name)),
+        ...certificates.defaultOptions,
+        SNICallback: (name, callback) => callback(null, certificates.contextFor(name)),
         ALPNProtocols: this.#options.http2.tls ? ["h2", "http/1.1"] : ["http/1.1"],
         handshakeTimeout: this.limits.headWithinMs,
         noDelay: true,
       },
       (socket: TLSSocket) => {
-        if (!this.#mayTake(socket)) return;
-        if (socket.alpnProtocol === "h2") this.takeHttp2(socket, this.#peer(socket, "https"));
-        else this.#takeHttp1(socket, "https");
+        if (!this.#admit(socket)) return;
+        if (socket.alpnProtocol === "h2") this.acceptHttp2(socket, this.#peer(socket, "https"));
+        else this.#acceptHttp1(socket, "https");
       },
     );
-    this.#hearBalancers(server);
+    this.#acceptProxyProtocol(server);
     // Limits the accepted sockets, because handshakes that never finish count too.
     server.maxConnections = this.#options.connectionsMax;
     server.on("tlsClientError", (_error: Error, socket: TLSSocket) => {
       failed.add();
       socket.destroy();
     });
-    certificates.onChange = () => server.setSecureContext(certificates.first);
+    certificates.onChange = () => server.setSecureContext(certificates.defaultOptions);
     this.#servers.push(server satisfies TlsServer);
     return this.#listen(server, address, "https");
   }
@@ -121,106 +121,106 @@ export class HttpListener implements RequestOwner, SessionOwner {
   }
 
   /** Closes the listeners themselves, because a client tries its next address only if the connection is refused. */
-  refuseClients(isRefusing: boolean, hardEndMs: number): void {
+  refuseClients(isRefusing: boolean, forceCloseAfterMs: number): void {
     if (isRefusing === this.#isRefusing) return;
     this.#isRefusing = isRefusing;
     this.#syncListeners();
-    this.#stay();
+    this.#cancelDrain();
     if (!isRefusing) return;
-    this.#drain(hardEndMs);
+    this.#drain(forceCloseAfterMs);
     for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
   }
 
   /** Runs with every sweep too, so a port that could not be reopened is tried again. */
   #syncListeners(): void {
-    if (this.isEnding) return;
+    if (this.isClosing) return;
     for (const [server, address] of this.#addresses) {
       if (this.#isRefusing && server.listening) this.#suspended.add(server.close());
       if (this.#isRefusing || !this.#suspended.delete(server)) continue;
       listen(server, address, "HTTP clients").catch((error: Error) => {
-        complain(error.message);
+        logError(error.message);
         this.#suspended.add(server);
       });
     }
   }
 
   /** Reads the PROXY protocol header that a load balancer in TLS passthrough mode sends before the handshake. */
-  #hearBalancers(server: TlsServer): void {
-    const [shakeHands] = server.listeners("connection") as [(this: TlsServer, socket: Socket) => void];
-    server.off("connection", shakeHands).on("connection", (socket: Socket) => {
+  #acceptProxyProtocol(server: TlsServer): void {
+    const [startHandshake] = server.listeners("connection") as [(this: TlsServer, socket: Socket) => void];
+    server.off("connection", startHandshake).on("connection", (socket: Socket) => {
       if (this.#peer(socket, "https").isTrusted)
-        readBefore(socket, this.limits.headWithinMs, (client) => {
-          if (client !== null) this.#named.set(socket, client);
-          shakeHands.call(server, socket);
+        readProxyHeader(socket, this.limits.headWithinMs, (client) => {
+          if (client !== null) this.#proxiedAddresses.set(socket, client);
+          startHandshake.call(server, socket);
         });
-      else shakeHands.call(server, socket);
+      else startHandshake.call(server, socket);
     });
   }
 
-  #mayTake(socket: Socket): boolean {
+  #admit(socket: Socket): boolean {
     if (this.connections < this.#options.connectionsMax) return !socket.destroyed;
     reset(socket);
     return false;
   }
 
   #peer(socket: Socket & { readonly _parent?: Socket }, scheme: Scheme): ClientPeer {
-    const named = socket._parent && this.#named.get(socket._parent);
-    return this.networks.peer(named ?? socket.remoteAddress, scheme);
+    const proxied = socket._parent && this.#proxiedAddresses.get(socket._parent);
+    return this.networks.peer(proxied ?? socket.remoteAddress, scheme);
   }
 
-  #takeHttp1(socket: Socket, scheme: Scheme): void {
+  #acceptHttp1(socket: Socket, scheme: Scheme): void {
     this.#connections.add(new ClientConnection(socket, this.#peer(socket, scheme), this));
   }
 
-  takeHttp2(socket: Socket, peer: ClientPeer): void {
+  acceptHttp2(socket: Socket, peer: ClientPeer): void {
     this.#sessions.add(new ClientSession(socket, peer, this));
   }
 
   /** `state`: the state of the edge's own region in the routing table. */
-  follow(state: RegionState | undefined, hardEndMs: number): void {
-    if (state === "draining" || state === "drained") this.#drain(hardEndMs);
-    else if (!this.#isRefusing) this.#stay();
+  follow(state: RegionState | undefined, forceCloseAfterMs: number): void {
+    if (state === "draining" || state === "drained") this.#drain(forceCloseAfterMs);
+    else if (!this.#isRefusing) this.#cancelDrain();
   }
 
   /**
-   * Moves clients to another edge: each open connection closes with its next response, or after `hardEndMs`. New connections
+   * Moves clients to another edge: each open connection closes with its next response, or after `forceCloseAfterMs`. New connections
    * are served as usual, because resolvers cache DNS records beyond their TTL.
    */
-  #drain(hardEndMs: number): void {
-    if (this.#hardEnd !== null) return;
-    const leaving = [...this.#connections];
+  #drain(forceCloseAfterMs: number): void {
+    if (this.#forceCloseTimer !== null) return;
+    const draining = [...this.#connections];
     const sessions = [...this.#sessions];
-    for (const connection of leaving) connection.isLeaving = true;
+    for (const connection of draining) connection.isDraining = true;
     // A GOAWAY cannot be revoked. The client opens another connection, which is served.
     for (const session of sessions) session.end();
-    this.#hardEnd = setTimeout(() => {
-      for (const connection of leaving) if (connection.isLeaving) connection.destroy();
+    this.#forceCloseTimer = setTimeout(() => {
+      for (const connection of draining) if (connection.isDraining) connection.destroy();
       for (const session of sessions) session.destroy();
-    }, hardEndMs).unref();
+    }, forceCloseAfterMs).unref();
   }
 
   /** Cancels the drain. */
-  #stay(): void {
-    if (this.#hardEnd === null) return;
-    clearTimeout(this.#hardEnd);
-    this.#hardEnd = null;
-    for (const connection of this.#connections) connection.isLeaving = false;
+  #cancelDrain(): void {
+    if (this.#forceCloseTimer === null) return;
+    clearTimeout(this.#forceCloseTimer);
+    this.#forceCloseTimer = null;
+    for (const connection of this.#connections) connection.isDraining = false;
   }
 
   /** Stops accepting, lets requests in flight finish, and closes the rest after `graceMs`. */
   async close(graceMs: number): Promise<void> {
-    this.isEnding = true;
+    this.isClosing = true;
     const closed = this.#servers
       .filter((server) => server.listening || this.#suspended.has(server))
       .map((server) => new Promise((resolve) => server.close(resolve)));
     for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
     for (const session of this.#sessions) session.end();
-    const hardEnd = setTimeout(() => {
+    const forceCloseTimer = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
       for (const session of this.#sessions) session.destroy();
     }, graceMs);
     await Promise.all(closed);
-    clearTimeout(hardEnd);
+    clearTimeout(forceCloseTimer);
     clearInterval(this.#sweeper);
   }
 
@@ -240,9 +240,9 @@ export class HttpListener implements RequestOwner, SessionOwner {
   }
 
   #sweep(): void {
-    this.roughNow = monotonicNow();
+    this.coarseNow = monotonicNow();
     this.#syncListeners();
-    for (const connection of this.#connections) if (connection.deadline < this.roughNow) connection.expire();
-    for (const session of this.#sessions) session.sweep(this.roughNow);
+    for (const connection of this.#connections) if (connection.deadline < this.coarseNow) connection.expire();
+    for (const session of this.#sessions) session.sweep(this.coarseNow);
   }
 }

@@ -8,14 +8,14 @@
  */
 import type { OutgoingHttpHeaders } from "node:http2";
 import { headMaxBytes } from "./client-limits.ts";
-import { kindOf, saneValue } from "./headers.ts";
+import { fieldValuePattern, kindOf } from "./headers.ts";
 import type { RefusedHead } from "./request-head.ts";
 
 /** The only pseudo-header fields of a request (RFC 9113 section 8.3.1). */
 const pseudoNames: ReadonlySet<string> = new Set([":method", ":scheme", ":authority", ":path"]);
 
 /** Connection-specific fields, which HTTP/2 does not allow. */
-const ofOneConnection: ReadonlySet<string> = new Set([
+const connectionFields: ReadonlySet<string> = new Set([
   "connection",
   "proxy-connection",
   "keep-alive",
@@ -37,28 +37,28 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
   for (let at = 0; at < fields.length; at += 2) {
     const name = fields[at] as string;
     const value = fields[at + 1] as string;
-    if (!saneValue.test(value)) return bad("control characters in a field");
+    if (!fieldValuePattern.test(value)) return badRequest("control characters in a field");
     if (name.startsWith(":")) {
       if (!pseudoNames.has(name) || pseudo.has(name) || isPastPseudo)
-        return bad("pseudo-header fields that are unknown, twice there or out of place");
+        return badRequest("pseudo-header fields that are unknown, twice there or out of place");
       pseudo.set(name, value);
       continue;
     }
     isPastPseudo = true;
     if (kindOf(name) === null || name !== name.toLowerCase())
-      return bad("a field whose name is no token in lower case");
-    else if (ofOneConnection.has(name) || (name === "te" && value !== "trailers"))
-      return bad(`${name} has no meaning in HTTP/2`);
+      return badRequest("a field whose name is no token in lower case");
+    else if (connectionFields.has(name) || (name === "te" && value !== "trailers"))
+      return badRequest(`${name} has no meaning in HTTP/2`);
     else if (name === "host") {
-      if (host !== null) return bad("two hosts");
+      if (host !== null) return badRequest("two hosts");
       host = value;
     } else if (name === "cookie") cookies.push(value);
     else text += `\r\n${name}: ${value}`;
   }
   const scheme = pseudo.get(":scheme");
   const authority = pseudo.get(":authority") ?? host;
-  if (scheme !== "http" && scheme !== "https") return bad("a scheme that is neither http nor https");
-  if (authority === null || (host !== null && host !== authority)) return bad("no host, or two");
+  if (scheme !== "http" && scheme !== "https") return badRequest("a scheme that is neither http nor https");
+  if (authority === null || (host !== null && host !== authority)) return badRequest("no host, or two");
   // RFC 9113 section 8.2.3: HTTP/2 may split a cookie into several fields.
   const cookie = cookies.length === 0 ? "" : `\r\ncookie: ${cookies.join("; ")}`;
   const head = `${pseudo.get(":method")} ${pseudo.get(":path")} HTTP/1.1\r\nhost: ${authority}${text}${cookie}`;
@@ -81,6 +81,6 @@ export function fieldsOf(headers: readonly string[], isCall = false): OutgoingHt
   return fields;
 }
 
-function bad(because: string): RefusedHead {
+function badRequest(because: string): RefusedHead {
   return { status: 400, because };
 }

@@ -9,7 +9,7 @@
 import { isUtf8 } from "node:buffer";
 import { fieldsMax } from "./client-limits.ts";
 import type { ClientPeer } from "./client-peer.ts";
-import { kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
+import { fieldValuePattern, kindOf, removeConnectionFields, trimmedValue } from "./headers.ts";
 import { webSocketKeyOf } from "./websocket.ts";
 
 export interface RequestHead {
@@ -24,7 +24,7 @@ export interface RequestHead {
   /** Whether the connection stays open: HTTP/1.1 without `close`, or HTTP/1.0 with `keep-alive`. */
   readonly keepAlive: boolean;
   /** False for HTTP/1.0. */
-  readonly knowsChunks: boolean;
+  readonly supportsChunked: boolean;
   readonly expectsContinue: boolean;
   readonly hasIdempotencyKey: boolean;
   /** The client's own request id, if it is valid. */
@@ -43,14 +43,14 @@ export interface RefusedHead {
 }
 
 /** The common methods among those that the edge forwards. */
-export const usualMethods = "GET, HEAD, OPTIONS, PUT, DELETE, POST, PATCH";
+export const commonMethods = "GET, HEAD, OPTIONS, PUT, DELETE, POST, PATCH";
 /**
  * The forwarded methods, including those of WebDAV, caches and applications. It is an allowlist, because the remains of a
  * broken request would often parse as a method. It excludes CONNECT, which would make the edge an open relay, and TRACE,
  * which returns headers meant only for the upstream.
  */
 const methods: ReadonlySet<string> = new Set([
-  ...usualMethods.split(", "),
+  ...commonMethods.split(", "),
   ...[
     "ACL",
     "BIND",
@@ -75,34 +75,35 @@ const originForm = /^\/[\x21\x22\x24-\x7e]*$/;
 const absoluteForm = /^https?:\/\/([^/?#]+)(.*)$/i;
 const digits = /^\d{1,15}$/;
 /** 8 to 128 characters that are harmless in logs and headers. The edge replaces any other id. */
-const saneId = /^[A-Za-z0-9._~:/+=-]{8,128}$/;
+const requestIdPattern = /^[A-Za-z0-9._~:/+=-]{8,128}$/;
 /** A name, an IPv4 address, or an IPv6 address in brackets, with an optional port. */
-const saneHost = /^(?:[A-Za-z0-9._-]{1,255}|\[[0-9A-Fa-f:.]{2,45}\])(?::\d{1,5})?$/;
+const hostPattern = /^(?:[A-Za-z0-9._-]{1,255}|\[[0-9A-Fa-f:.]{2,45}\])(?::\d{1,5})?$/;
 
-/** `text`: everything before the empty line, in latin1. `received`: the protocol version for `Via`. `localEnd`: see `localEndOf`. */
+/** `text`: everything before the empty line, in latin1. `received`: the protocol version for `Via`. `localAuthority`: see `localAuthorityOf`. */
 export function parseRequestHead(
   text: string,
   peer: ClientPeer,
   received: "1.1" | "2.0" = "1.1",
-  localEnd = () => "localhost",
+  localAuthority = () => "localhost",
 ): RequestHead | RefusedHead {
   let end = text.indexOf("\r\n");
-  const first = requestLine.exec(end < 0 ? text : text.slice(0, end));
-  if (!first) return bad("no HTTP/1 request line");
-  const [, method, target, major, minor] = first as unknown as [string, string, string, string, string];
+  const match = requestLine.exec(end < 0 ? text : text.slice(0, end));
+  if (!match) return badRequest("no HTTP/1 request line");
+  const [, method, target, major, minor] = match as unknown as [string, string, string, string, string];
   if (major !== "1" || (minor !== "0" && minor !== "1"))
     return { status: 505, because: "only HTTP/1.0 and 1.1" };
   if (!methods.has(method)) return { status: 405, because: `an edge knows no method ${method}` };
   const [, authority, rest = ""] = (target.startsWith("/") ? null : absoluteForm.exec(target)) ?? [];
-  const path = withEscapes(authority === undefined ? target : pathOf(method, rest));
-  if (!originForm.test(path) && !(path === "*" && method === "OPTIONS")) return bad("the target is no path");
-  const isOld = minor === "0";
+  const path = percentEncode(authority === undefined ? target : pathOf(method, rest));
+  if (!originForm.test(path) && !(path === "*" && method === "OPTIONS"))
+    return badRequest("the target is no path");
+  const isHttp10 = minor === "0";
   const headers: string[] = [];
   let host: string | null = null;
   let contentLength: number | null = null;
   let chunked = false;
-  let keepAlive = !isOld;
-  let named: Set<string> | null = null;
+  let keepAlive = !isHttp10;
+  let connectionOptions: Set<string> | null = null;
   let expectsContinue = false;
   let hasIdempotencyKey = false;
   let requestId: string | null = null;
@@ -120,22 +121,22 @@ export function parseRequestHead(
     const colon = line.indexOf(":");
     const name = line.slice(0, Math.max(0, colon));
     const kind = kindOf(name);
-    if (kind === null) return bad("a field whose name is no token");
-    const value = valueBehind(line, colon + 1);
-    if (!saneValue.test(value)) return bad("control characters in a field");
+    if (kind === null) return badRequest("a field whose name is no token");
+    const value = trimmedValue(line, colon + 1);
+    if (!fieldValuePattern.test(value)) return badRequest("control characters in a field");
     switch (kind) {
       case "host":
-        if (host !== null || !saneHost.test(value)) return bad("two hosts, or one that is no host");
+        if (host !== null || !hostPattern.test(value)) return badRequest("two hosts, or one that is no host");
         host = value;
         headers.push("host", value);
         break;
       case "length":
         if (contentLength !== null || !digits.test(value))
-          return bad("two lengths, or one that is no number");
+          return badRequest("two lengths, or one that is no number");
         contentLength = Number(value);
         break;
       case "coding":
-        if (chunked || isOld) return bad("two transfer codings, or one in HTTP/1.0");
+        if (chunked || isHttp10) return badRequest("two transfer codings, or one in HTTP/1.0");
         if (value.toLowerCase() !== "chunked")
           return { status: 501, because: "no transfer coding but chunked" };
         chunked = true;
@@ -145,19 +146,22 @@ export function parseRequestHead(
         if (options.includes("close")) keepAlive = false;
         else if (options.includes("keep-alive")) keepAlive = true;
         if (options !== "close" && options !== "keep-alive")
-          named = new Set([...(named ?? []), ...options.split(",").map((option) => option.trim())]);
+          connectionOptions = new Set([
+            ...(connectionOptions ?? []),
+            ...options.split(",").map((option) => option.trim()),
+          ]);
         break;
       }
       case "expect":
         if (value.toLowerCase() !== "100-continue") return { status: 417, because: "only 100-continue" };
-        expectsContinue = !isOld;
+        expectsContinue = !isHttp10;
         break;
       case "key":
         if (value !== "") hasIdempotencyKey = true;
         headers.push(name, value);
         break;
       case "id":
-        if (saneId.test(value)) requestId = value;
+        if (requestIdPattern.test(value)) requestId = value;
         break;
       case "trace":
         trace = value;
@@ -170,7 +174,7 @@ export function parseRequestHead(
         if (peer.isTrusted) forwardedFor += `${value}, `;
         break;
       case "forwarded-host":
-        if (peer.isTrusted && saneHost.test(value)) forwardedHost = value;
+        if (peer.isTrusted && hostPattern.test(value)) forwardedHost = value;
         break;
       case "forwarded-proto":
         if (peer.isTrusted && (value === "http" || value === "https")) forwardedProto = value;
@@ -192,24 +196,28 @@ export function parseRequestHead(
     }
   }
   if (host === null) {
-    if (!isOld) return bad("no host");
+    if (!isHttp10) return badRequest("no host");
     // HTTP/1.0 does not require Host, and load balancers send health checks without it.
-    host = authority !== undefined && saneHost.test(authority) ? authority : localEnd();
+    host = authority !== undefined && hostPattern.test(authority) ? authority : localAuthority();
     headers.push("host", host);
   }
   if (authority !== undefined && authority.toLowerCase() !== host.toLowerCase())
-    return bad("one host in the target, and another one beside it");
-  if (chunked && contentLength !== null) return bad("a length beside a transfer coding");
+    return badRequest("one host in the target, and another one beside it");
+  if (chunked && contentLength !== null) return badRequest("a length beside a transfer coding");
   const hasBody = chunked || (contentLength ?? 0) > 0;
   const webSocketKey =
-    upgrade !== null && method === "GET" && !isOld && !hasBody && (named?.has("upgrade") ?? false)
+    upgrade !== null &&
+    method === "GET" &&
+    !isHttp10 &&
+    !hasBody &&
+    (connectionOptions?.has("upgrade") ?? false)
       ? webSocketKeyOf(upgrade, headers)
       : null;
   // This runs after the idempotency key was read, because the key decides whether the request may be retried.
-  if (named !== null) removeNamed(headers, named);
+  if (connectionOptions !== null) removeConnectionFields(headers, connectionOptions);
   headers.push("x-forwarded-for", forwardedFor + peer.address, "x-forwarded-proto", forwardedProto);
   // RFC 9110 section 7.6.3. Entries of earlier proxies come first.
-  headers.push("via", `${isOld ? "1.0" : received} holdfast`);
+  headers.push("via", `${isHttp10 ? "1.0" : received} holdfast`);
   headers.push("x-forwarded-host", forwardedHost === "" ? host : forwardedHost);
   headers.push("forwarded", `${forwarded}for=${peer.node};host="${host}";proto=${peer.scheme}`);
   return {
@@ -220,9 +228,9 @@ export function parseRequestHead(
     contentLength,
     chunked,
     keepAlive,
-    knowsChunks: !isOld,
+    supportsChunked: !isHttp10,
     expectsContinue,
-    hasIdempotencyKey: hasIdempotencyKey && !(named?.has("idempotency-key") ?? false),
+    hasIdempotencyKey: hasIdempotencyKey && !(connectionOptions?.has("idempotency-key") ?? false),
     requestId,
     forwardedFor,
     trace,
@@ -236,7 +244,7 @@ function pathOf(method: string, rest: string): string {
   return rest.startsWith("/") ? rest : `/${rest}`;
 }
 
-function bad(because: string): RefusedHead {
+function badRequest(because: string): RefusedHead {
   return { status: 400, because };
 }
 
@@ -250,7 +258,7 @@ export function hasBareLineFeed(bytes: Buffer): boolean {
 const aboveAscii = /[\x80-\xff]/g;
 
 /** Percent-encodes the raw UTF-8 that curl and scripts send, as a browser would, because parsers disagree on such bytes. */
-function withEscapes(target: string): string {
+function percentEncode(target: string): string {
   if (target.search(aboveAscii) < 0 || !isUtf8(Buffer.from(target, "latin1"))) return target;
   return target.replace(aboveAscii, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`);
 }

@@ -11,9 +11,9 @@ import type { ClientPeer } from "./client-peer.ts";
 import type { RequestHead } from "./request-head.ts";
 import type { WebSocketEnd } from "./websocket.ts";
 
-export interface Switched {
+export interface UpgradedClient {
   readonly end: WebSocketEnd;
-  readonly ahead: Buffer | null;
+  readonly earlyBytes: Buffer | null;
 }
 
 export interface Responder {
@@ -22,18 +22,18 @@ export interface Responder {
   /** The messages of a gRPC call; absent or null for any other request. */
   readonly call?: CallBody | null;
   /** Called once if the client goes away before its response is complete. */
-  onGone: (() => void) | null;
+  onAbort: (() => void) | null;
   /** Called when the client has read enough after `chunk` returned false. */
-  onTaken: (() => void) | null;
+  onDrain: (() => void) | null;
   /** Sends an interim response (a status below 200). Clients whose protocol has none do not get it. */
   interim(status: number, headers: readonly string[]): void;
   /** Sends a complete response. `headers` (alternating names and values) contain its length if it has one. */
-  whole(status: number, headers: readonly string[], body: Buffer | null): void;
+  respond(status: number, headers: readonly string[], body: Buffer | null): void;
   /** Sends a trailers-only gRPC response. Only for a `call`. */
   status?(fields: readonly string[]): void;
   /** Begins a streamed response. */
   begin(status: number, headers: readonly string[], hasLength: boolean): void;
-  /** False: wait for `onTaken`. */
+  /** False: wait for `onDrain`. */
   chunk(bytes: Buffer): boolean;
   /** Only HTTP/2 clients get `trailers`. */
   end(trailers?: readonly string[]): void;
@@ -43,7 +43,7 @@ export interface Responder {
    * Sends a 101 and hands over the socket, with the bytes that the client has already sent. Returns null if the client cannot
    * upgrade or has disconnected.
    */
-  switchProtocols(headers: readonly string[]): Switched | null;
+  switchProtocols(headers: readonly string[]): UpgradedClient | null;
 }
 
 export interface RequestHandler {

@@ -5,7 +5,13 @@
  * duplicate Content-Length, Content-Length with Transfer-Encoding, and codings other than `chunked`.
  */
 import type { RetryHint } from "../../core/traffic/repeat.ts";
-import { isServicesOwn, kindOf, removeNamed, saneValue, valueBehind } from "./headers.ts";
+import {
+  fieldValuePattern,
+  isServiceField,
+  kindOf,
+  removeConnectionFields,
+  trimmedValue,
+} from "./headers.ts";
 
 export interface ParsedHead {
   readonly status: number;
@@ -28,17 +34,17 @@ const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n]*)?$/;
 /** `text`: everything before the empty line, in latin1. Returns a string if the head is invalid: the reason. */
 export function parseResponseHead(text: string): ParsedHead | string {
   let end = text.indexOf("\r\n");
-  const first = statusLine.exec(end < 0 ? text : text.slice(0, end));
-  if (!first) return "no HTTP/1 status line";
-  const status = Number(first[2]);
+  const match = statusLine.exec(end < 0 ? text : text.slice(0, end));
+  if (!match) return "no HTTP/1 status line";
+  const status = Number(match[2]);
   const headers: string[] = [];
   let contentLength: number | null = null;
   let chunked = false;
-  let keepAlive = first[1] === "1";
+  let keepAlive = match[1] === "1";
   let keepAliveMs: number | null = null;
-  let said: string | null = null;
+  let retryField: string | null = null;
   let hasRetryAfter = false;
-  let named: Set<string> | null = null;
+  let connectionOptions: Set<string> | null = null;
   while (0 <= end) {
     const begin = end + 2;
     end = text.indexOf("\r\n", begin);
@@ -47,8 +53,8 @@ export function parseResponseHead(text: string): ParsedHead | string {
     const name = line.slice(0, Math.max(0, colon));
     const kind = kindOf(name);
     if (kind === null) return "a field whose name is no token";
-    const value = valueBehind(line, colon + 1);
-    if (!saneValue.test(value)) return `control characters in the field ${name}`;
+    const value = trimmedValue(line, colon + 1);
+    if (!fieldValuePattern.test(value)) return `control characters in the field ${name}`;
     switch (kind) {
       case "length":
         if (contentLength !== null || !digits.test(value)) return "two lengths, or one that is no number";
@@ -66,7 +72,10 @@ export function parseResponseHead(text: string): ParsedHead | string {
         if (options.includes("close")) keepAlive = false;
         else if (options.includes("keep-alive")) keepAlive = true;
         if (options !== "close" && options !== "keep-alive")
-          named = new Set([...(named ?? []), ...options.split(",").map((option) => option.trim())]);
+          connectionOptions = new Set([
+            ...(connectionOptions ?? []),
+            ...options.split(",").map((option) => option.trim()),
+          ]);
         break;
       }
       case "keep-alive": {
@@ -75,14 +84,14 @@ export function parseResponseHead(text: string): ParsedHead | string {
         break;
       }
       case "retry":
-        said = value;
+        retryField = value;
         break;
       case "retry-after":
         hasRetryAfter = true;
         headers.push(name, value);
         break;
       case "strip":
-        if (isServicesOwn(name)) headers.push(name, value);
+        if (isServiceField(name)) headers.push(name, value);
         break;
       case "id":
       case "upgrade":
@@ -94,8 +103,12 @@ export function parseResponseHead(text: string): ParsedHead | string {
   if (chunked && contentLength !== null) return "a length beside a transfer coding";
   // The declared body may follow, and would be mistaken for the next response.
   if (status === 204 && 0 < (contentLength ?? 0)) keepAlive = false;
-  if (named !== null) removeNamed(headers, named);
+  if (connectionOptions !== null) removeConnectionFields(headers, connectionOptions);
   const hint =
-    said === "writer-changing" || said === "nothing-done" ? said : hasRetryAfter ? "retry-after" : "none";
+    retryField === "writer-changing" || retryField === "nothing-done"
+      ? retryField
+      : hasRetryAfter
+        ? "retry-after"
+        : "none";
   return { status, headers, contentLength, chunked, keepAlive, keepAliveMs, hint };
 }

@@ -4,7 +4,7 @@
  * Node allocates a buffer of 64 KB for each read, which is a third of a proxy's cost with small messages. One shared buffer is
  * enough, because there is one thread, and each read is handled before the next begins.
  *
- * - SLAB-1. The bytes that `onBytes` gets are valid only during the call. `kept` copies them for later.
+ * - SLAB-1. The bytes that `onBytes` gets are valid only during the call. `copyIfShared` copies them for later.
  */
 import { readSync, writeSync } from "node:fs";
 import { connect, type OnReadOpts, Socket, type TcpNetConnectOpts } from "node:net";
@@ -15,12 +15,12 @@ const slab = Buffer.allocUnsafeSlow(64 * 1024);
 /** Reading `buffer` is a call into C++. */
 const slabMemory = slab.buffer;
 /**
- * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `kept`, this saves 7 %
+ * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `copyIfShared`, this saves 7 %
  * of a point read's CPU time.
  */
 const views = Array.from({ length: 1024 }, (_, length) => slab.subarray(0, length));
 /** Up to this size Node writes a string from its stack, while it would hold on to a buffer. */
-const asTextUpToBytes = 16 * 1024;
+const stringWriteMaxBytes = 16 * 1024;
 
 export type OnBytes = (bytes: Buffer) => void;
 
@@ -34,17 +34,17 @@ export function connectWithSlab(options: TcpNetConnectOpts, onBytes: OnBytes): S
  * option, so this uses internals of Node. If they are missing, the accepted socket is used as it is.
  */
 export function acceptWithSlab(accepted: Socket, allowHalfOpen: boolean, onBytes: OnBytes): Socket {
-  const inside = accepted as unknown as Inside;
-  if (!inside._handle || !inside._server) return accepted.on("data", onBytes);
+  const internals = accepted as unknown as SocketInternals;
+  if (!internals._handle || !internals._server) return accepted.on("data", onBytes);
   const socket = new Socket({
-    handle: inside._handle,
+    handle: internals._handle,
     allowHalfOpen,
     onread: readInto(onBytes),
   } as ConstructorParameters<typeof Socket>[0]);
   // The server uses this field to count its connections.
-  (socket as unknown as Inside)._server = inside._server;
-  inside._server = null;
-  inside._handle = null;
+  (socket as unknown as SocketInternals)._server = internals._server;
+  internals._server = null;
+  internals._handle = null;
   return socket;
 }
 
@@ -53,7 +53,7 @@ export function acceptWithSlab(accepted: Socket, allowHalfOpen: boolean, onBytes
  * and does nothing without them.
  */
 export function readReceived(socket: Socket, onBytes: OnBytes): boolean {
-  const handle = (socket as unknown as Inside)._handle as Handle | null;
+  const handle = (socket as unknown as SocketInternals)._handle as Handle | null;
   const isTls = socket instanceof TLSSocket;
   const fd = (isTls ? handle?._parent?.fd : handle?.fd) ?? -1;
   if (fd < 0 || (isTls && !handle?.receive)) return false;
@@ -113,7 +113,7 @@ interface Handle {
   receive?(bytes: Buffer): void;
 }
 
-interface Inside {
+interface SocketInternals {
   _handle: object | null;
   _server: object | null;
 }
@@ -129,7 +129,7 @@ function readInto(onBytes: OnBytes): OnReadOpts {
 }
 
 /** SLAB-1. Returns `bytes` in a form that stays valid. */
-export function kept(bytes: Buffer): Buffer {
+export function copyIfShared(bytes: Buffer): Buffer {
   if (bytes !== views[bytes.length] && bytes.buffer !== slabMemory) return bytes;
   const copy = Buffer.allocUnsafe(bytes.length);
   copy.set(bytes);
@@ -140,7 +140,7 @@ export function kept(bytes: Buffer): Buffer {
 export type Piece = string | Buffer;
 
 export function pieceOf(bytes: Buffer): Piece {
-  return bytes.length <= asTextUpToBytes ? bytes.toString("latin1") : kept(bytes);
+  return bytes.length <= stringWriteMaxBytes ? bytes.toString("latin1") : copyIfShared(bytes);
 }
 
 /** False: wait for `drain`. */

@@ -10,7 +10,7 @@ export interface WebSocketEnd {
 }
 
 /** 16 bytes in base64. The last character before the padding has four unused bits, which are 0. */
-const soundKey = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
+const keyPattern = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 /** RFC 6455 section 1.3. */
 const guid = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
@@ -19,15 +19,15 @@ export function webSocketKeyOf(upgrade: string, headers: readonly string[]): str
   if (upgrade.toLowerCase() !== "websocket") return null;
   const key = onlyValue(headers, "sec-websocket-key");
   const version = onlyValue(headers, "sec-websocket-version");
-  return key !== null && soundKey.test(key) && version === "13" ? key : null;
+  return key !== null && keyPattern.test(key) && version === "13" ? key : null;
 }
 
 /** Whether the 101's `Sec-WebSocket-Accept` matches this key, which proves that the service speaks WebSocket. */
 export function isAcceptOf(key: string, headers: readonly string[]): boolean {
-  const proof = createHash("sha1")
+  const expected = createHash("sha1")
     .update(key + guid)
     .digest("base64");
-  return onlyValue(headers, "sec-websocket-accept") === proof;
+  return onlyValue(headers, "sec-websocket-accept") === expected;
 }
 
 function onlyValue(headers: readonly string[], lowerName: string): string | null {

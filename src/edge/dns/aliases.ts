@@ -8,34 +8,34 @@ import { addressBytes, types } from "../../core/dns/record.ts";
 import type { ZoneRecord } from "../../core/dns/zone-file.ts";
 
 /** Lookups before an unresolved host is treated as having no addresses. */
-const firstLooksMax = 10;
-const lookEveryMs = 30_000;
+const initialLookupsMax = 10;
+const refreshEveryMs = 30_000;
 /** Interval until every host has been found once. */
-const firstEveryMs = 1000;
+const initialRetryMs = 1000;
 /** A resolver may keep an address for about as long as a change takes to reach this edge. */
 const ttlSeconds = 30;
 
 export class Aliases {
   readonly #names: readonly (readonly [name: WireName, host: string])[];
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   readonly #resolver: Resolver;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
   readonly #found = new Map<WireName, readonly ZoneRecord[]>();
   /** Whether all hosts were found, or looked up often enough. */
-  hasLooked = false;
-  #looks = 0;
+  isReady = false;
+  #lookups = 0;
 
   constructor(
     aliases: Readonly<Record<string, string>>,
     origin: WireName,
-    changed: () => void,
+    onChange: () => void,
     resolver = new Resolver({ timeout: 2000, tries: 2 }),
   ) {
     this.#resolver = resolver;
     this.#names = Object.entries(aliases).map(([label, host]) => [parseName(label, origin) ?? origin, host]);
-    this.#changed = changed;
-    void this.look();
+    this.#onChange = onChange;
+    void this.refresh();
   }
 
   close(): void {
@@ -48,35 +48,39 @@ export class Aliases {
   }
 
   /** Looks up all hosts now, and then periodically. */
-  async look(): Promise<void> {
+  async refresh(): Promise<void> {
     const before = JSON.stringify(this.records);
     await Promise.all(this.#names.map(([name, host]) => this.#lookUp(name, host)));
-    const isWhole = this.#found.size === this.#names.length;
+    const isComplete = this.#found.size === this.#names.length;
     // The resolver may start after this edge, and secondaries would then get a zone without the aliases.
-    const isFirst = !this.hasLooked && (isWhole || firstLooksMax <= ++this.#looks);
-    this.hasLooked ||= isFirst;
-    if (isFirst || JSON.stringify(this.records) !== before) this.#changed();
+    const becameReady = !this.isReady && (isComplete || initialLookupsMax <= ++this.#lookups);
+    this.isReady ||= becameReady;
+    if (becameReady || JSON.stringify(this.records) !== before) this.#onChange();
     if (this.#timer) clearTimeout(this.#timer);
     if (!this.#isClosed)
-      this.#timer = setTimeout(() => void this.look(), isWhole ? lookEveryMs : firstEveryMs);
+      this.#timer = setTimeout(() => void this.refresh(), isComplete ? refreshEveryMs : initialRetryMs);
   }
 
   async #lookUp(name: WireName, host: string): Promise<void> {
     const before = this.#found.get(name) ?? [];
-    const [old, young] = await Promise.all([
-      this.#resolver.resolve4(host).catch((error: NodeJS.ErrnoException) => (isNone(error) ? [] : null)),
-      this.#resolver.resolve6(host).catch((error: NodeJS.ErrnoException) => (isNone(error) ? [] : null)),
+    const [ipv4, ipv6] = await Promise.all([
+      this.#resolver
+        .resolve4(host)
+        .catch((error: NodeJS.ErrnoException) => (isNoRecordError(error) ? [] : null)),
+      this.#resolver
+        .resolve6(host)
+        .catch((error: NodeJS.ErrnoException) => (isNoRecordError(error) ? [] : null)),
     ]);
     const records = [
-      ...(old ? recordsOf(name, types.A, old) : before.filter(({ type }) => type === types.A)),
-      ...(young ? recordsOf(name, types.AAAA, young) : before.filter(({ type }) => type === types.AAAA)),
+      ...(ipv4 ? recordsOf(name, types.A, ipv4) : before.filter(({ type }) => type === types.A)),
+      ...(ipv6 ? recordsOf(name, types.AAAA, ipv6) : before.filter(({ type }) => type === types.AAAA)),
     ];
     if (records.length > 0) this.#found.set(name, records);
   }
 }
 
 /** Whether the error proves that the host has no such address. Any other error is inconclusive. */
-function isNone({ code }: NodeJS.ErrnoException): boolean {
+function isNoRecordError({ code }: NodeJS.ErrnoException): boolean {
   return code === "ENODATA" || code === "ENOTFOUND";
 }
 

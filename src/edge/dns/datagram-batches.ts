@@ -4,17 +4,17 @@
  * Node receives datagrams one by one, which costs several times as much as a precomputed response. The optional package
  * `koffi` calls the C library directly. Without it, over IPv6, and on anything but 64-bit Linux, Node does all the work.
  * - The kernel writes only into `#memory`, and never beyond a slot: every pointer in a header points into `#memory`.
- * - Only the socket's message handler calls `answerWaiting`, so the socket is open.
+ * - Only the socket's message handler calls `respondToQueued`, so the socket is open.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 
 /** `message`: one character per byte. null: no response. */
-export type AnswerDatagram = (message: string, address: string) => string | null;
+export type DatagramHandler = (message: string, address: string) => string | null;
 
 const slots = 64;
 /** A thousand responses take a few milliseconds. The loop then yields to timers and routing tables. */
-const batchesInARow = 16;
+const batchesPerTurnMax = 16;
 
 /** Size of a slot. Longer queries are truncated, and thus malformed; a response has at most 1232 bytes plus a signature. */
 const messageBytes = 4096;
@@ -28,13 +28,13 @@ const messageLengthAt = 56;
 
 /** Offsets into `#memory`. Queries and responses share the socket addresses (`names`). */
 const queries = 0;
-const answers = queries + slots * messageBytes;
-const names = answers + slots * messageBytes;
+const responses = queries + slots * messageBytes;
+const names = responses + slots * messageBytes;
 const queryVectors = names + slots * nameBytes;
-const answerVectors = queryVectors + slots * vectorBytes;
-const queryHeaders = answerVectors + slots * vectorBytes;
-const answerHeaders = queryHeaders + slots * headerBytes;
-const memoryBytes = answerHeaders + slots * headerBytes;
+const responseVectors = queryVectors + slots * vectorBytes;
+const queryHeaders = responseVectors + slots * vectorBytes;
+const responseHeaders = queryHeaders + slots * headerBytes;
+const memoryBytes = responseHeaders + slots * headerBytes;
 
 interface SystemCalls {
   /** The native address of the buffer, which never moves. */
@@ -46,8 +46,8 @@ interface SystemCalls {
 
 /** Sets up batching for this process's UDP socket on `port`. Returns null if batching is unavailable. */
 export function openBatches(port: number): DatagramBatches | null {
-  const isKnown = process.platform === "linux" && (process.arch === "x64" || process.arch === "arm64");
-  if (!isKnown) return null;
+  const isSupported = process.platform === "linux" && (process.arch === "x64" || process.arch === "arm64");
+  if (!isSupported) return null;
   try {
     const socket = findSocket(port);
     return socket === null ? null : new DatagramBatches(loadCalls(), socket);
@@ -69,48 +69,48 @@ export class DatagramBatches {
     this.#socket = socket;
     this.#start = calls.addressOf(this.#memory);
     for (let slot = 0; slot < slots; slot++) {
-      this.#describe(slot, queries, queryVectors, queryHeaders);
-      this.#describe(slot, answers, answerVectors, answerHeaders);
+      this.#initializeSlot(slot, queries, queryVectors, queryHeaders);
+      this.#initializeSlot(slot, responses, responseVectors, responseHeaders);
     }
   }
 
-  answerWaiting(answer: AnswerDatagram): void {
-    for (let batch = 0; batch < batchesInARow; batch++) {
+  respondToQueued(respond: DatagramHandler): void {
+    for (let batch = 0; batch < batchesPerTurnMax; batch++) {
       const count = this.#calls.receive(this.#socket, this.#start + queryHeaders, slots);
-      if (0 < count) this.#send(this.#answerAll(count, answer));
+      if (0 < count) this.#send(this.#respondToBatch(count, respond));
       if (count < slots) return;
     }
   }
 
   /** Returns the number of responses, because some queries get none. */
-  #answerAll(count: number, answer: AnswerDatagram): number {
+  #respondToBatch(count: number, respond: DatagramHandler): number {
     const memory = this.#memory;
-    let answered = 0;
+    let responseCount = 0;
     for (let slot = 0; slot < count; slot++) {
       const query = queries + slot * messageBytes;
       const length = this.#words[(queryHeaders + slot * headerBytes + messageLengthAt) >> 2] as number;
       const name = names + slot * nameBytes;
       const address = `${memory[name + 4]}.${memory[name + 5]}.${memory[name + 6]}.${memory[name + 7]}`;
-      const told = answer(memory.toString("latin1", query, query + length), address);
-      if (told === null || messageBytes < told.length) continue;
-      memory.write(told, answers + answered * messageBytes, "latin1");
-      this.#words[(answerVectors + answered * vectorBytes + 8) >> 2] = told.length;
+      const response = respond(memory.toString("latin1", query, query + length), address);
+      if (response === null || messageBytes < response.length) continue;
+      memory.write(response, responses + responseCount * messageBytes, "latin1");
+      this.#words[(responseVectors + responseCount * vectorBytes + 8) >> 2] = response.length;
       // The socket addresses of earlier slots are no longer needed.
-      if (answered < slot) memory.copyWithin(names + answered * nameBytes, name, name + nameBytes);
-      answered++;
+      if (responseCount < slot) memory.copyWithin(names + responseCount * nameBytes, name, name + nameBytes);
+      responseCount++;
     }
-    return answered;
+    return responseCount;
   }
 
   #send(count: number): void {
     for (let slot = 0; slot < count; ) {
-      const headers = this.#start + answerHeaders + slot * headerBytes;
+      const headers = this.#start + responseHeaders + slot * headerBytes;
       // Skip a datagram that cannot be sent: clients retry their queries.
       slot += Math.max(1, this.#calls.send(this.#socket, headers, count - slot));
     }
   }
 
-  #describe(slot: number, messages: number, vectors: number, headers: number): void {
+  #initializeSlot(slot: number, messages: number, vectors: number, headers: number): void {
     const put = (value: number, at: number) => this.#memory.writeBigUInt64LE(BigInt(value), at);
     const [vector, header] = [vectors + slot * vectorBytes, headers + slot * headerBytes];
     put(this.#start + messages + slot * messageBytes, vector);

@@ -5,20 +5,20 @@ import { isIP } from "node:net";
 import type { Address } from "../../core/model/topology.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { ListenError } from "../listen.ts";
-import { type AnswerDatagram, type DatagramBatches, openBatches } from "./datagram-batches.ts";
+import { type DatagramBatches, type DatagramHandler, openBatches } from "./datagram-batches.ts";
 
 /** Receive buffer for the queries that arrive while a table is compiled: 20 ms at 100,000 queries a second. */
 const bufferBytes = 2 * 1024 * 1024;
 
-export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise<Socket> {
+export function listenForDatagrams(at: Address, respond: DatagramHandler): Promise<Socket> {
   const host = localHost(at.host);
   const type = host.includes(":") ? "udp6" : "udp4";
   const socket = createSocket({ type, lookup: lookUpNames });
   let batches: DatagramBatches | null = null;
   socket.on("message", (bytes, { port, address }) => {
-    const told = answer(bytes.toString("latin1"), address);
-    if (told !== null && port !== 0) socket.send(Buffer.from(told, "latin1"), port, address);
-    batches?.answerWaiting(answer);
+    const response = respond(bytes.toString("latin1"), address);
+    if (response !== null && port !== 0) socket.send(Buffer.from(response, "latin1"), port, address);
+    batches?.respondToQueued(respond);
   });
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
@@ -43,9 +43,9 @@ export function listenForDatagrams(at: Address, answer: AnswerDatagram): Promise
 function lookUpNames(
   host: string,
   options: LookupOneOptions,
-  found: (error: NodeJS.ErrnoException | null, address: string, family: number) => void,
+  callback: (error: NodeJS.ErrnoException | null, address: string, family: number) => void,
 ): void {
   const family = isIP(host);
-  if (family === 0) lookup(host, options, found);
-  else found(null, host, family);
+  if (family === 0) lookup(host, options, callback);
+  else callback(null, host, family);
 }

@@ -11,18 +11,18 @@ import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";
 import { listenForDatagrams } from "./datagrams.ts";
-import type { DnsThreadOptions, FromDnsThread, ToDnsThread } from "./dns-wire.ts";
-import { Entrances } from "./entrances.ts";
+import type { DnsThreadOptions, FromDnsThread, ToDnsThread } from "./dns-messages.ts";
+import { EdgeHealth } from "./edge-health.ts";
 import { hmac } from "./keys.ts";
 import { Notifier } from "./notifier.ts";
 import { ServedZone } from "./served-zone.ts";
 import { serveStreams } from "./streams.ts";
 
 /** Interval of the reports to the edge. */
-const toldEveryMs = 1000;
+const reportEveryMs = 1000;
 
 const options = workerData as DnsThreadOptions;
-const zones = options.zones.map((zone) => new ServedZone(zone, wallSeconds(), () => follow()));
+const zones = options.zones.map((zone) => new ServedZone(zone, wallSeconds(), () => rebuildZones()));
 const notifier = new Notifier(options.listen?.host ?? "0.0.0.0");
 const responder = new Responder({
   name: options.edge,
@@ -32,11 +32,11 @@ const responder = new Responder({
   answerSigned,
 });
 let table: RoutingTable | null = null;
-let shut: ReadonlySet<RegionName> = new Set();
+let downRegions: ReadonlySet<RegionName> = new Set();
 let withdrawn: readonly string[] = [];
-const entrances = new Entrances(options.entrances, (found) => {
-  shut = found;
-  follow();
+const edgeHealth = new EdgeHealth(options.entrances, (found) => {
+  downRegions = found;
+  rebuildZones();
 });
 
 /** Used only for cookies and signatures, whose age other hosts check with their own clocks. It never selects a response. */
@@ -44,96 +44,104 @@ function wallSeconds(): number {
   return Math.floor(Date.now() / 1000);
 }
 
-function tell(message: FromDnsThread): void {
+function send(message: FromDnsThread): void {
   parentPort?.postMessage(message);
 }
 
-function follow(): void {
-  const avoided = new Set([...shut, ...withdrawn]);
+function rebuildZones(): void {
+  const avoided = new Set([...downRegions, ...withdrawn]);
   for (const zone of zones) {
     if (table === null || !zone.follow(table, avoided, wallSeconds()) || zone.views === null) continue;
     for (const [at, { address }] of zone.config.secondaries.entries()) {
       const key = zone.keys[at];
-      if (key) notifier.tell(zone.views.plain, address, key);
+      if (key) notifier.notify(zone.views.plain, address, key);
     }
   }
   responder.follow(new Map(zones.map(({ origin, views }) => [origin, views])));
-  tellState();
+  reportState();
 }
 
-function tellState(): void {
-  tell({ kind: "state", counts: { ...responder.told }, zones: zones.map(({ state }) => state) });
+function reportState(): void {
+  send({ kind: "state", counts: { ...responder.told }, zones: zones.map(({ state }) => state) });
 }
 
-function look(): void {
-  const due = zones.filter((zone) => zone.isDue(wallSeconds()));
+function refresh(): void {
+  const due = zones.filter((zone) => zone.needsSigning(wallSeconds()));
   for (const zone of due) zone.read(wallSeconds());
-  if (due.length > 0 || zones.some((zone) => zone.isBehind(wallSeconds()))) follow();
-  else tellState();
+  if (due.length > 0 || zones.some((zone) => zone.needsNewSerial(wallSeconds()))) rebuildZones();
+  else reportState();
 }
 
-function obey(message: ToDnsThread): void {
+function handleMessage(message: ToDnsThread): void {
   if (message.kind === "table") table = message.table;
   else if (message.kind === "withdrawn") withdrawn = message.keys;
   else for (const zone of zones) zone.read(wallSeconds());
-  follow();
+  rebuildZones();
 }
 
 function answerSigned(
   message: string,
   query: Query,
   nowSeconds: number,
-  answer: () => string | null,
+  respond: () => string | null,
 ): string | null {
   const keys = zones.flatMap((zone) => zone.keys);
-  const proof = verifyQuery(message, query, keys, nowSeconds, hmac);
-  if (proof.kind === "invalid") return proof.answer(writeError(query, codes.notAuthoritative));
-  const told = answer();
-  if (told === null) return null;
-  return signMessage(told, proof.key, nowSeconds, hmac, { mac: proof.mac, isFollowing: false }).message;
+  const verification = verifyQuery(message, query, keys, nowSeconds, hmac);
+  if (verification.kind === "invalid") return verification.answer(writeError(query, codes.notAuthoritative));
+  const response = respond();
+  if (response === null) return null;
+  return signMessage(response, verification.key, nowSeconds, hmac, {
+    mac: verification.mac,
+    isFollowing: false,
+  }).message;
 }
 
-function answer(message: string, from: string, isTcp: boolean): string | null {
+function respond(message: string, from: string, isTcp: boolean): string | null {
   // Unwrap the address of an IPv4 client on a dual-stack socket.
   const address = from.startsWith("::ffff:") && from.includes(".") ? from.slice(7) : from;
   return responder.answer(message, { address, isTcp, now: monotonicNow(), nowSeconds: wallSeconds() });
 }
 
 /** Transfers a whole zone to a client with one of its keys. Any other query is answered as usual. */
-function* answerStream(message: string, address: string): Iterable<string> {
-  const reading = readQuery(message);
-  const query = reading.kind === "query" ? reading.query : null;
+function* respondOverTcp(message: string, address: string): Iterable<string> {
+  const parsed = readQuery(message);
+  const query = parsed.kind === "query" ? parsed.query : null;
   const isTransfer = query?.question.type === types.AXFR || query?.question.type === types.IXFR;
   const zone = isTransfer ? zones.find(({ origin }) => origin === query.question.name) : undefined;
-  const proof = query && zone ? verifyQuery(message, query, zone.keys, wallSeconds(), hmac) : null;
-  if (query === null || zone === undefined || proof?.kind !== "valid" || zone.history.newest === null) {
-    const told = answer(message, address, true);
-    if (told !== null) yield told;
+  const verification = query && zone ? verifyQuery(message, query, zone.keys, wallSeconds(), hmac) : null;
+  if (
+    query === null ||
+    zone === undefined ||
+    verification?.kind !== "valid" ||
+    zone.history.newest === null
+  ) {
+    const response = respond(message, address, true);
+    if (response !== null) yield response;
     return;
   }
-  let before = { mac: proof.mac, isFollowing: false };
+  let before = { mac: verification.mac, isFollowing: false };
   for (const part of zone.history.answer(query)) {
-    const signed = signMessage(part, proof.key, wallSeconds(), hmac, before);
+    const signed = signMessage(part, verification.key, wallSeconds(), hmac, before);
     before = { mac: signed.mac, isFollowing: true };
     yield signed.message;
   }
 }
 
 async function listenAt(address: Address): Promise<Address> {
-  const at = await listen(serveStreams(answerStream), address, "DNS");
-  await listenForDatagrams(at, (message, from) => answer(message, from, false));
+  const at = await listen(serveStreams(respondOverTcp), address, "DNS");
+  await listenForDatagrams(at, (message, from) => respond(message, from, false));
   return at;
 }
 
 async function start(): Promise<void> {
-  follow();
+  rebuildZones();
   // TCP and UDP use one port. For port 0 the kernel chooses it when TCP listens.
   const at = options.listen && (await listenAt(options.listen));
   for (const other of options.also) await listenAt(other);
-  tell({ kind: "listening", at });
-  if (at) entrances.start();
-  setInterval(look, toldEveryMs);
+  send({ kind: "listening", at });
+  if (at) edgeHealth.start();
+  setInterval(refresh, reportEveryMs);
 }
 
-parentPort?.on("message", obey);
-start().catch((error: Error) => tell({ kind: "failed", because: error.message }));
+parentPort?.on("message", handleMessage);
+start().catch((error: Error) => send({ kind: "failed", because: error.message }));

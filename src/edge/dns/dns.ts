@@ -13,27 +13,27 @@ import { type Deferred, deferred } from "../../host/deferred.ts";
 import { programFile } from "../../host/program-file.ts";
 import { ListenError } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
-import { complain } from "../telemetry/own-log.ts";
+import { logError } from "../telemetry/process-log.ts";
 import type { DnsConfig } from "./dns-config.ts";
 import {
   type DnsCounts,
   type DnsThreadOptions,
   type FromDnsThread,
+  noTableReason,
   type ToDnsThread,
-  withoutTable,
   type ZoneState,
-} from "./dns-wire.ts";
+} from "./dns-messages.ts";
 
-const startedAgainAfterMs = 1000;
+const restartAfterMs = 1000;
 
-export interface NameServiceOptions {
+export interface DnsServerOptions {
   readonly edge: string;
   readonly config: DnsConfig;
   /** The token that all edges of the topology share. */
   readonly token: string;
 }
 
-export class NameService {
+export class DnsServer {
   readonly #options: DnsThreadOptions;
   readonly #metrics: Metrics;
   #worker: Worker | null = null;
@@ -43,11 +43,11 @@ export class NameService {
   #table: RoutingTable | null = null;
   #restart: NodeJS.Timeout | null = null;
   #counted: DnsCounts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
-  #isEnding = false;
+  #isClosing = false;
   #withdrawn: readonly string[] = [];
   zones: readonly ZoneState[] = [];
 
-  constructor({ edge, config, token }: NameServiceOptions, metrics: Metrics) {
+  constructor({ edge, config, token }: DnsServerOptions, metrics: Metrics) {
     const secret = createHmac("sha256", token).update("cookies of DNS").digest("hex");
     this.#options = { ...config, edge, secret };
     this.#metrics = metrics;
@@ -66,26 +66,26 @@ export class NameService {
     );
     const services = Object.fromEntries(Object.entries(table.services).filter(([name]) => named.has(name)));
     this.#table = { ...table, stores: {}, services };
-    this.#say({ kind: "table", table: this.#table });
+    this.#send({ kind: "table", table: this.#table });
   }
 
   /** Stops pointing the DNS records of these services to `region`. */
   withdraw(region: string, services: readonly string[]): void {
     this.#withdrawn = services.map((service) => withdrawnKey(region, service));
-    this.#say({ kind: "withdrawn", keys: this.#withdrawn });
+    this.#send({ kind: "withdrawn", keys: this.#withdrawn });
   }
 
   reload(): void {
-    this.#say({ kind: "reload" });
+    this.#send({ kind: "reload" });
   }
 
   async close(): Promise<void> {
-    this.#isEnding = true;
+    this.#isClosing = true;
     if (this.#restart) clearTimeout(this.#restart);
     await this.#worker?.terminate();
   }
 
-  #say(message: ToDnsThread): void {
+  #send(message: ToDnsThread): void {
     this.#worker?.postMessage(message);
   }
 
@@ -96,20 +96,20 @@ export class NameService {
     });
     this.#worker = worker;
     this.#counted = { answered: 0, refused: 0, malformed: 0, limited: 0 };
-    worker.on("message", (message: FromDnsThread) => this.#hear(message));
-    worker.on("error", (error) => complain(`the thread that answers DNS ended: ${String(error)}`));
-    worker.on("exit", () => this.#startAgain());
-    if (this.#withdrawn.length > 0) this.#say({ kind: "withdrawn", keys: this.#withdrawn });
-    if (this.#table) this.#say({ kind: "table", table: this.#table });
+    worker.on("message", (message: FromDnsThread) => this.#onMessage(message));
+    worker.on("error", (error) => logError(`the thread that answers DNS ended: ${String(error)}`));
+    worker.on("exit", () => this.#scheduleRestart());
+    if (this.#withdrawn.length > 0) this.#send({ kind: "withdrawn", keys: this.#withdrawn });
+    if (this.#table) this.#send({ kind: "table", table: this.#table });
   }
 
-  #startAgain(): void {
-    if (this.#isEnding) return;
+  #scheduleRestart(): void {
+    if (this.#isClosing) return;
     this.#metrics.count("holdfast_edge_dns_restarts_total");
-    this.#restart = setTimeout(() => this.#start(), startedAgainAfterMs);
+    this.#restart = setTimeout(() => this.#start(), restartAfterMs);
   }
 
-  #hear(message: FromDnsThread): void {
+  #onMessage(message: FromDnsThread): void {
     switch (message.kind) {
       case "listening":
         this.#listensAt = message.at;
@@ -118,14 +118,14 @@ export class NameService {
         return;
       case "failed":
         if (!this.#hasListened) {
-          this.#isEnding = true;
+          this.#isClosing = true;
           this.#listening.reject(new ListenError(message.because));
         }
         // Another process has taken the port meanwhile. The next thread tries again.
         void this.#worker?.terminate();
         return;
       case "state":
-        this.#tellTroubles(message.zones);
+        this.#logZoneErrors(message.zones);
         this.zones = message.zones;
         this.#count(message.counts);
         return;
@@ -135,10 +135,10 @@ export class NameService {
   }
 
   /** Logs new zone errors, because after a reload nothing else shows that the new file is not served. */
-  #tellTroubles(zones: readonly ZoneState[]): void {
+  #logZoneErrors(zones: readonly ZoneState[]): void {
     for (const [at, { domain, because, serial }] of zones.entries())
-      if (because !== "" && because !== withoutTable && because !== this.zones[at]?.because)
-        complain(`${domain} is ${serial === null ? "not served" : "served as it was"}: ${because}`);
+      if (because !== "" && because !== noTableReason && because !== this.zones[at]?.because)
+        logError(`${domain} is ${serial === null ? "not served" : "served as it was"}: ${because}`);
   }
 
   #count(counts: DnsCounts): void {

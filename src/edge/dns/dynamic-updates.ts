@@ -29,20 +29,20 @@ export interface DynamicUpdatesOptions {
 }
 
 const exchangeWithinMs = 3000;
-const askedAtOnce = 16;
+const concurrentQueriesMax = 16;
 /** Attempts per update. Other edges write the same zone, and the edge that loses a race checks again. */
 const roundsMax = 8;
 
 export class DynamicUpdates implements UpdateTarget {
   readonly #options: DynamicUpdatesOptions;
   /** Names that had a CNAME record on the server at the last check. */
-  #hidden: readonly WireName[];
-  #next = Math.floor(Math.random() * 65_536);
+  #cnames: readonly WireName[];
+  #nextId = Math.floor(Math.random() * 65_536);
 
   constructor(options: DynamicUpdatesOptions) {
     this.#options = options;
     // The earlier state is unknown, so the first check writes the records once more.
-    this.#hidden = options.names;
+    this.#cnames = options.names;
   }
 
   get server(): string {
@@ -50,42 +50,45 @@ export class DynamicUpdates implements UpdateTarget {
     return `${host}:${port}`;
   }
 
-  async bring(from: Zone, mark: TableMark): Promise<void> {
+  async sync(from: Zone, mark: TableMark): Promise<void> {
     await this.#write(from, mark, false);
-    const hidden = await this.#hiddenNames();
-    const isFreed = this.#hidden.some((name) => !hidden.includes(name));
-    this.#hidden = hidden;
-    if (isFreed) await this.#write(from, mark, true);
-    if (hidden.length === 0) return;
-    const written = hidden.map((name) => formatName(name).slice(0, -1)).join(", ");
+    const cnames = await this.#findCnames();
+    const wasCnameRemoved = this.#cnames.some((name) => !cnames.includes(name));
+    this.#cnames = cnames;
+    if (wasCnameRemoved) await this.#write(from, mark, true);
+    if (cnames.length === 0) return;
+    const nameList = cnames.map((name) => formatName(name).slice(0, -1)).join(", ");
     throw new Error(
-      `${written} has a CNAME record at ${this.server}, which ignores addresses beside it: remove it, and edges write them`,
+      `${nameList} has a CNAME record at ${this.server}, which ignores addresses beside it: remove it, and edges write them`,
     );
   }
 
-  async #hiddenNames(): Promise<readonly WireName[]> {
+  async #findCnames(): Promise<readonly WireName[]> {
     const { names } = this.#options;
-    const hidden = new Set<WireName>();
-    const look = async (name: WireName) => {
+    const cnames = new Set<WireName>();
+    const queryCname = async (name: WireName) => {
       const { answers } = await this.#exchange((id) => writeQuestion(id, name, types.CNAME), false);
-      if (answers.some(({ type }) => type === types.CNAME)) hidden.add(name);
+      if (answers.some(({ type }) => type === types.CNAME)) cnames.add(name);
     };
     // Query in parallel: hundreds of sequential queries would delay the next table for a minute.
-    for (let at = 0; at < names.length; at += askedAtOnce)
-      await Promise.all(names.slice(at, at + askedAtOnce).map(look));
-    return names.filter((name) => hidden.has(name));
+    for (let at = 0; at < names.length; at += concurrentQueriesMax)
+      await Promise.all(names.slice(at, at + concurrentQueriesMax).map(queryCname));
+    return names.filter((name) => cnames.has(name));
   }
 
-  /** `again`: write even if the server already has this table. */
-  async #write(from: Zone, mark: TableMark, again: boolean): Promise<void> {
+  /** `force`: write even if the server already has this table. */
+  async #write(from: Zone, mark: TableMark, force: boolean): Promise<void> {
     const { zone, names } = this.#options;
     for (let round = 0; round < roundsMax; round++) {
       // Accepted without a signature, because Knot does not sign plain responses. A forged one could only cause another check:
       // the change itself is signed.
-      const told = await this.#exchange((id) => writeQuestion(id, markNameOf(from.origin), types.TXT), false);
-      const before = readMark(told.answers);
+      const reply = await this.#exchange(
+        (id) => writeQuestion(id, markNameOf(from.origin), types.TXT),
+        false,
+      );
+      const before = readMark(reply.answers);
       const ahead = before === null ? -1 : compareMarks(before, mark);
-      if (0 < ahead || (ahead === 0 && !before?.isUnfinished && !again)) return;
+      if (0 < ahead || (ahead === 0 && !before?.isUnfinished && !force)) return;
       let code: number = updateCodes.ok;
       for (const part of writeUpdates({ id: 0, zone, names, from, mark, before }))
         if (code === updateCodes.ok) code = (await this.#exchange((id) => writeUpdate({ ...part, id }))).code;
@@ -96,19 +99,19 @@ export class DynamicUpdates implements UpdateTarget {
     throw new Error("other edges keep writing at the same time");
   }
 
-  /** `mustProve`: drop responses that are not signed with the key. */
-  async #exchange(write: (id: number) => string, mustProve = true): Promise<Reply> {
+  /** `requiresSignature`: drop responses that are not signed with the key. */
+  async #exchange(write: (id: number) => string, requiresSignature = true): Promise<Reply> {
     const { server, key } = this.#options;
-    const id = this.#next++ & 0xffff;
+    const id = this.#nextId++ & 0xffff;
     const { message, mac } = signMessage(write(id), key, Math.floor(Date.now() / 1000), hmac);
     const from = this.server;
-    const answer = await askOverStream(server, message, exchangeWithinMs).catch((error: Error) => {
+    const response = await askOverStream(server, message, exchangeWithinMs).catch((error: Error) => {
       throw new Error(`${from} does not answer: ${error.message}`, { cause: error });
     });
-    const reply = readReply(answer);
+    const reply = readReply(response);
     if (reply === null || reply.id !== id) throw new Error(`the answer of ${from} cannot be read`);
-    if (!mustProve) return reply;
-    if (!reply.tsig || !isProven(answer, reply.tsig, key, mac, hmac))
+    if (!requiresSignature) return reply;
+    if (!reply.tsig || !isProven(response, reply.tsig, key, mac, hmac))
       throw new Error(`${from} does not know the key, or its clock is wrong (code ${reply.code})`);
     return reply;
   }

@@ -6,11 +6,11 @@ import { readBounded } from "../../host/files/bounded-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 
 /** Interval at which signatures are renewed. All edges renew at the same instants, so that they sign alike. */
-const signedAnewEverySeconds = 3 * 86_400;
+const signingPeriodSeconds = 3 * 86_400;
 /** Long enough that a secondary that is cut off for two weeks still has valid signatures. */
 const validForSeconds = 21 * 86_400;
 /** Allowance for resolvers whose clocks are slow. */
-const aheadSeconds = 3600;
+const clockSkewSeconds = 3600;
 
 export const hmac: Mac = ({ hash, secret }, bytes) =>
   createHmac(hash, Buffer.from(secret, "base64")).update(bytes, "latin1").digest().toString("latin1");
@@ -22,20 +22,20 @@ export function readTsigKey(file: string): TsigKey {
 }
 
 /** Number of the signing period since 1970. */
-export function signingAt(nowSeconds: number): number {
-  return Math.floor(nowSeconds / signedAnewEverySeconds);
+export function signingPeriodAt(nowSeconds: number): number {
+  return Math.floor(nowSeconds / signingPeriodSeconds);
 }
 
-export function readSigner(files: readonly string[], signing: number): Signer {
+export function readSigner(files: readonly string[], period: number): Signer {
   const keys = files.map(readSigningKey);
   const [first] = keys;
   if (first === undefined) throw new Error("there is no key to sign with");
-  const strange = keys.find(({ algorithm }) => algorithm !== first.algorithm);
-  if (strange)
+  const mismatched = keys.find(({ algorithm }) => algorithm !== first.algorithm);
+  if (mismatched)
     throw new Error(
-      `${strange.file} is of another type than ${first.file}: resolvers want signatures of each type. To change the type, stop signing first`,
+      `${mismatched.file} is of another type than ${first.file}: resolvers want signatures of each type. To change the type, stop signing first`,
     );
-  const from = signing * signedAnewEverySeconds - aheadSeconds;
+  const from = period * signingPeriodSeconds - clockSkewSeconds;
   return {
     keys: keys.map(({ algorithm, publicKey }) => keyData(algorithm, publicKey)),
     sign: (bytes) => sign(first.hash, Buffer.from(bytes, "latin1"), first.key).toString("latin1"),

@@ -12,48 +12,48 @@ const pausesMs = [500, 1000, 2000, 4000, 8000] as const;
 
 export class Notifier {
   /** Retry timers by destination. A NOTIFY for a newer zone replaces the pending one. */
-  readonly #waiting = new Map<string, NodeJS.Timeout>();
+  readonly #retryTimers = new Map<string, NodeJS.Timeout>();
   readonly #sockets = new Map<string, Socket>();
   readonly #from: string;
-  #next = 1;
+  #nextId = 1;
 
   /** `from`: where the edge listens. Secondaries refuse a NOTIFY that does not come from their primary. */
   constructor(from: string) {
     this.#from = localHost(from);
   }
 
-  tell(zone: Zone, to: Address, key: TsigKey): void {
-    const place = `${zone.origin} ${to.host} ${to.port}`;
-    this.#forget(place);
-    const id = this.#next++ & 0xffff;
+  notify(zone: Zone, to: Address, key: TsigKey): void {
+    const destination = `${zone.origin} ${to.host} ${to.port}`;
+    this.#cancel(destination);
+    const id = this.#nextId++ & 0xffff;
     const [soa = ""] = writeSet(zone.origin, soaOf(zone), false);
     const message = writeNotify(id, zone.origin, soa);
-    const isNew = to.host.includes(":");
-    const socket = createSocket(isNew ? "udp6" : "udp4");
-    this.#sockets.set(place, socket);
+    const isIpv6 = to.host.includes(":");
+    const socket = createSocket(isIpv6 ? "udp6" : "udp4");
+    this.#sockets.set(destination, socket);
     socket.on("message", (bytes) => {
-      if (2 <= bytes.length && bytes.readUInt16BE(0) === id) this.#forget(place);
+      if (2 <= bytes.length && bytes.readUInt16BE(0) === id) this.#cancel(destination);
     });
     const send = (tries: number): void => {
-      const told = signMessage(message, key, Math.floor(Date.now() / 1000), hmac).message;
-      socket.send(Buffer.from(told, "latin1"), to.port, to.host, () => undefined);
+      const signed = signMessage(message, key, Math.floor(Date.now() / 1000), hmac).message;
+      socket.send(Buffer.from(signed, "latin1"), to.port, to.host, () => undefined);
       const pauseMs = pausesMs[tries];
-      const again = () => (pauseMs === undefined ? this.#forget(place) : send(tries + 1));
-      this.#waiting.set(place, setTimeout(again, pauseMs ?? 1000));
+      const retry = () => (pauseMs === undefined ? this.#cancel(destination) : send(tries + 1));
+      this.#retryTimers.set(destination, setTimeout(retry, pauseMs ?? 1000));
     };
     const begin = (): void => {
       socket.off("error", begin).on("error", () => undefined);
-      if (this.#sockets.get(place) === socket) send(0);
+      if (this.#sockets.get(destination) === socket) send(0);
     };
     // If the address is not local, the kernel chooses the source address.
-    if (this.#from.includes(":") === isNew) socket.once("error", begin).bind({ address: this.#from }, begin);
+    if (this.#from.includes(":") === isIpv6) socket.once("error", begin).bind({ address: this.#from }, begin);
     else begin();
   }
 
-  #forget(place: string): void {
-    clearTimeout(this.#waiting.get(place));
-    this.#waiting.delete(place);
-    this.#sockets.get(place)?.close();
-    this.#sockets.delete(place);
+  #cancel(destination: string): void {
+    clearTimeout(this.#retryTimers.get(destination));
+    this.#retryTimers.delete(destination);
+    this.#sockets.get(destination)?.close();
+    this.#sockets.delete(destination);
   }
 }

@@ -17,10 +17,10 @@ import type { RoutingTable } from "../../core/model/routing.ts";
 import { readZoneText } from "../../host/files/zone-text.ts";
 import { Aliases } from "./aliases.ts";
 import type { ZoneConfig } from "./dns-config.ts";
-import { withoutTable, type ZoneState } from "./dns-wire.ts";
+import { noTableReason, type ZoneState } from "./dns-messages.ts";
 import { DynamicUpdates } from "./dynamic-updates.ts";
-import { readSigner, readTsigKey, signingAt } from "./keys.ts";
-import { namesAtProvider } from "./names-at-provider.ts";
+import { readSigner, readTsigKey, signingPeriodAt } from "./keys.ts";
+import { providerUpdateTarget } from "./provider-updates.ts";
 import { Updater } from "./updater.ts";
 
 /**
@@ -30,9 +30,9 @@ import { Updater } from "./updater.ts";
  */
 const periodSeconds = 300;
 /** Serials per table, so that a secondary gets the next table even from an edge whose clock is this many periods slow. */
-const perTable = 16;
+const serialsPerTable = 16;
 /** Periods between full zone transfers, which are needed because edges may have read a new file in different periods. */
-const periodsUntilWhole = 12;
+const fullTransferEveryPeriods = 12;
 
 interface Files {
   readonly records: readonly ZoneRecord[];
@@ -40,7 +40,7 @@ interface Files {
   /** The keys of the secondaries, in their order. */
   readonly keys: readonly TsigKey[];
   readonly updaters: readonly Updater[];
-  readonly signing: number;
+  readonly signingPeriod: number;
 }
 
 export class ServedZone {
@@ -49,19 +49,19 @@ export class ServedZone {
   readonly history = new ZoneHistory();
   views: ZoneViews | null = null;
   #files: Files | null = null;
-  #trouble = "";
+  #fileError = "";
   /** Why the newest table is not served; empty: it is. */
-  #misfit = "";
+  #tableError = "";
   /** The period in which the content for secondaries was last compared. */
   #period = 0;
   readonly #aliases: Aliases | null;
 
-  /** `changed` is called when the addresses of an alias change. */
-  constructor(config: ZoneConfig, nowSeconds: number, changed: () => void) {
+  /** `onChange` is called when the addresses of an alias change. */
+  constructor(config: ZoneConfig, nowSeconds: number, onChange: () => void) {
     this.config = config;
     this.origin = originOf(config);
     const hasAliases = Object.keys(config.aliases).length > 0;
-    this.#aliases = hasAliases ? new Aliases(config.aliases, this.origin, changed) : null;
+    this.#aliases = hasAliases ? new Aliases(config.aliases, this.origin, onChange) : null;
     this.read(nowSeconds);
   }
 
@@ -70,19 +70,19 @@ export class ServedZone {
   }
 
   /** Whether the signatures are due for renewal. */
-  isDue(nowSeconds: number): boolean {
-    return this.#files?.signer != null && this.#files.signing !== signingAt(nowSeconds);
+  needsSigning(nowSeconds: number): boolean {
+    return this.#files?.signer != null && this.#files.signingPeriod !== signingPeriodAt(nowSeconds);
   }
 
   read(nowSeconds: number): void {
     const { dnssec, secondaries, updates, providers } = this.config;
     const names = serviceNamesOf(this.config);
-    const signing = signingAt(nowSeconds);
+    const signingPeriod = signingPeriodAt(nowSeconds);
     try {
       const before = this.#files;
       this.#files = {
         records: this.#readRecords(),
-        signer: dnssec ? new ZoneSigner(readSigner(dnssec.keyFiles, signing)) : null,
+        signer: dnssec ? new ZoneSigner(readSigner(dnssec.keyFiles, signingPeriod)) : null,
         keys: secondaries.map(({ keyFile }) => readTsigKey(keyFile)),
         updaters: [
           ...updates.map(
@@ -94,50 +94,50 @@ export class ServedZone {
                 names,
               }),
           ),
-          ...providers.map((provider) => namesAtProvider(provider, names)),
+          ...providers.map((provider) => providerUpdateTarget(provider, names)),
         ].map((target) => new Updater(target)),
-        signing,
+        signingPeriod,
       };
       for (const updater of before?.updaters ?? []) updater.close();
-      this.#trouble = "";
+      this.#fileError = "";
     } catch (error) {
-      this.#trouble = (error as Error).message;
+      this.#fileError = (error as Error).message;
     }
   }
 
   /** Whether secondaries may need a newer serial. */
-  isBehind(nowSeconds: number): boolean {
+  needsNewSerial(nowSeconds: number): boolean {
     return this.config.secondaries.length > 0 && this.#period !== periodAt(nowSeconds);
   }
 
   /** Rebuilds the zone, and returns whether to notify secondaries. If the result is invalid, the previous zone stays in use. */
-  follow(table: RoutingTable, shut: ReadonlySet<RegionName>, nowSeconds: number): boolean {
+  follow(table: RoutingTable, avoidedRegions: ReadonlySet<RegionName>, nowSeconds: number): boolean {
     const period = periodAt(nowSeconds);
-    if (this.#period !== period && period % periodsUntilWhole === 0) this.history.forget();
+    if (this.#period !== period && period % fullTransferEveryPeriods === 0) this.history.forget();
     this.#period = period;
     if (this.#files === null) return false;
-    const { records, signer, signing, updaters } = this.#files;
+    const { records, signer, signingPeriod, updaters } = this.#files;
     const source = {
       plan: this.config,
       records: [...records, ...(this.#aliases?.records ?? [])],
       table,
       more:
         this.config.secondaries.length > 0
-          ? period + table.generation * (perTable - 1)
+          ? period + table.generation * (serialsPerTable - 1)
           : signer
-            ? signing
+            ? signingPeriod
             : 0,
     };
     try {
-      this.views = viewsOf(source, (zone) => signer?.sign(zone) ?? zone, shut);
-      this.#misfit = "";
+      this.views = viewsOf(source, (zone) => signer?.sign(zone) ?? zone, avoidedRegions);
+      this.#tableError = "";
     } catch (error) {
-      this.#misfit = `table ${table.generation} makes no zone: ${(error as Error).message}`;
+      this.#tableError = `table ${table.generation} makes no zone: ${(error as Error).message}`;
       return false;
     }
     for (const updater of updaters) updater.follow(this.views.plain, table);
     // A secondary without the addresses of an alias would respond that there are none.
-    return this.#aliases?.hasLooked !== false && this.history.add(this.views.plain);
+    return this.#aliases?.isReady !== false && this.history.add(this.views.plain);
   }
 
   get state(): ZoneState {
@@ -145,8 +145,8 @@ export class ServedZone {
       domain: formatName(this.origin).slice(0, -1),
       serial: this.views && serialOf(this.views.plain),
       names: this.views?.plain.nodes.size ?? 0,
-      because: this.#trouble || this.#misfit || (this.views ? "" : withoutTable),
-      updates: (this.#files?.updaters ?? []).map(({ server, trouble }) => ({ server, because: trouble })),
+      because: this.#fileError || this.#tableError || (this.views ? "" : noTableReason),
+      updates: (this.#files?.updaters ?? []).map(({ server, problem }) => ({ server, because: problem })),
     };
   }
 

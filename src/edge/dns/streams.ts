@@ -2,49 +2,49 @@
 import { createServer, type Server, type Socket } from "node:net";
 
 /** Messages with one character per byte, at most 65,535 long; several for a zone transfer. */
-export type AnswerStream = (message: string, address: string) => Iterable<string>;
+export type StreamHandler = (message: string, address: string) => Iterable<string>;
 
 /** Limits for unknown clients: idle connections close, and surplus ones are refused. */
 const idleMs = 10_000;
 const connectionsMax = 1000;
 /** A query has at most some hundred bytes, signature included. Larger ones are possible only for IXFR, and unusual. */
-const questionMaxBytes = 4096;
+const queryMaxBytes = 4096;
 
-export function serveStreams(answer: AnswerStream): Server {
-  const server = createServer({ noDelay: true }, (socket) => serve(socket, answer));
+export function serveStreams(respond: StreamHandler): Server {
+  const server = createServer({ noDelay: true }, (socket) => serve(socket, respond));
   server.maxConnections = connectionsMax;
   return server;
 }
 
-function serve(socket: Socket, answer: AnswerStream): void {
+function serve(socket: Socket, respond: StreamHandler): void {
   const address = socket.remoteAddress ?? "";
   let buffered: Buffer = Buffer.alloc(0);
-  let isAnswering = false;
+  let isResponding = false;
   const end = (): void => {
     socket.destroy();
   };
 
-  const work = async (): Promise<void> => {
-    isAnswering = true;
+  const processQueries = async (): Promise<void> => {
+    isResponding = true;
     while (2 <= buffered.length && !socket.destroyed) {
       const length = buffered.readUInt16BE(0);
-      if (questionMaxBytes < length) return end();
+      if (queryMaxBytes < length) return end();
       if (buffered.length < 2 + length) break;
       const message = buffered.toString("latin1", 2, 2 + length);
       buffered = buffered.subarray(2 + length);
-      let isSilent = true;
-      for (const told of answer(message, address)) {
-        isSilent = false;
-        const bytes = Buffer.allocUnsafe(2 + told.length);
-        bytes.writeUInt16BE(told.length, 0);
-        bytes.write(told, 2, "latin1");
+      let hasNoResponse = true;
+      for (const response of respond(message, address)) {
+        hasNoResponse = false;
+        const bytes = Buffer.allocUnsafe(2 + response.length);
+        bytes.writeUInt16BE(response.length, 0);
+        bytes.write(response, 2, "latin1");
         // Stops writing to a client that does not read. The idle limit closes the connection.
         if (!socket.write(bytes)) await drained(socket);
         if (socket.destroyed) return;
       }
-      if (isSilent) return end();
+      if (hasNoResponse) return end();
     }
-    isAnswering = false;
+    isResponding = false;
     socket.resume();
   };
 
@@ -52,8 +52,8 @@ function serve(socket: Socket, answer: AnswerStream): void {
   socket.on("error", end);
   socket.on("data", (bytes: Buffer) => {
     buffered = buffered.length === 0 ? bytes : Buffer.concat([buffered, bytes]);
-    if (questionMaxBytes < buffered.length) socket.pause();
-    if (!isAnswering) void work();
+    if (queryMaxBytes < buffered.length) socket.pause();
+    if (!isResponding) void processQueries();
   });
 }
 

@@ -9,23 +9,23 @@ export interface UpdateTarget {
   /** The server's display name. */
   readonly server: string;
   /** Resolves when the server has this table or a newer one. */
-  bring(zone: Zone, mark: TableMark): Promise<void>;
+  sync(zone: Zone, mark: TableMark): Promise<void>;
 }
 
 /** Backoff after a failure, and the check interval after a success: the server's zone may be restored from an old backup. */
-const againAfterMs = 500;
-const againAtMostMs = 15_000;
-const lookEveryMs = 30_000;
+const retryAfterMs = 500;
+const retryMaxMs = 15_000;
+const checkEveryMs = 30_000;
 
 export class Updater {
   readonly #target: UpdateTarget;
   #wanted: { readonly zone: Zone; readonly mark: TableMark } | null = null;
   #timer: NodeJS.Timeout | null = null;
-  #isWorking = false;
+  #isSyncing = false;
   #isClosed = false;
   #failures = 0;
   /** Why the server does not have the newest table; empty: it does. */
-  trouble = "nothing was written yet";
+  problem = "nothing was written yet";
 
   constructor(target: UpdateTarget) {
     this.#target = target;
@@ -43,36 +43,36 @@ export class Updater {
   follow(zone: Zone, mark: TableMark): void {
     this.#wanted = { zone, mark };
     this.#failures = 0;
-    this.#work();
+    this.#reconcile();
   }
 
-  #work(): void {
+  #reconcile(): void {
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = null;
-    if (this.#isWorking) return;
-    this.#isWorking = true;
+    if (this.#isSyncing) return;
+    this.#isSyncing = true;
     const wanted = this.#wanted;
-    this.#bring()
+    this.#sync()
       .then(
         () => {
-          this.trouble = "";
+          this.problem = "";
           this.#failures = 0;
         },
         (error: Error) => {
-          this.trouble = error.message;
+          this.problem = error.message;
           this.#failures++;
         },
       )
       .finally(() => {
-        this.#isWorking = false;
+        this.#isSyncing = false;
         if (this.#isClosed) return;
-        if (this.#wanted !== wanted) return this.#work();
-        const pauseMs = Math.min(againAtMostMs, againAfterMs * 2 ** this.#failures);
-        this.#timer = setTimeout(() => this.#work(), this.#failures > 0 ? pauseMs : lookEveryMs);
+        if (this.#wanted !== wanted) return this.#reconcile();
+        const pauseMs = Math.min(retryMaxMs, retryAfterMs * 2 ** this.#failures);
+        this.#timer = setTimeout(() => this.#reconcile(), this.#failures > 0 ? pauseMs : checkEveryMs);
       });
   }
 
-  async #bring(): Promise<void> {
-    if (this.#wanted) await this.#target.bring(this.#wanted.zone, this.#wanted.mark);
+  async #sync(): Promise<void> {
+    if (this.#wanted) await this.#target.sync(this.#wanted.zone, this.#wanted.mark);
   }
 }

@@ -10,7 +10,7 @@ import {
   probeEveryMs,
 } from "../../core/traffic/distance/link-health.ts";
 import type { RelayClient } from "../../host/instances/relay-client.ts";
-import { announce } from "../telemetry/own-log.ts";
+import { logEvent } from "../telemetry/process-log.ts";
 import { LinkProbe } from "./link-probe.ts";
 
 export class LinkMonitor {
@@ -71,7 +71,7 @@ export class LinkMonitor {
     if (isSameJson(view, this.view)) return;
     const { cut, detours } = view;
     if (!isSameJson([cut, detours], [this.view.cut, this.view.detours]))
-      announce({ event: "paths-changed", cut, detours });
+      logEvent({ event: "paths-changed", cut, detours });
     this.view = view;
     this.#onChange(view);
   }

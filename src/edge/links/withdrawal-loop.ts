@@ -12,7 +12,7 @@ import {
 } from "../../core/traffic/distance/withdrawal.ts";
 import type { RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { announce } from "../telemetry/own-log.ts";
+import { logEvent } from "../telemetry/process-log.ts";
 import type { LinkMonitor } from "./link-monitor.ts";
 import { isUnreachable } from "./link-probe.ts";
 
@@ -55,7 +55,7 @@ export class WithdrawalLoop {
     if (this.#isClosed) return;
     const { services, isRefusing } = this.current;
     if (isRefusing !== before.isRefusing || services.join() !== before.services.join()) {
-      announce({ event: "withdrawal-changed", services, isRefusing });
+      logEvent({ event: "withdrawal-changed", services, isRefusing });
       this.#options.onChange(this.current);
     }
     this.#timer = null;

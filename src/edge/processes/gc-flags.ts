@@ -16,7 +16,7 @@
  */
 import { setFlagsFromString } from "node:v8";
 
-export function setUpCollector(): void {
+export function setGcFlags(): void {
   for (const shared of ["scavenge", "compaction", "pointer-update"])
     setFlagsFromString(`--no-parallel-${shared}`);
   setFlagsFromString("--no-allocation-site-pretenuring");

@@ -35,8 +35,11 @@ export interface ServingState {
 }
 
 /** Merges the workers' states: sums the counts, and takes the worst of the values that each worker determines separately. */
-export function together(states: readonly ServingState[]): ServingState {
-  const all = <T>(of: (state: ServingState) => readonly T[], key: (one: T) => string): readonly T[][] => {
+export function mergeStates(states: readonly ServingState[]): ServingState {
+  const groupsOf = <T>(
+    of: (state: ServingState) => readonly T[],
+    key: (one: T) => string,
+  ): readonly T[][] => {
     const groups = groupBy(states.flatMap(of), key);
     return [...groups.values()];
   };
@@ -45,7 +48,7 @@ export function together(states: readonly ServingState[]): ServingState {
   return {
     held: sum(states, ({ held }) => held),
     writersFailing: [...new Set(states.flatMap(({ writersFailing }) => writersFailing))],
-    services: all(
+    services: groupsOf(
       ({ services }) => services,
       ({ name }) => name,
     ).map((group) => ({
@@ -55,7 +58,7 @@ export function together(states: readonly ServingState[]): ServingState {
       level: Math.max(...group.map(({ level }) => level)),
       automatic: Math.max(...group.map(({ automatic }) => automatic)),
     })),
-    upstreams: all(
+    upstreams: groupsOf(
       ({ upstreams }) => upstreams,
       ({ region, url }) => `${region} ${url}`,
     ).map((group) => ({
@@ -64,7 +67,7 @@ export function together(states: readonly ServingState[]): ServingState {
       inFlight: sum(group, ({ inFlight }) => inFlight),
       limit: sum(group, ({ limit }) => limit),
     })),
-    stores: all(
+    stores: groupsOf(
       ({ stores }) => stores,
       ({ name }) => name,
     ).map((group) => ({

@@ -15,8 +15,8 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import { Challenges } from "../acme/account.ts";
-import { orderedFile } from "../acme/orders.ts";
-import { StaleStore, staleBytesMax } from "../cache/stale-store.ts";
+import { managedCertificateFile } from "../acme/orders.ts";
+import { cacheBytesMax, ResponseCache } from "../cache/response-cache.ts";
 import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
@@ -32,21 +32,21 @@ import type { CancelSession, CancelTarget, ExpectedWriter } from "../sql/proxy/s
 import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
 import { tcpSessionsMax } from "../sql/proxy/tcp-proxy.ts";
 import { WriterWatch } from "../sql/writer-watch.ts";
-import type { LineTaker } from "../telemetry/log-sink.ts";
+import type { LineSink } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import { type ServicePlan, ServicePlans, type TimedFault } from "../upstreams/service-plan.ts";
 import { UpstreamPaths } from "../upstreams/upstream-paths.ts";
-import type { Front, ServingAddresses } from "./front.ts";
+import type { Frontend, ServingAddresses } from "./frontend.ts";
 import type { ServingState } from "./serving-state.ts";
 
 export interface ServingOptions {
   readonly config: Omit<EdgeConfig, "adminToken">;
   readonly metrics: Metrics;
   /** Destination of the access log; null: the log is off. */
-  readonly lines: LineTaker | null;
+  readonly lines: LineSink | null;
   /** TLS for SQL clients; null: they connect in plain text. */
   readonly sqlTls: SqlTls | null;
   /** Certificates for connections to gates; absent: plain text. */
@@ -58,10 +58,10 @@ export interface ServingOptions {
   readonly cancelElsewhere?: CancelSession;
 }
 
-export class Serving implements Front {
+export class Serving implements Frontend {
   readonly serving = [process.pid];
   readonly levels: EdgeLevels;
-  readonly stale: StaleStore;
+  readonly cache: ResponseCache;
   readonly #config: ServingOptions["config"];
   readonly #metrics: Metrics;
   readonly #plans: ServicePlans;
@@ -106,15 +106,15 @@ export class Serving implements Front {
     plans.onInstances = wakeAll;
     const writers = new WriterWatch(
       () => this.served,
-      (store, wasShut) => {
-        if (wasShut) for (const plan of plansOn([store], plans)) plan.writes.writerFailed();
-        if (wasShut) outages.ended(store);
+      (store, wasClosed) => {
+        if (wasClosed) for (const plan of plansOn([store], plans)) plan.writes.writerFailed();
+        if (wasClosed) outages.ended(store);
         wakeAll();
       },
     );
     writers.dialer = gates;
     const outages = new PrimaryOutages(writers, () => this.served);
-    const stale = new StaleStore(config.name, config.cache, partOf(staleBytesMax, part));
+    const cache = new ResponseCache(config.name, config.cache, partOf(cacheBytesMax, part));
     const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
     const webSockets = new WebSockets(config.region, metrics, {
       quietForMs: config.limits.quietForMs,
@@ -122,26 +122,26 @@ export class Serving implements Front {
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
-    const world = {
+    const context = {
       edge: config.name,
       holdQueue,
       writers,
       outages,
       counters,
-      stale,
+      cache,
       levels,
       webSockets,
       paths,
     };
     this.#check = new ServingCheck(plans, outages, config.region);
     const connectionsMax = partOf(config.connectionsMax, part);
-    const proxy = new HttpProxy(plans, world, this.#check, {
+    const proxy = new HttpProxy(plans, context, this.#check, {
       ...config,
       connectionsMax,
     });
     proxy.challenges = Challenges.of(config);
     this.#certificates = config.tls
-      ? new Certificates({ ...config.tls, ordered: orderedFile(config, "tls") }, metrics)
+      ? new Certificates({ ...config.tls, ordered: managedCertificateFile(config, "tls") }, metrics)
       : null;
     const { accessLog } = config;
     if (accessLog && lines)
@@ -152,7 +152,7 @@ export class Serving implements Front {
       proxy.spans = new RequestSpans(spans, config.tracing.share);
       metrics.gauge("holdfast_edge_spans_dropped", {}, () => spans.dropped);
     }
-    metrics.gauge("holdfast_edge_stale_bytes", {}, () => stale.bytes);
+    metrics.gauge("holdfast_edge_stale_bytes", {}, () => cache.bytes);
     metrics.gauge("holdfast_edge_connections", {}, () => proxy.listener.connections);
     const holdMaxMs = config.tcpHoldMaxMs;
     const sessionsMax = partOf(tcpSessionsMax, part);
@@ -171,7 +171,7 @@ export class Serving implements Front {
     this.#writers = writers;
     this.#outages = outages;
     this.levels = levels;
-    this.stale = stale;
+    this.cache = cache;
     this.#webSockets = webSockets;
     this.#proxy = proxy;
   }
@@ -206,7 +206,7 @@ export class Serving implements Front {
     return this.#sql.cancel(request);
   }
 
-  knowRoles(store: string, terms: MoveTerms): void {
+  setRoles(store: string, terms: MoveTerms): void {
     this.#sql.knowRoles(store, terms);
   }
 
@@ -245,7 +245,7 @@ export class Serving implements Front {
     if (isRefusing) this.#webSockets.endAll("edge withdrawn");
   }
 
-  whatLags(): string {
+  describeLag(): string {
     return "";
   }
 
@@ -270,8 +270,8 @@ export class Serving implements Front {
       services: [...this.#plans.all].map((plan) => ({
         name: plan.name,
         active: plan.active,
-        repeating: plan.repeating,
-        level: this.levels.of(plan).stand.level,
+        repeating: plan.retrying,
+        level: this.levels.of(plan).current.level,
         automatic: this.levels.of(plan).automatic,
       })),
       upstreams: [...this.#plans.upstreams].map(({ url, region, isEjected, inFlight, limit }) => ({
@@ -307,7 +307,9 @@ export class Serving implements Front {
 /** null: SQL clients connect in plain text. */
 export function sqlTlsOf(config: ServingOptions["config"], metrics: Metrics): SqlTls | null {
   const { tcpTls } = config;
-  return tcpTls ? new SqlTls({ ...tcpTls, ordered: orderedFile(config, "tcpTls") }, metrics) : null;
+  return tcpTls
+    ? new SqlTls({ ...tcpTls, ordered: managedCertificateFile(config, "tcpTls") }, metrics)
+    : null;
 }
 
 function isHttp2({ grpc, targets }: ServiceRoute): boolean {

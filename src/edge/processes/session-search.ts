@@ -11,11 +11,11 @@ const respondsWithinMs: SpanMs = 3000;
  */
 export function findSession(
   workers: readonly WorkerProcess[],
-  ask: (worker: WorkerProcess, withinMs: SpanMs) => Promise<unknown>,
+  query: (worker: WorkerProcess, withinMs: SpanMs) => Promise<unknown>,
 ): Promise<unknown> {
   return new Promise((resolve) => {
     const responses = workers.map(async (worker) => {
-      const found = await ask(worker, respondsWithinMs);
+      const found = await query(worker, respondsWithinMs);
       if (found) resolve(found);
       return found;
     });

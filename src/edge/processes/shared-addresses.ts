@@ -8,69 +8,69 @@ import { isSame, overlaps, type SqlAddresses } from "../sql/proxy/sql-listeners.
 type Config = Omit<EdgeConfig, "adminToken">;
 
 /**
- * Returns `next`, but keeps the address from `now` wherever the new one cannot be bound. The main process tests them, because
+ * Returns `next`, but keeps the address from `current` wherever the new one cannot be bound. The main process tests them, because
  * `node:cluster` does not share an address that a worker has failed to bind, and a worker cannot start with one that is in
  * use.
  */
-export async function openable(
-  now: SqlAddresses,
+export async function bindableAddresses(
+  current: SqlAddresses,
   next: SqlAddresses,
-): Promise<SqlAddresses & { troubles: string[] }> {
-  const troubles: string[] = [];
-  const held: ReturnType<typeof createServer>[] = [];
+): Promise<SqlAddresses & { problems: string[] }> {
+  const problems: string[] = [];
+  const testServers: ReturnType<typeof createServer>[] = [];
   const all = [...Object.values(next.tcp), ...Object.values(next.tcpReads).map(({ listen: at }) => at)];
-  const isWanted = (address: Address) => all.some((one) => overlaps(one, address));
+  const isRequested = (address: Address) => all.some((listener) => overlaps(listener, address));
   const choose = async <T>(
     before: Readonly<Record<string, T>>,
     after: typeof before,
-    at: (one: T) => Address,
+    at: (listener: T) => Address,
   ) => {
     const chosen: Record<string, T> = {};
-    for (const [store, one] of Object.entries(after)) {
+    for (const [store, listener] of Object.entries(after)) {
       const old = before[store];
-      const isOpen = old !== undefined && isSame(at(old), at(one));
+      const isOpen = old !== undefined && isSame(at(old), at(listener));
       const server = createServer((client) => client.destroy());
       try {
         if (!isOpen) {
-          await listen(server, at(one), `data store ${store}`);
-          held.push(server);
+          await listen(server, at(listener), `data store ${store}`);
+          testServers.push(server);
         }
-        chosen[store] = one;
+        chosen[store] = listener;
       } catch (error) {
-        troubles.push((error as Error).message);
+        problems.push((error as Error).message);
         // Two listeners may swap addresses, in which case both are closed first.
-        if (old !== undefined && !isWanted(at(old))) chosen[store] = old;
+        if (old !== undefined && !isRequested(at(old))) chosen[store] = old;
       }
     }
     return chosen;
   };
-  const tcp = await choose(now.tcp, next.tcp, (address) => address);
-  const tcpReads = await choose(now.tcpReads, next.tcpReads, (reads) => reads.listen);
-  await Promise.all(held.map((server) => new Promise((resolve) => server.close(resolve))));
-  return { tcp, tcpReads, troubles };
+  const tcp = await choose(current.tcp, next.tcp, (address) => address);
+  const tcpReads = await choose(current.tcpReads, next.tcpReads, (reads) => reads.listen);
+  await Promise.all(testServers.map((server) => new Promise((resolve) => server.close(resolve))));
+  return { tcp, tcpReads, problems };
 }
 
 /** Replaces port 0 by a free port, because workers that start later must listen on the same one. `chosen`: earlier choices. */
-export async function withPorts(config: Config, chosen: Map<string, Address>): Promise<Config> {
-  const held: ReturnType<typeof createServer>[] = [];
-  const fix = async (address: Address, what: string): Promise<Address> => {
+export async function assignFreePorts(config: Config, chosen: Map<string, Address>): Promise<Config> {
+  const testServers: ReturnType<typeof createServer>[] = [];
+  const assignPort = async (address: Address, what: string): Promise<Address> => {
     if (address.port !== 0) return address;
     const before = chosen.get(what);
     if (before) return before;
     const server = createServer();
-    held.push(server);
+    testServers.push(server);
     const free = await listen(server, address, "any free port");
     chosen.set(what, free);
     return free;
   };
-  const http = config.http && (await fix(config.http, "http"));
-  const tls = config.tls && { ...config.tls, listen: await fix(config.tls.listen, "tls") };
+  const http = config.http && (await assignPort(config.http, "http"));
+  const tls = config.tls && { ...config.tls, listen: await assignPort(config.tls.listen, "tls") };
   const tcp: Record<string, Address> = {};
   for (const [store, address] of Object.entries(config.tcp))
-    tcp[store] = { ...address, ...(await fix(address, `tcp ${store}`)) };
+    tcp[store] = { ...address, ...(await assignPort(address, `tcp ${store}`)) };
   const tcpReads: Record<string, (typeof config.tcpReads)[string]> = {};
   for (const [store, reads] of Object.entries(config.tcpReads))
-    tcpReads[store] = { ...reads, listen: await fix(reads.listen, `tcpReads ${store}`) };
-  await Promise.all(held.map((server) => new Promise((resolve) => server.close(resolve))));
+    tcpReads[store] = { ...reads, listen: await assignPort(reads.listen, `tcpReads ${store}`) };
+  await Promise.all(testServers.map((server) => new Promise((resolve) => server.close(resolve))));
   return { ...config, http, ...(tls && { tls }), tcp, tcpReads };
 }

@@ -26,8 +26,8 @@ import type {
 } from "../sql/gate/gate-control.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { findSession } from "./session-search.ts";
+import type { GateMethod } from "./worker-messages.ts";
 import type { WorkerProcess } from "./worker-process.ts";
-import type { GateMethod } from "./worker-wire.ts";
 
 type Args<M extends GateMethod> = Parameters<MemberGate[M]>;
 type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
@@ -76,13 +76,13 @@ export class SharedGate implements GateControl {
   async openIn(worker: WorkerProcess): Promise<void> {
     if (this.listensAt === null) return;
     const config = { ...this.config, listen: this.listensAt };
-    worker.say({ kind: "gate-add", config, orders: this.#model.orders });
-    await worker.askGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
+    worker.send({ kind: "gate-add", config, orders: this.#model.orders });
+    await worker.callGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
   }
 
   async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
     // Send to the workers first, because `onLogin` sends clients to their gates.
-    if (isRenewal(this.state, command, monotonicNow())) this.#tell("order", [command, lostRegions]);
+    if (isRenewal(this.state, command, monotonicNow())) this.#broadcast("order", [command, lostRegions]);
     else this.#applied = this.#enforce("order", [command, lostRegions]);
     const refusal = this.#model.order(command);
     await this.#applied;
@@ -99,38 +99,38 @@ export class SharedGate implements GateControl {
 
   /** A worker gets this before the table, so confirming the table confirms this too (WORKER-1). */
   follow(epoch: Epoch, isChanging: boolean): void {
-    this.#tell("follow", [epoch, isChanging]);
+    this.#broadcast("follow", [epoch, isChanging]);
     this.#model.follow(epoch, isChanging);
   }
 
   /** A worker that does not respond counts as a busy session. */
   async drain(waitMs: SpanMs): Promise<number> {
     void this.#model.drain(0);
-    return sum(await this.#ask("drain", [waitMs], waitMs + respondsWithinMs), (busy) => busy ?? 1);
+    return sum(await this.#callAll("drain", [waitMs], waitMs + respondsWithinMs), (busy) => busy ?? 1);
   }
 
   async prepareMoves(next: NextPrimary): Promise<number> {
-    return sum(await this.#ask("prepareMoves", [next], preparesWithinMs), (told) => told ?? 0);
+    return sum(await this.#callAll("prepareMoves", [next], preparesWithinMs), (prepared) => prepared ?? 0);
   }
 
   async counts(): Promise<GateCounts> {
-    const all = await this.#ask("counts", [], respondsWithinMs);
+    const all = await this.#callAll("counts", [], respondsWithinMs);
     const total = (name: keyof GateCounts) => sum(all, (one) => one?.[name] ?? 0);
     return { sessions: total("sessions"), busy: total("busy"), readers: total("readers") };
   }
 
   async sessions(): Promise<readonly SessionInfo[]> {
-    return (await this.#ask("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
+    return (await this.#callAll("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
   }
 
   share(from: WorkerProcess, news: GateNews): void {
-    this.#tell("learn", [news], from);
+    this.#broadcast("learn", [news], from);
   }
 
   /** SHAREDGATE-3. Resolves with the cancel request to forward, or null if it must be dropped. */
   async redirect(request: Buffer): Promise<Buffer | null> {
     const call = { member: this.config.member, method: "cancel", args: [request] } as const;
-    const found = await findSession(this.#workers(), (worker, withinMs) => worker.askGate(call, withinMs));
+    const found = await findSession(this.#workers(), (worker, withinMs) => worker.callGate(call, withinMs));
     return found === undefined ? null : ((found as Buffer | null) ?? request);
   }
 
@@ -141,17 +141,17 @@ export class SharedGate implements GateControl {
     if (wasOpen) await this.#enforce("close", []);
   }
 
-  #tell<M extends GateMethod>(method: M, args: Args<M>, except?: WorkerProcess): void {
+  #broadcast<M extends GateMethod>(method: M, args: Args<M>, except?: WorkerProcess): void {
     for (const worker of this.#workers())
       if (worker !== except)
-        worker.say({ kind: "gate-call", id: null, member: this.config.member, method, args });
+        worker.send({ kind: "gate-call", id: null, member: this.config.member, method, args });
   }
 
   /** undefined: that worker has not responded. */
-  #ask<M extends GateMethod>(method: M, args: Args<M>, withinMs: SpanMs) {
+  #callAll<M extends GateMethod>(method: M, args: Args<M>, withinMs: SpanMs) {
     const call = { member: this.config.member, method, args };
     return Promise.all(
-      this.#workers().map((worker) => worker.askGate(call, withinMs) as Promise<Result<M> | undefined>),
+      this.#workers().map((worker) => worker.callGate(call, withinMs) as Promise<Result<M> | undefined>),
     );
   }
 

@@ -5,7 +5,7 @@ import { MemberGate } from "../sql/gate/gate.ts";
 import type { GateSiblings } from "../sql/gate/gate-control.ts";
 import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
-import type { FromWorker, ToGates } from "./worker-wire.ts";
+import type { FromWorker, ToGates } from "./worker-messages.ts";
 
 type Redirect = (member: MemberName, request: Buffer) => Promise<Buffer | null>;
 
@@ -14,25 +14,25 @@ export class WorkerGates {
   readonly #metrics: Metrics;
   readonly #tls: SqlTls | null;
   readonly #trust: LiveTrust;
-  readonly #say: (message: FromWorker) => void;
+  readonly #send: (message: FromWorker) => void;
   readonly #redirect: Redirect;
 
   constructor(
     metrics: Metrics,
     tls: SqlTls | null,
     trust: LiveTrust,
-    say: (message: FromWorker) => void,
+    send: (message: FromWorker) => void,
     redirect: Redirect,
   ) {
     this.#metrics = metrics;
     this.#tls = tls;
     this.#trust = trust;
-    this.#say = say;
+    this.#send = send;
     this.#redirect = redirect;
   }
 
   /** An order takes effect during this call, so orders keep their sequence. */
-  async obey(message: ToGates): Promise<void> {
+  async handleMessage(message: ToGates): Promise<void> {
     switch (message.kind) {
       case "gate-add": {
         const { config, orders } = message;
@@ -52,7 +52,7 @@ export class WorkerGates {
         const gate = this.byMember.get(member);
         if (method === "close") this.byMember.delete(member);
         const value: unknown = gate && (await Reflect.apply(gate[method], gate, args));
-        if (id !== null) this.#say({ kind: "result", id, value });
+        if (id !== null) this.#send({ kind: "result", id, value });
         return;
       }
       default:
@@ -66,7 +66,7 @@ export class WorkerGates {
 
   #siblings(member: MemberName): GateSiblings {
     return {
-      share: (news) => this.#say({ kind: "gate-news", member, news }),
+      share: (news) => this.#send({ kind: "gate-news", member, news }),
       redirect: (request) => this.#redirect(member, request),
     };
   }

@@ -3,26 +3,26 @@
 import type { Worker } from "node:cluster";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import type {
-  AboutCancel,
+  CancelMessage,
   FromWorker,
   GateCall,
   ToGates,
-  Told,
   ToSiblings,
   ToWorker,
   WorkerFailure,
-} from "./worker-wire.ts";
+  WorkerReport,
+} from "./worker-messages.ts";
 
 export interface WorkerOwner {
   /** The worker can receive messages, and has received none yet. */
   up(worker: WorkerProcess, version: string | undefined): void;
   listening(worker: WorkerProcess, message: FromWorker & { kind: "listening" }): void;
-  wentOn(worker: WorkerProcess): void;
-  offered(worker: WorkerProcess): void;
-  changed(worker: WorkerProcess, keys: readonly string[]): void;
-  toSiblings(worker: WorkerProcess, message: ToSiblings): void;
+  tableApplied(worker: WorkerProcess): void;
+  loadReported(worker: WorkerProcess): void;
+  cacheInvalidated(worker: WorkerProcess, keys: readonly string[]): void;
+  relayToSiblings(worker: WorkerProcess, message: ToSiblings): void;
   lines(text: string, lines: number): void;
-  ended(worker: WorkerProcess, how: string): void;
+  exited(worker: WorkerProcess, exitReason: string): void;
 }
 
 export class WorkerProcess {
@@ -32,16 +32,16 @@ export class WorkerProcess {
   readonly #worker: Worker;
   readonly #waiting = new Map<number, (value?: unknown) => void>();
   /** Gate orders that it has not confirmed, oldest first, each with the number of checks since it was sent. */
-  readonly #unconfirmed = new Set<{ looks: number }>();
+  readonly #unconfirmed = new Set<{ checks: number }>();
   #ids = 0;
-  #silentLooks = 0;
+  #silentChecks = 0;
   /** Sequence number of the newest table that the worker uses; 0: none; null: it has not received `begin`. */
-  goesBy: number | null = null;
+  tableSequence: number | null = null;
   isListening = false;
-  hasEnded = false;
+  hasExited = false;
   /** Why the worker could not start. */
   failure: WorkerFailure | null = null;
-  last: Told | null = null;
+  lastReport: WorkerReport | null = null;
   offered: Readonly<Record<string, number>> = {};
 
   constructor(worker: Worker, index: number, startedAt: number, owner: WorkerOwner) {
@@ -49,56 +49,56 @@ export class WorkerProcess {
     this.index = index;
     this.pid = worker.process.pid ?? 0;
     this.startedAt = startedAt;
-    worker.on("message", (message: FromWorker) => this.#hear(message, owner));
+    worker.on("message", (message: FromWorker) => this.#onMessage(message, owner));
     // Waits for both exit and disconnect, because the last messages may arrive after the exit.
-    let [how, isCut] = ["", false];
-    const over = (): void => {
-      if (how === "" || !isCut || this.hasEnded) return;
-      this.hasEnded = true;
+    let [exitReason, isDisconnected] = ["", false];
+    const finishIfExited = (): void => {
+      if (exitReason === "" || !isDisconnected || this.hasExited) return;
+      this.hasExited = true;
       for (const settle of this.#waiting.values()) settle();
       this.#waiting.clear();
-      owner.ended(this, how);
+      owner.exited(this, exitReason);
     };
     worker.on("error", ({ message }) => {
       // A running worker that cannot receive messages is about to exit. One that was never forked reports only this error.
       if (worker.process.pid !== undefined) return;
-      [how, isCut] = [`before it began: ${message}`, true];
-      over();
+      [exitReason, isDisconnected] = [`before it began: ${message}`, true];
+      finishIfExited();
     });
     worker.on("exit", (code, signal) => {
-      how = signal ? `by ${signal}` : `with code ${code}`;
-      over();
+      exitReason = signal ? `by ${signal}` : `with code ${code}`;
+      finishIfExited();
     });
     worker.on("disconnect", () => {
-      isCut = true;
-      over();
+      isDisconnected = true;
+      finishIfExited();
     });
   }
 
   /** Number of checks in a row without a message. A listening worker reports every second. */
-  lookAtSilence(): number {
-    this.#silentLooks = this.isListening ? this.#silentLooks + 1 : 0;
-    return this.#silentLooks;
+  countSilentCheck(): number {
+    this.#silentChecks = this.isListening ? this.#silentChecks + 1 : 0;
+    return this.#silentChecks;
   }
 
   /** Number of checks since the oldest gate order that it has not confirmed. */
-  lookAtOrders(): number {
-    for (const order of this.#unconfirmed) order.looks++;
+  countUnconfirmedCheck(): number {
+    for (const order of this.#unconfirmed) order.checks++;
     const [oldest] = this.#unconfirmed;
-    return oldest?.looks ?? 0;
+    return oldest?.checks ?? 0;
   }
 
-  say(message: ToWorker | ToGates | AboutCancel): void {
+  send(message: ToWorker | ToGates | CancelMessage): void {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
   /** Resolves when the worker has responded, or after `withinMs`. */
-  async ask(kind: "tell" | "reload", withinMs: number): Promise<void> {
+  async request(kind: "tell" | "reload", withinMs: number): Promise<void> {
     if (this.isListening) await this.#request((id) => ({ kind, id }), withinMs);
   }
 
   /** Resolves with undefined on timeout. */
-  askGate(call: GateCall, withinMs: number): Promise<unknown> {
+  callGate(call: GateCall, withinMs: number): Promise<unknown> {
     return this.#request((id) => ({ kind: "gate-call", id, ...call }), withinMs);
   }
 
@@ -114,17 +114,17 @@ export class WorkerProcess {
 
   /** Resolves only when it has applied the order or has exited (WORKER-7). */
   async orderGate(call: GateCall): Promise<void> {
-    const order = { looks: 0 };
+    const order = { checks: 0 };
     this.#unconfirmed.add(order);
     await this.#request((id) => ({ kind: "gate-call", id, ...call }), null);
     this.#unconfirmed.delete(order);
   }
 
   #request(
-    message: (id: number) => ToWorker | ToGates | AboutCancel,
+    message: (id: number) => ToWorker | ToGates | CancelMessage,
     withinMs: number | null,
   ): Promise<unknown> {
-    if (this.hasEnded) return Promise.resolve();
+    if (this.hasExited) return Promise.resolve();
     const id = ++this.#ids;
     return new Promise((resolve) => {
       const settle = (value?: unknown): void => {
@@ -134,7 +134,7 @@ export class WorkerProcess {
       };
       const timer = withinMs === null ? undefined : setTimeout(settle, withinMs);
       this.#waiting.set(id, settle);
-      this.say(message(id));
+      this.send(message(id));
     });
   }
 
@@ -142,8 +142,8 @@ export class WorkerProcess {
     this.#worker.process.kill("SIGKILL");
   }
 
-  #hear(message: FromWorker, owner: WorkerOwner): void {
-    this.#silentLooks = 0;
+  #onMessage(message: FromWorker, owner: WorkerOwner): void {
+    this.#silentChecks = 0;
     switch (message.kind) {
       case "up":
         return owner.up(this, message.version);
@@ -154,10 +154,10 @@ export class WorkerProcess {
         this.failure = message.error;
         return;
       case "goes-by":
-        this.goesBy = message.order;
-        return owner.wentOn(this);
+        this.tableSequence = message.order;
+        return owner.tableApplied(this);
       case "told":
-        this.last = message.told;
+        this.lastReport = message.told;
         if (message.id !== null) this.#waiting.get(message.id)?.();
         return;
       case "reloaded":
@@ -167,12 +167,12 @@ export class WorkerProcess {
         return this.#waiting.get(message.id)?.(message.value);
       case "gate-news":
       case "find-session":
-        return owner.toSiblings(this, message);
+        return owner.relayToSiblings(this, message);
       case "offered":
         this.offered = message.offered;
-        return owner.offered(this);
+        return owner.loadReported(this);
       case "changed":
-        return owner.changed(this, message.keys);
+        return owner.cacheInvalidated(this, message.keys);
       case "lines":
         return owner.lines(message.text, message.lines);
       default:

@@ -14,78 +14,85 @@ import { Credentials } from "../../host/trust/credentials.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import { localGateAt } from "../sql/gate/member-gates.ts";
 import type { SqlTls } from "../sql/protocol/sql-tls.ts";
-import { TableReading } from "../table/table-reading.ts";
+import { TableLoader } from "../table/table-loader.ts";
 import { LogForwarder } from "../telemetry/log-forwarder.ts";
 import { Metrics } from "../telemetry/metrics.ts";
-import { setUpLog } from "../telemetry/own-log.ts";
-import { setUpCollector } from "./gc-flags.ts";
+import { setUpLog } from "../telemetry/process-log.ts";
+import { setGcFlags } from "./gc-flags.ts";
 import { Serving, sqlTlsOf } from "./serving.ts";
 import { WorkerGates } from "./worker-gates.ts";
-import type { AboutCancel, FromWorker, OrderedTable, ToGates, Told, ToWorker } from "./worker-wire.ts";
+import type {
+  CancelMessage,
+  FromWorker,
+  SequencedTable,
+  ToGates,
+  ToWorker,
+  WorkerReport,
+} from "./worker-messages.ts";
 
 /** Interval of the reports on load, for automatic levels, which are updated once a second too. */
-const offeredEveryMs = 1000;
+const loadReportEveryMs = 1000;
 /** Interval of full reports. Shorter: the sums miss less if the worker is killed; longer: less work. */
-const toldEveryMs = 2000;
+const reportEveryMs = 2000;
 
-const linesEndWithinMs = 1000;
+const logFlushTimeoutMs = 1000;
 
-setUpCollector();
+setGcFlags();
 const metrics = new Metrics();
 /** Needs no keys, because the main process has verified the tables. */
-const reading = new TableReading(null);
+const tableLoader = new TableLoader(null);
 const trust = new LiveTrust(null);
-const begunGates = deferred<WorkerGates>();
+const gatesReady = deferred<WorkerGates>();
 const searches = new Map<number, (found: unknown) => void>();
 let lastSearch = 0;
 let serving: Serving | null = null;
 let sqlTls: SqlTls | null = null;
-let courier: LogForwarder | null = null;
+let logForwarder: LogForwarder | null = null;
 
-function say(message: FromWorker, sent?: () => void): void {
+function send(message: FromWorker, sent?: () => void): void {
   // A process without a channel is about to exit.
   process.send?.(message, undefined, undefined, () => sent?.());
 }
 
 /** Asks all workers for the session that a cancel request names (`session-search.ts`). */
-function findElsewhere<Found>(member: string | null, request: Buffer): Promise<Found | null> {
+function findInOtherWorkers<Found>(member: string | null, request: Buffer): Promise<Found | null> {
   return new Promise((resolve) => {
     const id = ++lastSearch;
     searches.set(id, (found) => {
       searches.delete(id);
       resolve(found as Found | null);
     });
-    say({ kind: "find-session", id, member, request });
+    send({ kind: "find-session", id, member, request });
   });
 }
 
-async function obey(message: ToWorker): Promise<void> {
+async function handleMessage(message: ToWorker): Promise<void> {
   switch (message.kind) {
     case "begin":
       return begin(message);
     case "table":
-      return follow(message);
+      return applyTable(message);
     case "tell":
-      return say({ kind: "told", id: message.id, told: told() });
+      return send({ kind: "told", id: message.id, told: createReport() });
     case "reload":
       await Promise.all([serving?.reload(), sqlTls?.reload()]);
-      return say({ kind: "reloaded", id: message.id });
+      return send({ kind: "reloaded", id: message.id });
     case "beside":
-      if (serving) serving.levels.beside = message.offered;
+      if (serving) serving.levels.otherWorkersRps = message.offered;
       return;
     case "changed":
-      return serving?.stale.forget(message.keys);
+      return serving?.cache.evict(message.keys);
     case "expect":
       return serving?.expectWriter(message.store, message.expected);
     case "roles":
-      return serving?.knowRoles(message.store, message.terms);
+      return serving?.setRoles(message.store, message.terms);
     case "fault":
       return serving?.inject(message.fault);
     case "paths":
       return serving?.updatePaths(message.view, message.linkKey);
     case "check-services":
       // Not awaited, because the next table must not wait for health checks.
-      void serving?.checkServices().then((value) => say({ kind: "result", id: message.id, value }));
+      void serving?.checkServices().then((value) => send({ kind: "result", id: message.id, value }));
       return;
     case "refuse-clients":
       return serving?.refuseClients(message.isRefusing);
@@ -96,7 +103,7 @@ async function obey(message: ToWorker): Promise<void> {
       trust.isRequired = message.isRequired;
       return trust.replace(new Credentials(message.texts));
     case "close":
-      return end();
+      return shutDown();
     default:
       return message satisfies never;
   }
@@ -109,55 +116,56 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   const { accessLog } = config;
   if (accessLog) {
     const dropped = metrics.counter("holdfast_edge_access_log_dropped_total");
-    const send = (text: string, lines: number, sent: () => void) => say({ kind: "lines", text, lines }, sent);
-    courier = new LogForwarder(send, accessLog.bufferMaxBytes / part.of, dropped);
+    const sendLines = (text: string, lines: number, sent: () => void) =>
+      send({ kind: "lines", text, lines }, sent);
+    logForwarder = new LogForwarder(sendLines, accessLog.bufferMaxBytes / part.of, dropped);
   }
   try {
     sqlTls = sqlTlsOf(config, metrics);
-    const gates = new WorkerGates(metrics, sqlTls, trust, say, findElsewhere);
-    begunGates.resolve(gates);
+    const gates = new WorkerGates(metrics, sqlTls, trust, send, findInOtherWorkers);
+    gatesReady.resolve(gates);
     serving = new Serving({
       config,
       metrics,
-      lines: courier,
+      lines: logForwarder,
       sqlTls,
       trust,
       part,
       localGates: (at) => localGateAt(gates.byMember, at),
-      cancelElsewhere: (request) => findElsewhere(null, request),
+      cancelElsewhere: (request) => findInOtherWorkers(null, request),
     });
-    serving.stale.onChange = (keys) => say({ kind: "changed", keys });
-    if (table) await follow(table);
-    say({ kind: "listening", addresses: await serving.listen() });
+    serving.cache.onChange = (keys) => send({ kind: "changed", keys });
+    if (table) await applyTable(table);
+    send({ kind: "listening", addresses: await serving.listen() });
   } catch (error) {
     const { name, message } = error as Error;
-    say({ kind: "failed", error: { name, message } }, () => process.exit(1));
+    send({ kind: "failed", error: { name, message } }, () => process.exit(1));
     return;
   }
-  setInterval(() => say({ kind: "told", id: null, told: told() }), toldEveryMs).unref();
+  setInterval(() => send({ kind: "told", id: null, told: createReport() }), reportEveryMs).unref();
   setInterval(() => {
-    if (serving) say({ kind: "offered", offered: serving.levels.offered });
-  }, offeredEveryMs).unref();
+    if (serving) send({ kind: "offered", offered: serving.levels.offered });
+  }, loadReportEveryMs).unref();
 }
 
-async function follow({ bytes, order }: OrderedTable): Promise<void> {
-  const read = await reading.read(bytes);
+async function applyTable({ bytes, order }: SequencedTable): Promise<void> {
+  const read = await tableLoader.read(bytes);
   if (read.kind === "misfit") throw new Error(`the first process sent an invalid table: ${read.because}`);
   read.adopt();
   serving?.follow(read.signed.table);
-  say({ kind: "goes-by", order });
+  send({ kind: "goes-by", order });
 }
 
-function told(): Told {
+function createReport(): WorkerReport {
   if (!serving) throw new Error("a message arrived before `begin`");
   return { metrics: metrics.read(), state: serving.state() };
 }
 
-async function end(): Promise<void> {
+async function shutDown(): Promise<void> {
   await serving?.close();
-  if (serving) await (await begunGates.promise).close();
-  await courier?.end(linesEndWithinMs);
-  if (serving) say({ kind: "told", id: null, told: told() }, () => process.exit(0));
+  if (serving) await (await gatesReady.promise).close();
+  await logForwarder?.end(logFlushTimeoutMs);
+  if (serving) send({ kind: "told", id: null, told: createReport() }, () => process.exit(0));
   else process.exit(0);
 }
 
@@ -166,13 +174,13 @@ function isForGates(message: ToWorker | ToGates): message is ToGates {
 }
 
 let queue: Promise<void> = Promise.resolve();
-process.on("message", (message: ToWorker | ToGates | AboutCancel) => {
+process.on("message", (message: ToWorker | ToGates | CancelMessage) => {
   if (message.kind === "found") return searches.get(message.id)?.(message.value);
   if (message.kind === "cancel")
-    return say({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
+    return send({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
   // An error crashes this process, and a new worker replaces it.
-  if (isForGates(message)) void begunGates.promise.then((gates) => gates.obey(message));
-  else queue = queue.then(() => obey(message));
+  if (isForGates(message)) void gatesReady.promise.then((gates) => gates.handleMessage(message));
+  else queue = queue.then(() => handleMessage(message));
 });
 // Ignore signals, which a terminal or a service manager sends to all processes. The main process stops and reloads workers.
 process
@@ -181,4 +189,4 @@ process
   .on("SIGHUP", () => undefined);
 process.stdout.on("error", () => undefined);
 process.stderr.on("error", () => undefined);
-say({ kind: "up", version });
+send({ kind: "up", version });

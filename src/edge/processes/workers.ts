@@ -1,18 +1,18 @@
 /**
  * Runs the worker processes that serve clients. The main process serves none itself: it owns the routing table, the gates'
  * orders and the admin listener, and forwards everything to the workers (ADR 0016).
- * - WORKER-1. A table is confirmed when all workers use it. A worker that does not confirm within `goesByWithinMs` is named
- *   in the response, and killed after `endsAfterMs`, so that the old table is out of use. Its replacement starts with the
+ * - WORKER-1. A table is confirmed when all workers use it. A worker that does not confirm within `tableConfirmTimeoutMs` is named
+ *   in the response, and killed after `killLaggingAfterMs`, so that the old table is out of use. Its replacement starts with the
  *   newest table.
  * - WORKER-2. A worker listens only after it has applied the table that was the newest when it started.
  * - WORKER-3. A worker that exits is replaced after a backoff, which grows with each failure.
- * - WORKER-4. A worker without a report for `silentLooksMax` checks is killed, because its clients get no response. Checks
+ * - WORKER-4. A worker without a report for `silentChecksMax` checks is killed, because its clients get no response. Checks
  *   are counted instead of time, so that a pause of the whole machine kills no worker.
  * - WORKER-5. All workers share the ports: the kernel gives each connection to a worker that is waiting for one.
  * - WORKER-6. A worker does not start if its version differs from that of the main process, which means that a package was
  *   installed since the edge started. The other workers continue until the edge is restarted. If none is left, the edge
  *   exits, and its service manager restarts it.
- * - WORKER-7. A worker that has not confirmed a gate order for `orderLooksMax` checks is killed, which closes its gates.
+ * - WORKER-7. A worker that has not confirmed a gate order for `unconfirmedChecksMax` checks is killed, which closes its gates.
  */
 
 import cluster from "node:cluster";
@@ -34,42 +34,42 @@ import { ListenError } from "../listen.ts";
 import type { GateConfig } from "../sql/gate/gate-control.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
-import type { LineTaker } from "../telemetry/log-sink.ts";
+import type { LineSink } from "../telemetry/log-sink.ts";
 import { type Metrics, metricsText } from "../telemetry/metrics.ts";
 import { MetricsSum } from "../telemetry/metrics-sum.ts";
-import { complain } from "../telemetry/own-log.ts";
+import { logError } from "../telemetry/process-log.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
-import type { Front, ServingAddresses } from "./front.ts";
-import { type ServingState, together } from "./serving-state.ts";
+import type { Frontend, ServingAddresses } from "./frontend.ts";
+import { mergeStates, type ServingState } from "./serving-state.ts";
 import { findSession } from "./session-search.ts";
-import { openable, withPorts } from "./shared-addresses.ts";
+import { assignFreePorts, bindableAddresses } from "./shared-addresses.ts";
 import { SharedGate } from "./shared-gate.ts";
+import type { FromWorker, SequencedTable, ToSiblings, WorkerFailure } from "./worker-messages.ts";
 import { type WorkerOwner, WorkerProcess } from "./worker-process.ts";
-import type { FromWorker, OrderedTable, ToSiblings, WorkerFailure } from "./worker-wire.ts";
 
 const program = programFile("src/edge/processes/worker.ts");
 const code = "HOLDFAST_EDGE_WORKER";
 
 /** WORKER-1. Half of the time that an agent waits for an edge. */
-const goesByWithinMs = 1000;
+const tableConfirmTimeoutMs = 1000;
 /** WORKER-1. Shorter: a starved machine loses workers that would have recovered; longer: a failover waits for one that will not. */
-const endsAfterMs = 3000;
+const killLaggingAfterMs = 3000;
 /** Timeout for a worker to report metrics and state. After it, the worker's previous report is used. */
-const toldWithinMs = 500;
+const reportTimeoutMs = 500;
 const checkedWithinMs = 3000;
 const reloadedWithinMs = 5000;
 /** WORKER-4. */
-const lookEveryMs = 1000;
-const silentLooksMax = 10;
-/** WORKER-7. Three to four seconds, for the same reasons as `endsAfterMs`. */
-const orderLooksMax = 4;
+const checkEveryMs = 1000;
+const silentChecksMax = 10;
+/** WORKER-7. Three to four seconds, for the same reasons as `killLaggingAfterMs`. */
+const unconfirmedChecksMax = 4;
 /** WORKER-3. */
 const firstPauseMs = 100;
-const longestPauseMs = 10_000;
+const pauseMaxMs = 10_000;
 /** The backoff resets for a worker that ran this long, because it is not in a crash loop. */
-const livedLongMs = 30_000;
+const stableUptimeMs = 30_000;
 /** Added to the grace period of the clients, for the last lines of the access log. */
-const endsWithinMs = 2000;
+const exitTimeoutMs = 2000;
 
 export interface WorkersOptions {
   readonly config: Omit<EdgeConfig, "adminToken">;
@@ -77,18 +77,18 @@ export interface WorkersOptions {
   /** The metrics of the main process. */
   readonly metrics: Metrics;
   /** Writes the access log of all workers. */
-  readonly lines: LineTaker | null;
+  readonly lines: LineSink | null;
   /** Certificates for connections to gates; absent: plain text. */
   readonly trust?: LiveTrust;
 }
 
-export class Workers implements Front, WorkerOwner {
+export class Workers implements Frontend, WorkerOwner {
   readonly #processes: number;
   readonly #trust: LiveTrust;
-  readonly #lines: LineTaker | null;
+  readonly #lines: LineSink | null;
   readonly #metrics: Metrics;
   readonly #sum = new MetricsSum();
-  readonly #living = new Map<number, WorkerProcess>();
+  readonly #running = new Map<number, WorkerProcess>();
   /** Failures in a row, per worker index. */
   readonly #failures: number[];
   readonly #restarts = new Map<number, NodeJS.Timeout>();
@@ -100,17 +100,17 @@ export class Workers implements Front, WorkerOwner {
   readonly #ports = new Map<string, Address>();
   /** Tables that some worker may still use, by sequence number. */
   readonly #tables = new Map<number, RoutingTable>();
-  #table: OrderedTable | null = null;
+  #table: SequencedTable | null = null;
   #starting: Deferred<ServingAddresses> | null = null;
-  #looking: NodeJS.Timeout | null = null;
-  #isEnding = false;
+  #checkTimer: NodeJS.Timeout | null = null;
+  #isClosing = false;
   #paths = { view: directPaths, linkKey: "" };
   #isRefusing = false;
 
   constructor({ config, processes, metrics, lines, trust = new LiveTrust(null) }: WorkersOptions) {
     this.#trust = trust;
     trust.onChange(() => {
-      for (const worker of this.#begun) this.#showCertificate(worker);
+      for (const worker of this.#initialized) this.#sendCertificate(worker);
     });
     this.#config = config;
     this.#processes = processes;
@@ -123,29 +123,29 @@ export class Workers implements Front, WorkerOwner {
 
   /** The workers that listen. */
   get serving(): readonly number[] {
-    return [...this.#living.values()].filter(({ isListening }) => isListening).map(({ pid }) => pid);
+    return [...this.#running.values()].filter(({ isListening }) => isListening).map(({ pid }) => pid);
   }
 
   /** The workers that were sent `begin`. */
-  get #begun(): readonly WorkerProcess[] {
-    return [...this.#living.values()].filter(({ goesBy }) => goesBy !== null);
+  get #initialized(): readonly WorkerProcess[] {
+    return [...this.#running.values()].filter(({ tableSequence }) => tableSequence !== null);
   }
 
   /** Makes a gate that every worker runs. */
   shareGate(config: GateConfig): SharedGate {
-    const gate = new SharedGate(config, this.#metrics, () => this.#begun);
+    const gate = new SharedGate(config, this.#metrics, () => this.#initialized);
     this.#gates.set(config.member, gate);
     return gate;
   }
 
   /** Resolves when all workers listen. If one cannot start, the others are stopped and the promise rejects. */
   async listen(): Promise<ServingAddresses> {
-    this.#config = await withPorts(this.#config, this.#ports);
+    this.#config = await assignFreePorts(this.#config, this.#ports);
     // WORKER-5. With round-robin every connection would pass through the main process.
     cluster.schedulingPolicy = cluster.SCHED_NONE;
     cluster.setupPrimary({ exec: program, args: [], serialization: "advanced" });
-    this.#looking = setInterval(() => this.#look(), lookEveryMs);
-    this.#looking.unref();
+    this.#checkTimer = setInterval(() => this.#checkWorkers(), checkEveryMs);
+    this.#checkTimer.unref();
     this.#starting = deferred();
     for (let index = 0; index < this.#processes; index++) this.#start(index);
     try {
@@ -156,194 +156,202 @@ export class Workers implements Front, WorkerOwner {
   }
 
   follow(table: RoutingTable, bytes: Uint8Array): void {
-    const order = this.#newest + 1;
+    const order = this.#newestSequence + 1;
     this.#table = { bytes, order };
     this.#tables.set(order, table);
-    for (const worker of this.#begun) worker.say({ kind: "table", bytes, order });
-    this.#endIfLagging(order);
+    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, order });
+    this.#killIfLagging(order);
   }
 
   /** Sent without confirmation. A worker that receives it too late follows the routing table. */
   expectWriter(store: string, expected: ExpectedWriter | null): void {
-    for (const worker of this.#begun) worker.say({ kind: "expect", store, expected });
+    for (const worker of this.#initialized) worker.send({ kind: "expect", store, expected });
   }
 
   /** A worker that starts later gets the fault with the next renewal. */
   inject(fault: TimedFault): void {
-    for (const worker of this.#begun) worker.say({ kind: "fault", fault });
+    for (const worker of this.#initialized) worker.send({ kind: "fault", fault });
   }
 
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths = { view, linkKey };
-    for (const worker of this.#begun) worker.say({ kind: "paths", view, linkKey });
+    for (const worker of this.#initialized) worker.send({ kind: "paths", view, linkKey });
   }
 
   async checkServices(): Promise<readonly ServiceCheck[]> {
-    const checks = await Promise.all(this.#begun.map((worker) => worker.checkServices(checkedWithinMs)));
+    const checks = await Promise.all(
+      this.#initialized.map((worker) => worker.checkServices(checkedWithinMs)),
+    );
     return mergeChecks(checks.flat());
   }
 
   refuseClients(isRefusing: boolean): void {
     this.#isRefusing = isRefusing;
-    for (const worker of this.#begun) worker.say({ kind: "refuse-clients", isRefusing });
+    for (const worker of this.#initialized) worker.send({ kind: "refuse-clients", isRefusing });
   }
 
-  #showCertificate(worker: WorkerProcess): void {
+  #sendCertificate(worker: WorkerProcess): void {
     const { credentials, isRequired } = this.#trust;
-    if (credentials) worker.say({ kind: "trust", texts: credentials.texts, isRequired });
+    if (credentials) worker.send({ kind: "trust", texts: credentials.texts, isRequired });
   }
 
-  knowRoles(store: string, terms: MoveTerms): void {
+  setRoles(store: string, terms: MoveTerms): void {
     this.#roles.set(store, terms);
-    for (const worker of this.#begun) worker.say({ kind: "roles", store, terms });
+    for (const worker of this.#initialized) worker.send({ kind: "roles", store, terms });
   }
 
   async changeSql(addresses: SqlAddresses): Promise<string> {
-    const next = await withPorts({ ...this.#config, ...addresses }, this.#ports);
-    const { tcp, tcpReads, troubles } = await openable(this.#config, next);
+    const next = await assignFreePorts({ ...this.#config, ...addresses }, this.#ports);
+    const { tcp, tcpReads, problems } = await bindableAddresses(this.#config, next);
     this.#config = { ...this.#config, tcp, tcpReads };
-    for (const worker of this.#begun) worker.say({ kind: "sql", addresses: { tcp, tcpReads } });
+    for (const worker of this.#initialized) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker responds only after it has applied the change.
-    await this.#askAll("tell", reloadedWithinMs);
-    return [...troubles, this.#together().sqlTrouble].filter((trouble) => trouble !== "").join("; ");
+    await this.#requestAll("tell", reloadedWithinMs);
+    return [...problems, this.#mergedState().sqlTrouble].filter((problem) => problem !== "").join("; ");
   }
 
   /** WORKER-1. */
-  async whatLags(): Promise<string> {
-    await this.#waiters.until(() => this.#lagging().length === 0, goesByWithinMs);
-    const lagging = this.#lagging().map((worker) => this.#named(worker));
+  async describeLag(): Promise<string> {
+    await this.#waiters.until(() => this.#lagging().length === 0, tableConfirmTimeoutMs);
+    const lagging = this.#lagging().map((worker) => this.#describe(worker));
     return lagging.length === 0
       ? ""
-      : `${lagging.join(" and ")} did not confirm the newest routing table within ${goesByWithinMs} ms`;
+      : `${lagging.join(" and ")} did not confirm the newest routing table within ${tableConfirmTimeoutMs} ms`;
   }
 
   /** The oldest table that any worker uses. */
   get served(): RoutingTable | null {
-    const orders = [...this.#living.values()].map(({ goesBy }) => goesBy ?? this.#newest);
-    const oldest = Math.min(this.#newest, ...orders);
+    const orders = [...this.#running.values()].map(
+      ({ tableSequence }) => tableSequence ?? this.#newestSequence,
+    );
+    const oldest = Math.min(this.#newestSequence, ...orders);
     for (const order of this.#tables.keys()) if (order < oldest) this.#tables.delete(order);
     return this.#tables.get(oldest) ?? null;
   }
 
   async state(): Promise<ServingState> {
-    await this.#askAll("tell", toldWithinMs);
-    return this.#together();
+    await this.#requestAll("tell", reportTimeoutMs);
+    return this.#mergedState();
   }
 
   async traffic(): Promise<readonly ServiceTraffic[]> {
     return (await this.state()).traffic;
   }
 
-  #together(): ServingState {
-    return together([...this.#living.values()].flatMap(({ last }) => (last ? [last.state] : [])));
+  #mergedState(): ServingState {
+    return mergeStates(
+      [...this.#running.values()].flatMap(({ lastReport }) => (lastReport ? [lastReport.state] : [])),
+    );
   }
 
   async metrics(): Promise<string> {
-    await this.#askAll("tell", toldWithinMs);
-    const living = [...this.#living.values()].flatMap(({ last }) => (last ? [last.metrics] : []));
-    return metricsText(this.#sum.of(this.#metrics.read(), living));
+    await this.#requestAll("tell", reportTimeoutMs);
+    const running = [...this.#running.values()].flatMap(({ lastReport }) =>
+      lastReport ? [lastReport.metrics] : [],
+    );
+    return metricsText(this.#sum.of(this.#metrics.read(), running));
   }
 
   async reload(): Promise<void> {
-    await this.#askAll("reload", reloadedWithinMs);
+    await this.#requestAll("reload", reloadedWithinMs);
   }
 
   async close(): Promise<void> {
-    this.#isEnding = true;
-    if (this.#looking) clearInterval(this.#looking);
+    this.#isClosing = true;
+    if (this.#checkTimer) clearInterval(this.#checkTimer);
     for (const timer of this.#restarts.values()) clearTimeout(timer);
     this.#restarts.clear();
-    if (this.#living.size === 0) return;
-    for (const worker of this.#living.values()) worker.say({ kind: "close" });
-    await this.#waiters.until(() => this.#living.size === 0, this.#config.graceMs + endsWithinMs);
-    for (const worker of this.#living.values()) worker.kill();
-    await this.#waiters.until(() => this.#living.size === 0, endsWithinMs);
+    if (this.#running.size === 0) return;
+    for (const worker of this.#running.values()) worker.send({ kind: "close" });
+    await this.#waiters.until(() => this.#running.size === 0, this.#config.graceMs + exitTimeoutMs);
+    for (const worker of this.#running.values()) worker.kill();
+    await this.#waiters.until(() => this.#running.size === 0, exitTimeoutMs);
   }
 
   // --- WorkerOwner ---
 
-  up(worker: WorkerProcess, its: string | undefined): void {
-    if (this.#isEnding) return worker.kill();
+  up(worker: WorkerProcess, workerVersion: string | undefined): void {
+    if (this.#isClosing) return worker.kill();
     // WORKER-6.
-    if (its !== version) {
+    if (workerVersion !== version) {
       const message = `its program is of another version than this edge, which is ${version}: restart the edge`;
       worker.failure = { name: "Error", message };
       worker.kill();
       if (this.serving.length === 0) process.kill(process.pid, "SIGTERM");
       return;
     }
-    worker.goesBy = 0;
+    worker.tableSequence = 0;
     const part = { index: worker.index, of: this.#processes };
     // Its gates need the certificate as soon as they listen.
-    this.#showCertificate(worker);
+    this.#sendCertificate(worker);
     // WORKER-2. Later messages arrive after this one.
-    worker.say({ kind: "begin", config: this.#config, part, table: this.#table });
-    for (const [store, terms] of this.#roles) worker.say({ kind: "roles", store, terms });
-    worker.say({ kind: "paths", ...this.#paths });
-    worker.say({ kind: "refuse-clients", isRefusing: this.#isRefusing });
+    worker.send({ kind: "begin", config: this.#config, part, table: this.#table });
+    for (const [store, terms] of this.#roles) worker.send({ kind: "roles", store, terms });
+    worker.send({ kind: "paths", ...this.#paths });
+    worker.send({ kind: "refuse-clients", isRefusing: this.#isRefusing });
     for (const gate of this.#gates.values()) void gate.openIn(worker);
-    this.#endIfLagging(this.#newest);
+    this.#killIfLagging(this.#newestSequence);
   }
 
   listening(_worker: WorkerProcess, { addresses }: FromWorker & { kind: "listening" }): void {
     if (this.serving.length === this.#processes) this.#starting?.resolve(addresses);
   }
 
-  wentOn(): void {
+  tableApplied(): void {
     this.#waiters.look();
   }
 
-  offered(worker: WorkerProcess): void {
+  loadReported(worker: WorkerProcess): void {
     const offered: Record<string, number> = {};
-    for (const other of this.#living.values())
+    for (const other of this.#running.values())
       if (other !== worker)
         for (const [service, rps] of Object.entries(other.offered))
           offered[service] = (offered[service] ?? 0) + rps;
-    worker.say({ kind: "beside", offered });
+    worker.send({ kind: "beside", offered });
   }
 
-  changed(worker: WorkerProcess, keys: readonly string[]): void {
-    for (const other of this.#living.values())
-      if (other !== worker && other.goesBy !== null) other.say({ kind: "changed", keys });
+  cacheInvalidated(worker: WorkerProcess, keys: readonly string[]): void {
+    for (const other of this.#running.values())
+      if (other !== worker && other.tableSequence !== null) other.send({ kind: "changed", keys });
   }
 
-  toSiblings(worker: WorkerProcess, message: ToSiblings): void {
+  relayToSiblings(worker: WorkerProcess, message: ToSiblings): void {
     if (message.kind === "gate-news") return this.#gates.get(message.member)?.share(worker, message.news);
     const { id, member, request } = message;
     const found =
       member === null
-        ? findSession(this.#begun, (other, withinMs) => other.cancel(request, withinMs))
+        ? findSession(this.#initialized, (other, withinMs) => other.cancel(request, withinMs))
         : this.#gates.get(member)?.redirect(request);
-    void found?.then((value) => worker.say({ kind: "found", id, value: value ?? null }));
+    void found?.then((value) => worker.send({ kind: "found", id, value: value ?? null }));
   }
 
   lines(text: string, lines: number): void {
     this.#lines?.push(text, lines);
   }
 
-  ended(worker: WorkerProcess, how: string): void {
-    this.#living.delete(worker.index);
-    if (worker.last) this.#sum.retire(worker.last.metrics);
+  exited(worker: WorkerProcess, exitReason: string): void {
+    this.#running.delete(worker.index);
+    if (worker.lastReport) this.#sum.retire(worker.lastReport.metrics);
     this.#waiters.look();
     const { index, failure, startedAt } = worker;
-    const because = failure === null ? how : `${how}: ${failure.message}`;
-    const error = new Error(`${this.#named(worker)} ended ${because}`);
+    const because = failure === null ? exitReason : `${exitReason}: ${failure.message}`;
+    const error = new Error(`${this.#describe(worker)} ended ${because}`);
     this.#replace(index, monotonicNow() - startedAt, error, failure === null ? error : errorOf(failure));
   }
 
-  /** WORKER-3. `first`: the error to report if no worker has served yet. */
-  #replace(index: number, livedMs: number, error: Error, first = error): void {
-    if (this.#isEnding) return;
+  /** WORKER-3. `startupError`: the error to report if no worker has served yet. */
+  #replace(index: number, uptimeMs: number, error: Error, startupError = error): void {
+    if (this.#isClosing) return;
     if (this.#starting) {
-      this.#isEnding = true;
-      this.#starting.reject(first);
+      this.#isClosing = true;
+      this.#starting.reject(startupError);
       return;
     }
     this.#metrics.count("holdfast_edge_process_restarts_total");
-    const failures = livedMs < livedLongMs ? (this.#failures[index] as number) : 0;
+    const failures = uptimeMs < stableUptimeMs ? (this.#failures[index] as number) : 0;
     this.#failures[index] = failures + 1;
-    const pauseMs = Math.min(longestPauseMs, firstPauseMs * 2 ** failures);
-    complain(`${code}: ${error.message}; a new process starts in ${pauseMs} ms`);
+    const pauseMs = Math.min(pauseMaxMs, firstPauseMs * 2 ** failures);
+    logError(`${code}: ${error.message}; a new process starts in ${pauseMs} ms`);
     const start = (): void => {
       this.#restarts.delete(index);
       this.#start(index);
@@ -353,7 +361,7 @@ export class Workers implements Front, WorkerOwner {
 
   #start(index: number): void {
     try {
-      this.#living.set(index, new WorkerProcess(cluster.fork(), index, monotonicNow(), this));
+      this.#running.set(index, new WorkerProcess(cluster.fork(), index, monotonicNow(), this));
     } catch (error) {
       const { message } = error as Error;
       this.#replace(
@@ -364,51 +372,52 @@ export class Workers implements Front, WorkerOwner {
     }
   }
 
-  get #newest(): number {
+  get #newestSequence(): number {
     return this.#table?.order ?? 0;
   }
 
   #lagging(): readonly WorkerProcess[] {
-    return [...this.#living.values()].filter((worker) => lags(worker, this.#newest));
+    return [...this.#running.values()].filter((worker) => lags(worker, this.#newestSequence));
   }
 
-  /** WORKER-1. Kills the workers that lag now and still do after `endsAfterMs`. */
-  #endIfLagging(order: number): void {
-    const lagging = [...this.#living.values()].filter((worker) => lags(worker, order));
+  /** WORKER-1. Kills the workers that lag now and still do after `killLaggingAfterMs`. */
+  #killIfLagging(order: number): void {
+    const lagging = [...this.#running.values()].filter((worker) => lags(worker, order));
     if (lagging.length === 0) return;
     setTimeout(() => {
       for (const worker of lagging) {
-        if (worker.hasEnded || !lags(worker, order)) continue;
-        this.#giveUp(worker, `did not confirm the newest routing table within ${endsAfterMs} ms`);
+        if (worker.hasExited || !lags(worker, order)) continue;
+        this.#kill(worker, `did not confirm the newest routing table within ${killLaggingAfterMs} ms`);
       }
-    }, endsAfterMs).unref();
+    }, killLaggingAfterMs).unref();
   }
 
   /** WORKER-4, WORKER-7. */
-  #look(): void {
-    for (const worker of this.#living.values())
-      if (worker.lookAtSilence() === silentLooksMax)
-        this.#giveUp(worker, `did not respond for ${(silentLooksMax * lookEveryMs) / 1000} s`);
-      else if (worker.lookAtOrders() === orderLooksMax) this.#giveUp(worker, "did not confirm a gate order");
+  #checkWorkers(): void {
+    for (const worker of this.#running.values())
+      if (worker.countSilentCheck() === silentChecksMax)
+        this.#kill(worker, `did not respond for ${(silentChecksMax * checkEveryMs) / 1000} s`);
+      else if (worker.countUnconfirmedCheck() === unconfirmedChecksMax)
+        this.#kill(worker, "did not confirm a gate order");
   }
 
-  #giveUp(worker: WorkerProcess, because: string): void {
-    complain(`${code}: ${this.#named(worker)} ${because}, so the edge replaces it`);
+  #kill(worker: WorkerProcess, because: string): void {
+    logError(`${code}: ${this.#describe(worker)} ${because}, so the edge replaces it`);
     worker.kill();
   }
 
-  async #askAll(kind: "tell" | "reload", withinMs: number): Promise<void> {
-    await Promise.all([...this.#living.values()].map((worker) => worker.ask(kind, withinMs)));
+  async #requestAll(kind: "tell" | "reload", withinMs: number): Promise<void> {
+    await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, withinMs)));
   }
 
-  #named({ index, pid }: WorkerProcess): string {
+  #describe({ index, pid }: WorkerProcess): string {
     return `process ${index + 1} of ${this.#processes} (pid ${pid})`;
   }
 }
 
 /** A worker without `begin` does not lag, because it serves no clients. */
-function lags({ goesBy }: WorkerProcess, order: number): boolean {
-  return goesBy !== null && goesBy < order;
+function lags({ tableSequence }: WorkerProcess, order: number): boolean {
+  return tableSequence !== null && tableSequence < order;
 }
 
 function errorOf({ name, message }: WorkerFailure): Error {

@@ -7,7 +7,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import type { ClientPeer, TrustedNetworks } from "../clients/client-peer.ts";
 import type { RequestHead } from "../clients/request-head.ts";
-import type { LineTaker } from "../telemetry/log-sink.ts";
+import type { LineSink } from "../telemetry/log-sink.ts";
 
 /**
  * How a request ended: `answered` by the service, after a retry (`retried`) or a wait (`held`); `cached` or `stale`: with a fresh
@@ -36,8 +36,8 @@ export class AccessRecord {
   readonly #protocol: string;
   readonly #requestId: string;
   readonly #arrivedAt = monotonicNow();
-  #answer = ',"status":null,"region":null';
-  #about = ',"service":null,"generation":0,"epoch":0,"class":null,"priority":null';
+  #responseFields = ',"status":null,"region":null';
+  #serviceFields = ',"service":null,"generation":0,"epoch":0,"class":null,"priority":null';
   /** The `traceparent` header sent to the service; null if none is sent. */
   trace: string | null = null;
   bytes = 0;
@@ -59,15 +59,15 @@ export class AccessRecord {
     this.#requestId = requestId;
   }
 
-  isFor(service: string, table: LoggedTable, of: LoggedClass): void {
-    this.#about = this.#log.about(service, table, of);
+  setService(service: string, table: LoggedTable, trafficClass: LoggedClass): void {
+    this.#serviceFields = this.#log.serviceFields(service, table, trafficClass);
   }
 
-  answered(region: string | null, status: number): void {
-    this.#answer = `,"status":${status},"region":${quoted(region)}`;
+  setResponse(region: string | null, status: number): void {
+    this.#responseFields = `,"status":${status},"region":${quoted(region)}`;
   }
 
-  over(tries: number, heldMs: number): void {
+  finish(tries: number, heldMs: number): void {
     const log = this.#log;
     const outcome = this.outcome ?? (heldMs > 0 ? "held" : tries > 1 ? "retried" : "answered");
     const head = this.#head;
@@ -75,13 +75,13 @@ export class AccessRecord {
     const forwardedFor = head?.forwardedFor ?? "";
     const client = forwardedFor === "" ? peer.address : log.networks.clientOf(peer, forwardedFor);
     const durationMs = monotonicNow() - this.#arrivedAt;
-    const asked =
+    const requestFields =
       head === null
         ? ',"method":null,"host":null,"path":null'
         : `,"method":${quoted(head.method)}${log.host(head.host)},"path":${quoted(log.query ? head.path : withoutQuery(head.path))}`;
     log.push(
       `{"time":"${log.isoNow()}","requestId":"${this.#requestId}","traceId":${quoted(traceIdOf(head?.trace ?? null))}${idsOf(this.trace)}${log.resource}` +
-        `,"client":"${client}","protocol":"${this.#protocol}","scheme":"${peer.scheme}"${asked}${this.#answer}${this.#about}` +
+        `,"client":"${client}","protocol":"${this.#protocol}","scheme":"${peer.scheme}"${requestFields}${this.#responseFields}${this.#serviceFields}` +
         `,"tries":${tries},"heldMs":${Math.round(heldMs)},"bytes":${this.bytes}` +
         `,"durationMs":${hundredths(durationMs)},"upstreamMs":${hundredths(this.upstreamMs)}` +
         `,"outcome":"${outcome}","code":${quoted(this.code)}}\n`,
@@ -94,15 +94,18 @@ export class AccessLog {
   readonly networks: TrustedNetworks;
   /** The fields that identify this process, the same in every line. */
   readonly resource: string;
-  readonly #sink: LineTaker;
-  readonly #abouts = new WeakMap<LoggedClass, { readonly table: LoggedTable; readonly text: string }>();
+  readonly #sink: LineSink;
+  readonly #serviceFieldCache = new WeakMap<
+    LoggedClass,
+    { readonly table: LoggedTable; readonly text: string }
+  >();
   #host: string | null = null;
   #hostText = ',"host":null';
   #second = -1;
   #text = "";
 
   /** `query`: also log query strings, which contain user input and sometimes tokens. */
-  constructor(region: string, query: boolean, networks: TrustedNetworks, sink: LineTaker) {
+  constructor(region: string, query: boolean, networks: TrustedNetworks, sink: LineSink) {
     this.resource = `,${JSON.stringify(logResource("edge", version, region)).slice(1, -1)}`;
     this.query = query;
     this.networks = networks;
@@ -113,12 +116,12 @@ export class AccessLog {
     this.#sink.push(line);
   }
 
-  about(service: string, table: LoggedTable, of: LoggedClass): string {
-    const known = this.#abouts.get(of);
+  serviceFields(service: string, table: LoggedTable, trafficClass: LoggedClass): string {
+    const known = this.#serviceFieldCache.get(trafficClass);
     if (known?.table === table) return known.text;
     const { generation, epoch } = table;
-    const text = `,"service":${quoted(service)},"generation":${generation},"epoch":${epoch},"class":${quoted(of.name)},"priority":${quoted(of.priority)}`;
-    this.#abouts.set(of, { table, text });
+    const text = `,"service":${quoted(service)},"generation":${generation},"epoch":${epoch},"class":${quoted(trafficClass.name)},"priority":${quoted(trafficClass.priority)}`;
+    this.#serviceFieldCache.set(trafficClass, { table, text });
     return text;
   }
 
@@ -175,7 +178,7 @@ const traceparent = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}/;
 /** Quotes `text` for JSON. Printable ASCII without quotes and backslashes skips `JSON.stringify`. */
 function quoted(text: string | null): string {
   if (text === null) return "null";
-  return plain.test(text) ? `"${text}"` : JSON.stringify(text);
+  return needsNoEscape.test(text) ? `"${text}"` : JSON.stringify(text);
 }
 
-const plain = /^[\x20\x21\x23-\x5b\x5d-\x7e]*$/;
+const needsNoEscape = /^[\x20\x21\x23-\x5b\x5d-\x7e]*$/;

@@ -10,7 +10,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServicePlan, ServicePlans } from "../upstreams/service-plan.ts";
 
-export type Ability =
+export type ServingStatus =
   | "ok"
   | "no-table"
   | "unknown-service"
@@ -20,7 +20,7 @@ export type Ability =
   | "no-primary";
 
 /** Results are cached for this long, because any client can request the endpoint. */
-const reusedForMs: SpanMs = 500;
+const resultTtlMs: SpanMs = 500;
 const checkWithinMs: SpanMs = 1000;
 /** Limits on the services checked when the request names none, and on the targets checked per service. */
 const servicesMax = 5;
@@ -32,7 +32,10 @@ export class ServingCheck {
   readonly #plans: ServicePlans;
   readonly #outages: PrimaryOutages;
   readonly #ownRegion: string;
-  readonly #results = new WeakMap<ServicePlan, { readonly result: Promise<Ability>; until: InstantMs }>();
+  readonly #results = new WeakMap<
+    ServicePlan,
+    { readonly result: Promise<ServingStatus>; until: InstantMs }
+  >();
 
   constructor(plans: ServicePlans, outages: PrimaryOutages, ownRegion: string) {
     this.#plans = plans;
@@ -41,43 +44,43 @@ export class ServingCheck {
   }
 
   /** If `service` is null, one working service is enough, so that a service that is down everywhere does not withdraw all edges. */
-  async check(service: string | null): Promise<Ability> {
+  async check(service: string | null): Promise<ServingStatus> {
     if (!this.#plans.hasTable) return "no-table";
     const named = [...this.#plans.all].filter(({ name }) => service === null || name === service);
     const [first] = named;
     if (first === undefined) return "unknown-service";
     const state = first.table.regions[this.#ownRegion] ?? "active";
     if (state !== "active" && state !== "standby") return "region-drained";
-    const on = named.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
-    const results = await Promise.all(on.map((plan) => this.#resultOf(plan)));
+    const enabled = named.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
+    const results = await Promise.all(enabled.map((plan) => this.#resultOf(plan)));
     return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
   }
 
   /** Like `check` for each service, but a missing primary counts at once. */
   checkAll(): Promise<readonly ServiceCheck[]> {
-    const on = [...this.#plans.all].filter(({ route }) => route.mode !== "off");
-    if (withdrawalServicesMax < on.length) return Promise.resolve([]);
-    const checks = on.map(async (plan) => {
-      const isAble = (await this.#resultOf(plan)) === "ok";
+    const enabled = [...this.#plans.all].filter(({ route }) => route.mode !== "off");
+    if (withdrawalServicesMax < enabled.length) return Promise.resolve([]);
+    const checks = enabled.map(async (plan) => {
+      const isOk = (await this.#resultOf(plan)) === "ok";
       const { name: service, route, requests, successes } = plan;
-      const lacksPrimary = route.mode === "rw" && this.#outages.isOut(route.dataStores);
+      const lacksPrimary = route.mode === "rw" && this.#outages.hasOutage(route.dataStores);
       const { staleMaxMs } = route.rules;
-      return { service, canServe: isAble && !lacksPrimary, staleMaxMs, requests, successes };
+      return { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes };
     });
     return Promise.all(checks);
   }
 
-  #resultOf(plan: ServicePlan): Promise<Ability> {
+  #resultOf(plan: ServicePlan): Promise<ServingStatus> {
     const known = this.#results.get(plan);
     if (known && monotonicNow() < known.until) return known.result;
     const entry = { result: this.#checkNow(plan), until: Number.POSITIVE_INFINITY };
     this.#results.set(plan, entry);
     return entry.result.finally(() => {
-      entry.until = monotonicNow() + reusedForMs;
+      entry.until = monotonicNow() + resultTtlMs;
     });
   }
 
-  async #checkNow({ route, picker }: ServicePlan): Promise<Ability> {
+  async #checkNow({ route, picker }: ServicePlan): Promise<ServingStatus> {
     if (route.mode === "static") return "ok";
     const stores = route.mode === "rw" ? route.dataStores : [];
     const targets = picker.ordered.slice(0, targetsMax).map(async (upstream) => {
@@ -88,9 +91,9 @@ export class ServingCheck {
       () => true,
       () => false,
     );
-    const [hasTarget] = await Promise.all([anyTarget, this.#outages.ask(stores)]);
+    const [hasTarget] = await Promise.all([anyTarget, this.#outages.probe(stores)]);
     // The edge holds requests through an ordinary failover, during which no other edge would do better.
-    const hasPrimary = this.#outages.outForMs(stores) <= route.rules.holdMaxMs / 2;
+    const hasPrimary = this.#outages.outageMs(stores) <= route.rules.holdMaxMs / 2;
     return !hasTarget ? "no-target" : hasPrimary ? "ok" : "no-primary";
   }
 }

@@ -6,11 +6,11 @@ import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 const sets = new WeakMap<TrafficClass, AllowedRegions>();
 
 /** `allowed`: the regions that the sovereignty rules allow; null allows all. */
-export function divertedTo(one: TrafficClass, allowed: AllowedRegions | null): AllowedRegions {
-  let to = sets.get(one);
-  if (to === undefined) {
-    to = new Set(one.divertTo);
-    sets.set(one, to);
+export function divertRegions(trafficClass: TrafficClass, allowed: AllowedRegions | null): AllowedRegions {
+  let regions = sets.get(trafficClass);
+  if (regions === undefined) {
+    regions = new Set(trafficClass.divertTo);
+    sets.set(trafficClass, regions);
   }
-  return allowed === null ? to : new Set([...to].filter((region) => allowed.has(region)));
+  return allowed === null ? regions : new Set([...regions].filter((region) => allowed.has(region)));
 }

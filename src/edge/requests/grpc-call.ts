@@ -13,7 +13,7 @@ import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 /** Node runs a longer timer at once. */
 const timerMaxMs: SpanMs = 2 ** 31 - 1;
 /** A client cancels at its own deadline, which is earlier than the edge's by the time that the request took to arrive. */
-const earlyMaxMs: SpanMs = 100;
+const deadlineToleranceMs: SpanMs = 100;
 
 export class GrpcCall {
   readonly body: CallBody;
@@ -45,11 +45,11 @@ export class GrpcCall {
   }
 
   /** Whether a cancellation at this moment is attributed to the client's deadline. */
-  get isDue(): boolean {
-    return this.timeoutMs !== null && this.#leftMs <= Math.min(earlyMaxMs, this.timeoutMs / 4);
+  get isAtDeadline(): boolean {
+    return this.timeoutMs !== null && this.#leftMs <= Math.min(deadlineToleranceMs, this.timeoutMs / 4);
   }
 
-  over(): void {
+  finish(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.body.release();
   }

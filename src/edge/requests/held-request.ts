@@ -2,53 +2,60 @@
 import type { SpanMs } from "../../core/model/time.ts";
 import { decideHold } from "../../core/traffic/hold.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { timeLeftMs } from "./allowance.ts";
-import type { ExchangeScope } from "./exchange-world.ts";
-import type { Waiting } from "./hold-queue.ts";
+import { timeLeftMs } from "./budgets.ts";
+import type { ExchangeScope } from "./exchange-context.ts";
+import type { HoldHandle } from "./hold-queue.ts";
 import type { Problem } from "./problem.ts";
 import { unavailable } from "./refusals.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 
-export interface Pause {
+export interface HoldOptions {
   /** Whether an event wakes the request when the reason is gone. */
-  readonly isTold?: boolean;
+  readonly isWokenByEvent?: boolean;
   /** The longest wait, counted from the arrival of the request. */
   readonly atMostMs?: SpanMs;
 }
 
 export class HeldRequest {
-  readonly #of: ExchangeScope;
-  readonly #account: RequestAccounting;
-  readonly #onward: (refusal: Problem | null) => void;
+  readonly #scope: ExchangeScope;
+  readonly #accounting: RequestAccounting;
+  readonly #onResume: (refusal: Problem | null) => void;
   #isCounted = false;
   /** The reason of the last pause, and the number of pauses in a row for that reason. */
   #because = "";
-  #pausesForIt = 0;
-  #waiting: Waiting | null = null;
+  #pausesForReason = 0;
+  #waiting: HoldHandle | null = null;
 
-  /** `onward` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
-  constructor(of: ExchangeScope, account: RequestAccounting, onward: (refusal: Problem | null) => void) {
-    this.#of = of;
-    this.#account = account;
-    this.#onward = onward;
+  /** `onResume` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
+  constructor(
+    scope: ExchangeScope,
+    accounting: RequestAccounting,
+    onResume: (refusal: Problem | null) => void,
+  ) {
+    this.#scope = scope;
+    this.#accounting = accounting;
+    this.#onResume = onResume;
   }
 
   /** Begins a pause, or returns the refusal if the request has waited for long enough or the queue is full. */
-  wait(because: string, { isTold = false, atMostMs = Number.POSITIVE_INFINITY }: Pause = {}): Problem | null {
+  wait(
+    because: string,
+    { isWokenByEvent = false, atMostMs = Number.POSITIVE_INFINITY }: HoldOptions = {},
+  ): Problem | null {
     const now = monotonicNow();
-    const { world, plan } = this.#of;
-    const { holdQueue, counters } = world;
-    const { priority } = this.#of.class;
-    const { arrivedAt } = this.#account;
+    const { context, plan } = this.#scope;
+    const { holdQueue, counters } = context;
+    const { priority } = this.#scope.class;
+    const { arrivedAt } = this.#accounting;
     const rules = plan.rulesSince(arrivedAt);
-    const holdMaxCount = holdQueue.placesOf(rules.holdMaxCount);
-    if (holdMaxCount <= holdQueue.held) holdQueue.displaceBelow(priority);
-    if (because !== this.#because) this.#pausesForIt = 0;
+    const holdMaxCount = holdQueue.slotsOf(rules.holdMaxCount);
+    if (holdMaxCount <= holdQueue.held) holdQueue.evictBelow(priority);
+    if (because !== this.#because) this.#pausesForReason = 0;
     this.#because = because;
-    const pauses = this.#pausesForIt++;
+    const pauses = this.#pausesForReason++;
     const decision = decideHold(
       { ...rules, holdMaxCount, holdMaxMs: Math.min(rules.holdMaxMs, atMostMs) },
-      { now, arrivedAt, pauses, held: holdQueue.held, isTold },
+      { now, arrivedAt, pauses, held: holdQueue.held, isWokenByEvent },
     );
     if (decision.kind === "give-up") {
       counters.holdRefused();
@@ -57,19 +64,19 @@ export class HeldRequest {
     if (!this.#isCounted) counters.held(because);
     this.#isCounted = true;
     const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(plan, arrivedAt)));
-    const goOn = () => {
+    const resume = () => {
       this.#waiting = null;
-      this.#account.heldMs += monotonicNow() - now;
-      this.#onward(null);
+      this.#accounting.heldMs += monotonicNow() - now;
+      this.#onResume(null);
     };
-    this.#waiting = holdQueue.wait(priority, pauseMs, goOn, () => {
+    this.#waiting = holdQueue.wait(priority, pauseMs, resume, () => {
       this.#waiting = null;
-      this.#onward(unavailable("HOLDFAST_SHED", "a more important request took its place in the queue"));
+      this.#onResume(unavailable("HOLDFAST_SHED", "a more important request took its place in the queue"));
     });
     return null;
   }
 
-  /** Leaves the queue; `onward` is not called. */
+  /** Leaves the queue; `onResume` is not called. */
   leave(): void {
     this.#waiting?.leave();
   }

@@ -7,22 +7,22 @@ import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { type Part, partOf, whole } from "../../core/traffic/part.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 
-export interface Waiting {
+export interface HoldHandle {
   /** Leaves the queue; no callback is called. */
   leave(): void;
 }
 
 interface Waiter {
   readonly timer: NodeJS.Timeout;
-  readonly onward: () => void;
-  readonly displaced: () => void;
+  readonly onResume: () => void;
+  readonly onEvicted: () => void;
 }
 
-type Row = Map<object, Waiter>;
+type Queue = Map<object, Waiter>;
 
 export class HoldQueue {
   /** Each row is ordered by arrival, the longest wait first. */
-  readonly #rows: Readonly<Record<Priority, Row>> = {
+  readonly #queues: Readonly<Record<Priority, Queue>> = {
     critical: new Map(),
     standard: new Map(),
     sheddable: new Map(),
@@ -36,48 +36,48 @@ export class HoldQueue {
   }
 
   /** This worker's share of the edge's queue slots for a service. */
-  placesOf(holdMaxCount: number): number {
+  slotsOf(holdMaxCount: number): number {
     return partOf(holdMaxCount, this.#part);
   }
 
   get held(): number {
-    const { critical, standard, sheddable } = this.#rows;
+    const { critical, standard, sheddable } = this.#queues;
     return critical.size + standard.size + sheddable.size;
   }
 
-  /** Calls `onward` once, after `pauseMs` or when woken. Calls `displaced` instead if a higher priority takes the slot. */
-  wait(priority: Priority, pauseMs: number, onward: () => void, displaced: () => void): Waiting {
-    const row = this.#rows[priority];
+  /** Calls `onResume` once, after `pauseMs` or when woken. Calls `onEvicted` instead if a higher priority takes the slot. */
+  wait(priority: Priority, pauseMs: number, onResume: () => void, onEvicted: () => void): HoldHandle {
+    const queue = this.#queues[priority];
     const key = {};
     const timer = setTimeout(() => {
-      row.delete(key);
-      onward();
+      queue.delete(key);
+      onResume();
     }, pauseMs);
-    row.set(key, { timer, onward, displaced });
+    queue.set(key, { timer, onResume, onEvicted });
     return {
       leave: () => {
         clearTimeout(timer);
-        row.delete(key);
+        queue.delete(key);
       },
     };
   }
 
   /** Frees a slot for `priority` by evicting the oldest waiter of the lowest priority below it. Returns false if there is none. */
-  displaceBelow(priority: Priority): boolean {
-    const { standard, sheddable } = this.#rows;
+  evictBelow(priority: Priority): boolean {
+    const { standard, sheddable } = this.#queues;
     const lower = { critical: [sheddable, standard], standard: [sheddable], sheddable: [] }[priority];
-    const row = lower.find(({ size }) => size > 0);
-    if (!row) return false;
-    for (const waiter of take(row, 1)) waiter.displaced();
+    const queue = lower.find(({ size }) => size > 0);
+    if (!queue) return false;
+    for (const waiter of dequeue(queue, 1)) waiter.onEvicted();
     return true;
   }
 
   /** Wakes `count` waiters: the highest priority first, then the longest wait. */
   wakeSome(count: number): void {
-    const { critical, standard, sheddable } = this.#rows;
+    const { critical, standard, sheddable } = this.#queues;
     const woken: Waiter[] = [];
-    for (const row of [critical, standard, sheddable]) woken.push(...take(row, count - woken.length));
-    for (const waiter of woken) waiter.onward();
+    for (const queue of [critical, standard, sheddable]) woken.push(...dequeue(queue, count - woken.length));
+    for (const waiter of woken) waiter.onResume();
   }
 
   /** Called when a new routing table arrives, and when a primary accepts writes again. */
@@ -87,12 +87,12 @@ export class HoldQueue {
 }
 
 /** Removes up to `count` waiters from the row and cancels their timers. */
-function take(row: Row, count: number): readonly Waiter[] {
+function dequeue(queue: Queue, count: number): readonly Waiter[] {
   const taken: Waiter[] = [];
-  for (const [key, waiter] of row) {
+  for (const [key, waiter] of queue) {
     if (taken.length === count) break;
     clearTimeout(waiter.timer);
-    row.delete(key);
+    queue.delete(key);
     taken.push(waiter);
   }
   return taken;

@@ -6,7 +6,7 @@ import { methodKindOf } from "../../core/traffic/endpoints/grpc.ts";
 import { isIdempotent, isSafe } from "../../core/traffic/repeat.ts";
 import type { Challenges } from "../acme/account.ts";
 import { HttpListener, type ListenerOptions } from "../clients/http-listener.ts";
-import { type RequestHead, usualMethods } from "../clients/request-head.ts";
+import { commonMethods, type RequestHead } from "../clients/request-head.ts";
 import type { RequestHandler, Responder } from "../clients/responder.ts";
 import type { RequestSpans } from "../telemetry/request-spans.ts";
 import { newTraceparent } from "../telemetry/trace-ids.ts";
@@ -14,10 +14,10 @@ import type { ServicePlans } from "../upstreams/service-plan.ts";
 import { type AccessLog, AccessRecord } from "./access-log.ts";
 import type { ServingCheck } from "./can-serve.ts";
 import { Exchange } from "./exchange.ts";
-import type { ExchangeWorld } from "./exchange-world.ts";
+import type { ExchangeContext } from "./exchange-context.ts";
 import { GrpcCall } from "./grpc-call.ts";
 import type { Problem } from "./problem.ts";
-import { headOf, sendProblem } from "./refusals.ts";
+import { contentHeaders, sendProblem } from "./refusals.ts";
 
 export interface ProxyOptions extends ListenerOptions {
   readonly traceparent: "pass" | "begin";
@@ -26,7 +26,7 @@ export interface ProxyOptions extends ListenerOptions {
 export class HttpProxy implements RequestHandler {
   readonly listener: HttpListener;
   readonly #plans: ServicePlans;
-  readonly #world: ExchangeWorld;
+  readonly #context: ExchangeContext;
   readonly #serving: ServingCheck;
   readonly #beginsTraces: boolean;
   /** null: this edge orders no certificates. */
@@ -38,10 +38,10 @@ export class HttpProxy implements RequestHandler {
   readonly #idPrefix = randomUUID().slice(0, 18);
   #ids = 0;
 
-  constructor(plans: ServicePlans, world: ExchangeWorld, serving: ServingCheck, options: ProxyOptions) {
+  constructor(plans: ServicePlans, context: ExchangeContext, serving: ServingCheck, options: ProxyOptions) {
     this.#serving = serving;
     this.#plans = plans;
-    this.#world = world;
+    this.#context = context;
     this.#beginsTraces = options.traceparent === "begin";
     this.listener = new HttpListener(this, options);
   }
@@ -49,34 +49,34 @@ export class HttpProxy implements RequestHandler {
   serve(head: RequestHead, body: Buffer | Readable | null, responder: Responder): void {
     const { method, path, headers, webSocketKey } = head;
     if (path.startsWith("/.holdfast/")) {
-      this.#serveOwn(path, responder);
+      this.#serveHealthEndpoint(path, responder);
       return;
     }
     const requestId = head.requestId ?? `${this.#idPrefix}-${(this.#ids++).toString(36)}`;
     const record = this.log === null ? null : this.#record(this.log, head, responder, requestId);
     if (this.challenges !== null && responder.peer.scheme === "http") {
-      const proof = this.challenges.answer(head.host, path);
-      if (proof !== null) {
-        const body = Buffer.from(proof);
-        record?.answered("none", 200);
-        record?.over(0, 0);
-        responder.whole(200, headOf("application/octet-stream", body), body);
+      const keyAuthorization = this.challenges.keyAuthorization(head.host, path);
+      if (keyAuthorization !== null) {
+        const body = Buffer.from(keyAuthorization);
+        record?.setResponse("none", 200);
+        record?.finish(0, 0);
+        responder.respond(200, contentHeaders("application/octet-stream", body), body);
         return;
       }
     }
     const plan = this.#plans.find(head.host, path);
     if (!plan) {
-      answer(responder, this.#plans.hasTable ? unknownService : noTable, requestId, record);
+      reject(responder, this.#plans.hasTable ? unknownService : noTable, requestId, record);
       return;
     }
     const call = responder.call ? new GrpcCall(responder.call, headers) : null;
     if (call !== null && plan.route.grpc === undefined && plan.declared.targets[0]?.protocol === undefined) {
-      answer(responder, noGrpc, requestId, record);
+      reject(responder, noGrpc, requestId, record);
       return;
     }
     if (webSocketKey !== null) {
-      if (!this.#world.webSockets.hasRoom) {
-        answer(responder, tooManyWebSockets, requestId, record);
+      if (!this.#context.webSockets.hasCapacity) {
+        reject(responder, tooManyWebSockets, requestId, record);
         return;
       }
       headers.push("connection", "upgrade", "upgrade", "websocket");
@@ -92,51 +92,51 @@ export class HttpProxy implements RequestHandler {
     }
     if (record !== null) record.trace = trace;
     const { epoch, generation } = plan.table;
-    headers.push("x-request-id", requestId, "x-holdfast-edge", this.#world.edge);
+    headers.push("x-request-id", requestId, "x-holdfast-edge", this.#context.edge);
     headers.push("x-holdfast-epoch", String(epoch), "x-holdfast-generation", String(generation));
     const kind = call === null ? "write" : methodKindOf(plan.route.grpc, path);
     const safe = kind === "read-only" || isSafe(method);
     const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
-    const plain = { method, path, headers, body, bodyLength, isOnce: !idempotent, webSocketKey };
+    const plain = { method, path, headers, body, bodyLength, isAtMostOnce: !idempotent, webSocketKey };
     const upstream = call === null ? plain : { ...plain, isCall: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
     const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
-    new Exchange(this.#world, plan, request, responder).proceed();
+    new Exchange(this.#context, plan, request, responder).proceed();
   }
 
   refuse(status: number, because: string, responder: Responder): void {
-    this.#world.counters.refused(status);
+    this.#context.counters.refused(status);
     const code = status === 405 ? "HOLDFAST_METHOD" : "HOLDFAST_BAD_REQUEST";
     const title = "The request is refused";
     const detail = `It is not passed on: ${because}.`;
-    const allow = status === 405 ? ["allow", usualMethods] : [];
+    const allow = status === 405 ? ["allow", commonMethods] : [];
     const record = this.log === null ? null : this.#record(this.log, null, responder, "");
-    answer(responder, { status, code, title, detail, retryAfterS: 0 }, "", record, allow);
+    reject(responder, { status, code, title, detail, retryAfterS: 0 }, "", record, allow);
   }
 
   #record(log: AccessLog, head: RequestHead | null, { peer, protocol }: Responder, id: string): AccessRecord {
     return new AccessRecord(log, head, peer, protocol, id);
   }
 
-  #serveOwn(path: string, responder: Responder): void {
-    const asked = /^\/\.holdfast\/servez(?:\/([^/?]+))?(?:\?|$)/.exec(path);
-    if (asked) {
-      let isGone = false;
-      responder.onGone = () => {
-        isGone = true;
+  #serveHealthEndpoint(path: string, responder: Responder): void {
+    const servez = /^\/\.holdfast\/servez(?:\/([^/?]+))?(?:\?|$)/.exec(path);
+    if (servez) {
+      let isAborted = false;
+      responder.onAbort = () => {
+        isAborted = true;
       };
-      void this.#serving.check(asked[1] ?? null).then((ability) => {
-        const body = Buffer.from(`${ability}\n`);
-        const status = ability === "ok" ? 200 : ability === "unknown-service" ? 404 : 503;
-        if (!isGone) responder.whole(status, headOf("text/plain", body), body);
+      void this.#serving.check(servez[1] ?? null).then((result) => {
+        const body = Buffer.from(`${result}\n`);
+        const status = result === "ok" ? 200 : result === "unknown-service" ? 404 : 503;
+        if (!isAborted) responder.respond(status, contentHeaders("text/plain", body), body);
       });
       return;
     }
     const isLive = path === "/.holdfast/livez" || (path === "/.holdfast/readyz" && this.#plans.hasTable);
     const isKnown = isLive || path === "/.holdfast/readyz";
     const body = Buffer.from(isLive ? "ok\n" : isKnown ? "no routing table yet\n" : "not found\n");
-    responder.whole(isLive ? 200 : isKnown ? 503 : 404, headOf("text/plain", body), body);
+    responder.respond(isLive ? 200 : isKnown ? 503 : 404, contentHeaders("text/plain", body), body);
   }
 }
 
@@ -178,18 +178,18 @@ const tooManyWebSockets: Problem = {
   retryAfterS: 1,
 };
 
-function answer(
+function reject(
   responder: Responder,
   problem: Problem,
   requestId: string,
   record: AccessRecord | null,
-  more: readonly string[] = [],
+  extraHeaders: readonly string[] = [],
 ): void {
   if (record !== null) {
-    record.answered("none", problem.status);
+    record.setResponse("none", problem.status);
     record.outcome = problem.code === "HOLDFAST_SHED" ? "shed" : "refused";
     record.code = problem.code;
-    record.over(0, 0);
+    record.finish(0, 0);
   }
-  sendProblem(responder, problem, requestId, more);
+  sendProblem(responder, problem, requestId, extraHeaders);
 }

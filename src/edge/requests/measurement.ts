@@ -3,16 +3,16 @@ import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { hangsAfterMs } from "../../core/traffic/failover/compare.ts";
 import type { OpenSample } from "../../core/traffic/failover/sampler.ts";
 import type { RequestOrigin } from "../../core/traffic/failover/suspicion.ts";
-import { kindOf } from "../../core/traffic/pace.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import type { TryEnd } from "../../core/traffic/repeat.ts";
+import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { type ExchangeScope, isStream, waitsSince } from "./exchange-world.ts";
+import { type ExchangeScope, isStream, waitsSince } from "./exchange-context.ts";
 
 export class Measurement {
-  readonly #of: ExchangeScope;
+  readonly #scope: ExchangeScope;
   /** The region of the try that is measured; null: there is none, or it has ended. */
   #region: string | null = null;
   /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
@@ -24,13 +24,13 @@ export class Measurement {
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
-  constructor(of: ExchangeScope) {
-    this.#of = of;
+  constructor(scope: ExchangeScope) {
+    this.#scope = scope;
   }
 
-  /** Returns the upstream for the first try. `key`: the affinity hash. `isBound`: the request must stay with `chosen`. */
-  begin(chosen: Upstream, picker: TargetPicker, key: number | null, isBound: boolean): Upstream {
-    const { plan, request } = this.#of;
+  /** Returns the upstream for the first try. `key`: the affinity hash. `isPinned`: the request must stay with `chosen`. */
+  begin(chosen: Upstream, picker: TargetPicker, key: number | null, isPinned: boolean): Upstream {
+    const { plan, request } = this.#scope;
     // The client sets the pace of an upload.
     if (isStream(request)) return chosen;
     this.#since = monotonicNow();
@@ -41,10 +41,11 @@ export class Measurement {
     this.#region = chosen.region;
     if (!plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#since)) return chosen;
     // A WebSocket would stay in the other region.
-    if (isBound || request.upstream.webSocketKey) return chosen;
-    if (this.#of.world.outages.touched(plan.route.dataStores, this.#since)) return chosen;
+    if (isPinned || request.upstream.webSocketKey) return chosen;
+    if (this.#scope.context.outages.hadOutageSince(plan.route.dataStores, this.#since)) return chosen;
     const isByChance = picker.spreadsOverRegions(key !== null);
-    const other = isByChance || key !== null ? null : otherThan(chosen, picker, this.#of.class.priority);
+    const other =
+      isByChance || key !== null ? null : alternativeTo(chosen, picker, this.#scope.class.priority);
     const placement = { region: chosen.region, alternative: other?.region ?? null, isByChance };
     this.#sample = plan.sampler.place(this.#origin(), placement, this.#since);
     this.#region = this.#sample?.region ?? chosen.region;
@@ -53,10 +54,10 @@ export class Measurement {
   }
 
   /** The try has had no response for a while. */
-  late(): void {
+  timedOut(): void {
     if (this.#region === null || this.#wasOverdue || this.headAt !== null) return;
     const now = monotonicNow();
-    this.#wasOverdue = this.#of.plan.sampler.overdue(this.#region, this.#tookMs(now), this.#origin, now);
+    this.#wasOverdue = this.#scope.plan.sampler.overdue(this.#region, this.#tookMs(now), this.#origin, now);
   }
 
   responded(status: number): void {
@@ -64,23 +65,23 @@ export class Measurement {
     else this.#end(400 <= status ? "rejected" : "ok", status === 429);
   }
 
-  /** `isDatabases`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
-  failed(end: TryEnd, isDatabases: boolean): void {
+  /** `isCausedByPrimary`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
+  failed(end: TryEnd, isCausedByPrimary: boolean): void {
     // A request lost on the way to another region may be the fault of the link.
-    const isRegions = end.kind === "answered" || this.#region === this.#of.plan.sampler.ownRegion;
-    if (isDatabases) this.#end("open");
-    else if (isRegions && end.kind !== "not-sent") this.#end("failed");
+    const isCausedByRegion = end.kind === "answered" || this.#region === this.#scope.plan.sampler.ownRegion;
+    if (isCausedByPrimary) this.#end("open");
+    else if (isCausedByRegion && end.kind !== "not-sent") this.#end("failed");
     else this.#end("rejected", end.kind !== "not-sent");
   }
 
   /** The exchange is over, perhaps before the try had a result. */
-  over(): void {
+  finish(): void {
     if (this.#upstream === null) return;
     // A client may disconnect before the edge first inspects a slow try.
-    this.late();
-    const { world, plan } = this.#of;
+    this.timedOut();
+    const { context, plan } = this.#scope;
     const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
-    this.#end("open", hasHung && !world.outages.touched(plan.route.dataStores, this.#since));
+    this.#end("open", hasHung && !context.outages.hadOutageSince(plan.route.dataStores, this.#since));
   }
 
   /** `isUnserved`: see `ResponseTotals`. */
@@ -93,7 +94,7 @@ export class Measurement {
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
     if (outcome === "open" && !isUnserved) return;
-    const { plan } = this.#of;
+    const { plan } = this.#scope;
     const isFailed = outcome === "failed";
     if (region !== null)
       plan.sampler.tried(
@@ -107,17 +108,20 @@ export class Measurement {
   }
 
   #tookMs(now: number): number {
-    return Math.max(0, (this.headAt ?? now) - waitsSince(this.#of.request, this.#since));
+    return Math.max(0, (this.headAt ?? now) - waitsSince(this.#scope.request, this.#since));
   }
 
   readonly #origin = (): RequestOrigin => {
-    const { upstream, client } = this.#of.request;
-    return { route: hashOf(kindOf(upstream.method, upstream.path)), client: this.#key ?? hashOf(client) };
+    const { upstream, client } = this.#scope.request;
+    return {
+      route: hashOf(requestKindOf(upstream.method, upstream.path)),
+      client: this.#key ?? hashOf(client),
+    };
   };
 }
 
 /** The upstream that would get the requests if the region of `chosen` were drained, if it can take one now. */
-function otherThan(chosen: Upstream, picker: TargetPicker, priority: Priority): Upstream | null {
+function alternativeTo(chosen: Upstream, picker: TargetPicker, priority: Priority): Upstream | null {
   const next = picker.chooseOutside(chosen.region);
-  return next !== null && !next.isEjected && next.hasRoom(priority) ? next : null;
+  return next !== null && !next.isEjected && next.hasCapacity(priority) ? next : null;
 }

@@ -8,8 +8,8 @@
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { holdLeftMs, mayResendNow } from "./allowance.ts";
-import { type ExchangeScope, isStream } from "./exchange-world.ts";
+import { holdLeftMs, mayResendNow } from "./budgets.ts";
+import { type ExchangeScope, isStream } from "./exchange-context.ts";
 
 /** One for the outage, and the others for dead connections in a pool. */
 const retriesMax = 3;
@@ -28,10 +28,10 @@ export function mayRetryForPrimary(
  * Whether requests that need the primary wait for it. They do not if the service has been evacuated from this region and the outage has
  * outlasted an ordinary failover, since the other regions may reach a primary that this edge does not.
  */
-export function waitsForPrimary({ world, plan }: ExchangeScope): boolean {
+export function waitsForPrimary({ context, plan }: ExchangeScope): boolean {
   const { dataStores, rules } = plan.route;
-  if (!world.writers.isFailing(dataStores)) return false;
-  const outForMs = world.outages.outForMs(dataStores);
+  if (!context.writers.isFailing(dataStores)) return false;
+  const outForMs = context.outages.outageMs(dataStores);
   const isEvacuated =
     plan.table.drains?.[drainName({ region: plan.sampler.ownRegion, service: plan.name })] !== undefined;
   return !isEvacuated || outForMs <= rules.holdMaxMs / 2;
@@ -39,18 +39,18 @@ export function waitsForPrimary({ world, plan }: ExchangeScope): boolean {
 
 /** Whether the service's SQL sessions are waiting for the next primary, or have only just continued there. */
 export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
-  const { world, plan } = scope;
+  const { context, plan } = scope;
   const { dataStores, rules } = plan.route;
   const continued = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
-  world.writers.suspect(continued);
-  if (world.writers.isFailing(continued)) return waitsForPrimary(scope);
-  return world.outages.touched(continued, monotonicNow() - rules.tryTimeoutMs);
+  context.writers.suspect(continued);
+  if (context.writers.isFailing(continued)) return waitsForPrimary(scope);
+  return context.outages.hadOutageSince(continued, monotonicNow() - rules.tryTimeoutMs);
 }
 
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */
-export function takeRetryForPrimary({ world, plan }: ExchangeScope, since: InstantMs): boolean {
-  if (!world.outages.touched(plan.route.dataStores, since)) return false;
+export function takeRetryForPrimary({ context, plan }: ExchangeScope, since: InstantMs): boolean {
+  if (!context.outages.hadOutageSince(plan.route.dataStores, since)) return false;
   plan.ledger.resent(monotonicNow());
-  world.counters.repeated("no primary");
+  context.counters.retried("no primary");
   return true;
 }

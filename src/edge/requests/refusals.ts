@@ -1,29 +1,29 @@
 /** The error responses that the edge generates when no service can or may serve a request. */
-import type { Stand } from "../../core/traffic/degrade.ts";
+import type { LevelState } from "../../core/traffic/degrade.ts";
 import type { LostAnswer } from "../../core/traffic/repeat.ts";
 import type { Responder } from "../clients/responder.ts";
 import { type Problem, problemBody, problemStatus } from "./problem.ts";
 
-export function headOf(contentType: string, body: Buffer): string[] {
+export function contentHeaders(contentType: string, body: Buffer): string[] {
   const length = String(body.length);
   return ["content-type", contentType, "cache-control", "no-store", "content-length", length];
 }
 
-/** Sends the problem as JSON, or as a gRPC status to a gRPC client. `more`: additional header fields. */
+/** Sends the problem as JSON, or as a gRPC status to a gRPC client. `extraHeaders`: additional header fields. */
 export function sendProblem(
   responder: Responder,
   problem: Problem,
   requestId: string,
-  more: readonly string[],
+  extraHeaders: readonly string[],
 ): void {
   if (responder.call) {
-    responder.status?.(["content-type", "application/grpc", ...more, ...problemStatus(problem)]);
+    responder.status?.(["content-type", "application/grpc", ...extraHeaders, ...problemStatus(problem)]);
     return;
   }
   const body = Buffer.from(problemBody(problem, requestId));
-  const headers = [...headOf("application/problem+json", body), ...more];
+  const headers = [...contentHeaders("application/problem+json", body), ...extraHeaders];
   if (problem.retryAfterS > 0) headers.push("retry-after", String(problem.retryAfterS));
-  responder.whole(problem.status, headers, body);
+  responder.respond(problem.status, headers, body);
 }
 
 export function unavailable(code: string, detail: string): Problem {
@@ -38,19 +38,19 @@ export const atCapacity = unavailable(
 /** Longer than for a failover, because a degradation level lasts longer. */
 const levelRetryAfterS = 10;
 
-export function leftOut(className: string, { level, name }: Stand): Problem {
+export function classDisabled(className: string, { level, name }: LevelState): Problem {
   const detail = `degradation level ${level} (${name}) switches requests of class ${className} off`;
   return { ...unavailable("HOLDFAST_DEGRADED", detail), retryAfterS: levelRetryAfterS };
 }
 
 /** The error for a try that reached its service but got no usable response. `safe`: the request has no side effects. */
-export function withoutAnswer(end: LostAnswer, safe: boolean): Problem {
+export function noUsableResponse(end: LostAnswer, safe: boolean): Problem {
   switch (end.kind) {
     case "no-answer":
       return outcomeUnknown("no answer, and not safe to repeat");
     case "too-slow":
       return safe
-        ? { ...tooLate(end.afterMs), retryAfterS: 0 }
+        ? { ...deadlineExceeded(end.afterMs), retryAfterS: 0 }
         : outcomeUnknown(`no answer within ${end.afterMs} ms`);
     case "unreadable":
       return unreadable(end.because);
@@ -79,7 +79,7 @@ export function outcomeUnknown(because: string): Problem {
   };
 }
 
-export const nowhereAllowed: Problem = {
+export const noAllowedRegion: Problem = {
   status: 403,
   code: "HOLDFAST_JURISDICTION_NONE",
   title: "No region may serve this request",
@@ -88,7 +88,7 @@ export const nowhereAllowed: Problem = {
   retryAfterS: 0,
 };
 
-export function jurisdictionGone(regions: Iterable<string>): Problem {
+export function jurisdictionUnavailable(regions: Iterable<string>): Problem {
   const names = [...regions].join(", ");
   return unavailable(
     "HOLDFAST_JURISDICTION_GONE",
@@ -96,7 +96,7 @@ export function jurisdictionGone(regions: Iterable<string>): Problem {
   );
 }
 
-export function tooLate(deadlineMs: number): Problem {
+export function deadlineExceeded(deadlineMs: number): Problem {
   return {
     status: 504,
     code: "HOLDFAST_DEADLINE",

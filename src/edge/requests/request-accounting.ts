@@ -3,10 +3,10 @@
 import type { InstantMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Outcome } from "./access-log.ts";
-import { type ExchangeScope, waitsSince } from "./exchange-world.ts";
+import { type ExchangeScope, waitsSince } from "./exchange-context.ts";
 
 /** Refusals that a mode or a degradation level asks for. They count neither as served nor as failed. */
-const intended: ReadonlySet<string> = new Set([
+const intendedRefusals: ReadonlySet<string> = new Set([
   "HOLDFAST_READ_ONLY",
   "HOLDFAST_STATIC",
   "HOLDFAST_OFF",
@@ -14,25 +14,25 @@ const intended: ReadonlySet<string> = new Set([
 ]);
 
 export class RequestAccounting {
-  readonly #of: ExchangeScope;
+  readonly #scope: ExchangeScope;
   readonly arrivedAt = monotonicNow();
   tries = 0;
   heldMs = 0;
 
-  constructor(of: ExchangeScope) {
-    this.#of = of;
-    of.request.record?.isFor(of.plan.name, of.plan.table, of.class);
+  constructor(scope: ExchangeScope) {
+    this.#scope = scope;
+    scope.request.record?.setService(scope.plan.name, scope.plan.table, scope.class);
   }
 
   /** Adds the edge's diagnostic headers to a response. */
-  sign(headers: string[]): void {
-    const { world, plan, request, level } = this.#of;
-    headers.push("x-holdfast-edge", world.edge);
+  addHeaders(headers: string[]): void {
+    const { context, plan, request, level } = this.#scope;
+    headers.push("x-holdfast-edge", context.edge);
     headers.push("x-holdfast-generation", String(plan.table.generation));
     headers.push("x-request-id", request.requestId);
     headers.push("x-holdfast-tries", String(this.tries));
     headers.push("x-holdfast-held-ms", String(Math.round(this.heldMs)));
-    if (plan.route.levels !== undefined) headers.push("x-holdfast-level", String(level.stand.level));
+    if (plan.route.levels !== undefined) headers.push("x-holdfast-level", String(level.current.level));
   }
 
   /**
@@ -40,39 +40,39 @@ export class RequestAccounting {
    * response that is counted on completion.
    */
   count(region: string, status: number, code = "", headAt?: InstantMs): void {
-    const { world, plan, request } = this.#of;
-    request.record?.answered(region, status);
-    request.span?.answered(region, status);
+    const { context, plan, request } = this.#scope;
+    request.record?.setResponse(region, status);
+    request.span?.setResponse(region, status);
     const { name: service, table } = plan;
-    const { name, latencyTargetMs } = this.#of.class;
+    const { name, latencyTargetMs } = this.#scope.class;
     const now = monotonicNow();
     const tookMs = Math.max(0, (headAt ?? now) - waitsSince(request, this.arrivedAt));
-    if (!intended.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
+    if (!intendedRefusals.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
     if (status < 400) plan.successes++;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
-    const about = { service, region, class: name, generation: table.generation };
-    world.counters.answered(about, { status, code, seconds: tookMs / 1000, isLate });
+    const labels = { service, region, class: name, generation: table.generation };
+    context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
   }
 
-  took(upstreamMs: number): void {
-    if (this.#of.request.record !== null) this.#of.request.record.upstreamMs = upstreamMs;
+  setUpstreamTime(upstreamMs: number): void {
+    if (this.#scope.request.record !== null) this.#scope.request.record.upstreamMs = upstreamMs;
   }
 
-  gave(bytes: number): void {
-    if (this.#of.request.record !== null) this.#of.request.record.bytes += bytes;
+  addBytes(bytes: number): void {
+    if (this.#scope.request.record !== null) this.#scope.request.record.bytes += bytes;
   }
 
-  ends(outcome: Outcome, code: string | null = null): void {
-    const { record } = this.#of.request;
+  setOutcome(outcome: Outcome, code: string | null = null): void {
+    const { record } = this.#scope.request;
     if (record === null) return;
     record.outcome = outcome;
     record.code = code;
   }
 
-  over(): void {
-    const { request, plan } = this.#of;
-    request.record?.over(this.tries, this.heldMs);
-    request.span?.over({
+  finish(): void {
+    const { request, plan } = this.#scope;
+    request.record?.finish(this.tries, this.heldMs);
+    request.span?.finish({
       service: plan.name,
       epoch: plan.table.epoch,
       generation: plan.table.generation,

@@ -12,10 +12,10 @@ import { affinityKey, attributesOfSetCookie } from "../../core/traffic/affinity.
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import type { ExchangeScope } from "./exchange-world.ts";
+import type { ExchangeScope } from "./exchange-context.ts";
 
 /** `key`: the hash of the request's affinity key. null: no cookie applies. */
-export function rememberedUpstream(
+export function stickyUpstream(
   scope: ExchangeScope,
   picker: TargetPicker,
   key: number | null,
@@ -27,35 +27,35 @@ export function rememberedUpstream(
   // A partly drained region retains the fraction `keeps` of its sessions.
   const stays = ({ keeps = 1 }: Target) => (key ?? 0) / 2 ** 32 < keeps;
   // STICKY-3
-  const there = picker.healthy.filter(({ target }) => target.region === region && stays(target));
-  const same = there.find(({ target }) => instanceOf(scope, target.url) === instance);
-  const proven = hasSession ? there.filter(({ target }) => !target.isTrial) : [];
-  return (same ?? proven[(key ?? 0) % proven.length])?.who ?? null;
+  const inRegion = picker.healthy.filter(({ target }) => target.region === region && stays(target));
+  const same = inRegion.find(({ target }) => instanceOf(scope, target.url) === instance);
+  const stable = hasSession ? inRegion.filter(({ target }) => !target.isTrial) : [];
+  return (same ?? stable[(key ?? 0) % stable.length])?.who ?? null;
 }
 
 /** Adds the routing cookie to the response headers when needed. */
-export function rememberUpstream(scope: ExchangeScope, { region, url }: Upstream, headers: string[]): void {
+export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, headers: string[]): void {
   const { rules, versions, name } = scope.plan;
   if (rules.affinity?.kind !== "cookie" && versions === null) return;
   const value = `${region}.${instanceOf(scope, url)}`;
   // STICKY-1: it lasts as long as the session's cookie, and is deleted with it.
-  const ofSession =
+  const sessionAttributes =
     rules.affinity?.kind === "cookie" ? attributesOfSetCookie(headers, rules.affinity.name) : null;
-  const isKeyed = rules.affinity !== null && affinityKey(rules.affinity, marksOf(scope)) !== null;
+  const isKeyed = rules.affinity !== null && affinityKey(rules.affinity, attributesOf(scope)) !== null;
   // STICKY-2
   const isNew = !isKeyed && versions?.has(url) && cookieOf(scope) !== value;
-  const attributes = ofSession ?? (isNew ? "; Path=/; HttpOnly; SameSite=Lax" : null);
-  if (attributes !== null) headers.push("set-cookie", `${nameFor(name)}=${value}${attributes}`);
+  const attributes = sessionAttributes ?? (isNew ? "; Path=/; HttpOnly; SameSite=Lax" : null);
+  if (attributes !== null) headers.push("set-cookie", `${cookieNameOf(name)}=${value}${attributes}`);
 }
 
-const nameFor = (service: string) => `holdfast-route-${service}`;
+const cookieNameOf = (service: string) => `holdfast-route-${service}`;
 
-function marksOf({ request }: ExchangeScope) {
+function attributesOf({ request }: ExchangeScope) {
   return { headers: request.upstream.headers, client: request.client };
 }
 
 function cookieOf(scope: ExchangeScope): string | null {
-  return affinityKey({ kind: "cookie", name: nameFor(scope.plan.name) }, marksOf(scope));
+  return affinityKey({ kind: "cookie", name: cookieNameOf(scope.plan.name) }, attributesOf(scope));
 }
 
 /** The instance id includes the version, because the next canary may run at the same address. */

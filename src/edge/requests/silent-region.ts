@@ -2,21 +2,21 @@
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { holdLeftMs } from "./allowance.ts";
-import type { ExchangeScope } from "./exchange-world.ts";
+import { holdLeftMs } from "./budgets.ts";
+import type { ExchangeScope } from "./exchange-context.ts";
 
 /** A shorter silence may be a lost packet, which must not move a session to another region. */
 const avoidAfterMs: SpanMs = 1000;
 
 export function checkSilence(
-  { world, plan, request }: ExchangeScope,
+  { context, plan, request }: ExchangeScope,
   upstream: Upstream,
   arrivedAt: InstantMs,
 ): "send" | "hold" | "avoid" {
-  const since = world.paths.silentSince(upstream.region);
-  if (since === undefined || upstream.pulse.since(since) === "answers") return "send";
-  upstream.pulse.ask(plan.route.rules.tryTimeoutMs);
-  world.writers.suspect(plan.route.dataStores);
+  const since = context.paths.silentSince(upstream.region);
+  if (since === undefined || upstream.liveness.since(since) === "answers") return "send";
+  upstream.liveness.probe(plan.route.rules.tryTimeoutMs);
+  context.writers.suspect(plan.route.dataStores);
   if (since + avoidAfterMs <= monotonicNow()) return "avoid";
   return request.safe || holdLeftMs(plan, arrivedAt) <= avoidAfterMs ? "send" : "hold";
 }

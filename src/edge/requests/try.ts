@@ -1,14 +1,14 @@
 /** One try of a request: its target, its start, the load on the target, and the budgets that it counts against while it runs. */
 import type { Readable } from "node:stream";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { kindOf, type Pace } from "../../core/traffic/pace.ts";
+import { type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
 import {
-  afterLook,
+  decideWait,
   isOverdue,
-  lookEveryMs,
-  type Patience,
-  type Waited,
-} from "../../core/traffic/patience.ts";
+  progressCheckEveryMs,
+  type WaitDecision,
+  type WaitFacts,
+} from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Attempt, type AttemptListener } from "../upstreams/attempt.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
@@ -19,13 +19,13 @@ import type { HoldQueue } from "./hold-queue.ts";
 
 export interface TryKind {
   /** The try counts against the retry budget. */
-  readonly isRepeat: boolean;
+  readonly isRetry: boolean;
   /** The try counts against the limit on concurrent writes while a primary recovers. */
   readonly isWrite: boolean;
 }
 
 export class Try extends Attempt {
-  readonly at: Upstream;
+  readonly target: Upstream;
   readonly isWrite: boolean;
   /** The try was kept while its primary was gone. If it outlasts the failover, it hangs on the old primary. */
   hasAwaitedFailover = false;
@@ -33,23 +33,23 @@ export class Try extends Attempt {
   readonly #table: ServicePlan["table"];
   readonly #plan: ServicePlan;
   readonly #holdQueue: HoldQueue;
-  readonly #isRepeat: boolean;
+  readonly #isRetry: boolean;
   readonly since: InstantMs = monotonicNow();
   /** When the request was completely sent, and the number of tries waiting for the target at that time, including this one. */
   #completeAt = this.since;
-  #among: number;
+  #concurrency: number;
   #isCounted = true;
   /** The try puts no load on the target: its body streams at the client's speed, or it is a long poll. */
-  #isAside = false;
-  #isAnswered = false;
-  /** `#pace` tracks this kind of request. `#paces` adds the tracker of all requests, while both count this try as pending. */
-  readonly #pace: Pace;
-  #paces: readonly Pace[];
+  #isPassive = false;
+  #hasResponse = false;
+  /** `#kindTracker` tracks this kind of request. `#trackers` adds the tracker of all requests, while both count this try as pending. */
+  readonly #kindTracker: ResponseTracker;
+  #trackers: readonly ResponseTracker[];
   /** The try has outlasted the timeout for an unresponsive target. */
   #isOverdue = false;
-  /** When the request was sent, or when `look` last saw its body or response make progress. */
-  #movedAt = this.since;
-  #lookedAt = this.since;
+  /** When the request was sent, or when `checkProgress` last saw its body or response make progress. */
+  #progressAt = this.since;
+  #checkedAt = this.since;
   #silentMs: SpanMs = 0;
   #watched: WatchedStream | null = null;
   /** For STREAM-1: a chunk has arrived, or the client has yet to take the last one. */
@@ -62,47 +62,47 @@ export class Try extends Attempt {
     withinMs: SpanMs,
     listener: AttemptListener,
     holdQueue: HoldQueue,
-    { isRepeat, isWrite }: TryKind,
+    { isRetry, isWrite }: TryKind,
   ) {
-    super(upstream, request, Math.min(withinMs, lookEveryMs(plan.route.rules)), listener);
+    super(upstream, request, Math.min(withinMs, progressCheckEveryMs(plan.route.rules)), listener);
     this.#plan = plan;
     this.#table = plan.table;
     this.#holdQueue = holdQueue;
-    this.at = upstream;
-    this.#isRepeat = isRepeat;
+    this.target = upstream;
+    this.#isRetry = isRetry;
     this.isWrite = isWrite;
     upstream.inFlight++;
-    this.#among = upstream.working;
-    this.#pace = upstream.paceOf(kindOf(request.method, request.path));
-    this.#paces = [this.#pace, upstream.pace];
-    for (const pace of this.#paces) pace.underWay++;
-    if (isRepeat) plan.repeating++;
+    this.#concurrency = upstream.activeTries;
+    this.#kindTracker = upstream.trackerOf(requestKindOf(request.method, request.path));
+    this.#trackers = [this.#kindTracker, upstream.tracker];
+    for (const tracker of this.#trackers) tracker.inFlight++;
+    if (isRetry) plan.retrying++;
     if (isWrite) plan.writes.began();
   }
 
   override sent(connection: UpstreamChannel): void {
     super.sent(connection);
     const { body, call } = this.request;
-    if (this.#pace.isLeisurely) this.#stepAside();
+    if (this.#kindTracker.isLongPoll) this.#markPassive();
     const isArriving = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
     if (!isArriving) return;
-    this.#stepAside();
+    this.#markPassive();
     if (call) call.onComplete = () => this.#completed();
     else (body as Readable).once("end", () => this.#completed());
   }
 
   #completed(): void {
-    if (!this.#isAside || this.#isAnswered) return;
+    if (!this.#isPassive || this.#hasResponse) return;
     this.#completeAt = monotonicNow();
-    if (this.#pace.isLeisurely) return;
-    this.#stepBack();
-    this.#among = this.at.working;
+    if (this.#kindTracker.isLongPoll) return;
+    this.#markActive();
+    this.#concurrency = this.target.activeTries;
   }
 
   /** Called when a streamed response begins. */
-  streams(): void {
-    this.#isAnswered = true;
-    this.#stepAside();
+  beginStreaming(): void {
+    this.#hasResponse = true;
+    this.#markPassive();
   }
 
   /** Ends the try if its instance falls silent (STREAM-1). */
@@ -114,13 +114,13 @@ export class Try extends Attempt {
       return flow !== "quiet";
     };
     this.#watched = { isActive, limitMs, close: () => this.cut() };
-    this.at.streams.add(this.#watched);
+    this.target.streams.add(this.#watched);
   }
 
   override chunk(bytes: Buffer): boolean {
-    const isTaken = super.chunk(bytes);
-    this.#flow = isTaken ? "moved" : "paused";
-    return isTaken;
+    const canWriteMore = super.chunk(bytes);
+    this.#flow = canWriteMore ? "moved" : "paused";
+    return canWriteMore;
   }
 
   override resume(): void {
@@ -129,86 +129,97 @@ export class Try extends Attempt {
   }
 
   /** Stops counting the try against the upstream's concurrency limit. */
-  #stepAside(): void {
-    if (!this.#isCounted || this.#isAside) return;
-    const isWaitedFor = this.#isWaitedFor;
-    this.#isAside = true;
-    this.at.pool.stepAside();
-    if (isWaitedFor) this.#holdQueue.wakeSome(1);
+  #markPassive(): void {
+    if (!this.#isCounted || this.#isPassive) return;
+    const hasWaiters = this.#hasWaiters;
+    this.#isPassive = true;
+    this.target.pool.markPassive();
+    if (hasWaiters) this.#holdQueue.wakeSome(1);
   }
 
-  #stepBack(): void {
-    this.#isAside = false;
-    this.at.pool.stepBack();
+  #markActive(): void {
+    this.#isPassive = false;
+    this.target.pool.markActive();
   }
 
   /** Updates the upstream's latency and capacity estimates. `dropped`: the target refused the try or did not respond. */
-  learn(dropped: boolean): void {
+  recordLatency(dropped: boolean): void {
     const now = monotonicNow();
     const tookMs = now - this.#completeAt;
-    const isAside = this.#isAside;
-    const isSlow = lookEveryMs(this.#plan.route.rules) <= tookMs;
+    const isPassive = this.#isPassive;
+    const isSlow = progressCheckEveryMs(this.#plan.route.rules) <= tookMs;
     if (!dropped) {
-      for (const pace of this.#paces) pace.answered({ since: this.#completeAt, now, isSlow, isAside });
-      this.#leavePaces();
+      for (const tracker of this.#trackers)
+        tracker.record({ since: this.#completeAt, now, isSlow, isPassive });
+      this.#leaveTrackers();
     }
     // A slow try that was alone at its target cannot have been queued.
-    const waited = isSlow && this.#among === 1;
+    const isSlowWithoutLoad = isSlow && this.#concurrency === 1;
     // Neither a response before the end of the request body nor a long poll indicates the target's capacity.
-    if (dropped || !(isAside || waited)) this.at.learn(tookMs, this.#among, dropped);
+    if (dropped || !(isPassive || isSlowWithoutLoad))
+      this.target.recordLatency(tookMs, this.#concurrency, dropped);
   }
 
-  #leavePaces(): void {
-    for (const pace of this.#paces) pace.underWay--;
-    this.#paces = [];
+  #leaveTrackers(): void {
+    for (const tracker of this.#trackers) tracker.inFlight--;
+    this.#trackers = [];
   }
 
   /** Whether the try waits by design, like a long poll, so that its latency does not represent other requests. */
-  get isLeisurely(): boolean {
-    return this.#isAside && !this.#isAnswered;
+  get isLongPoll(): boolean {
+    return this.#isPassive && !this.#hasResponse;
   }
 
   /** Decides whether to keep waiting for the response, and probes the target's liveness until the next call. */
-  look(facts: Omit<Waited, "quietMs" | "silentMs" | "target" | "isEjected">): Patience {
-    const { at, isStarved } = this;
+  checkProgress(facts: Omit<WaitFacts, "quietMs" | "silentMs" | "target" | "isEjected">): WaitDecision {
+    const { target, isWaitingForClient } = this;
     // A server stream may begin at any time, so only the deadline of a call limits it, unless the service sets a limit.
-    const own = this.#plan.rulesSince(this.since);
-    const rules = this.request.isCall ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...own } : own;
+    const serviceRules = this.#plan.rulesSince(this.since);
+    const rules = this.request.isCall
+      ? { answerTimeoutMs: Number.POSITIVE_INFINITY, ...serviceRules }
+      : serviceRules;
     const now = monotonicNow();
     // A body that stalls midway is left to the client's own deadline.
-    if (this.hasMoved() || isStarved) this.#movedAt = now;
-    const quietMs = now - this.#movedAt;
-    const { isLeisurely } = this.#pace;
-    const lives = at.pulse.hasLived(this.#completeAt);
-    if (!this.#isAside && this.#pace.isOnPurpose(this.#completeAt, at.pace, lives)) this.#stepAside();
-    if (isLeisurely !== this.#pace.isLeisurely) this.#holdQueue.wakeAll();
-    const hangs = !this.#isAside && at.pace.isStuck(this.#completeAt, at.working);
-    const seen = at.pulse.since(this.#lookedAt);
-    const target = seen === "answers" && hangs ? "accepts" : seen;
+    if (this.hasProgressed() || isWaitingForClient) this.#progressAt = now;
+    const quietMs = now - this.#progressAt;
+    const { isLongPoll } = this.#kindTracker;
+    const isAlive = target.liveness.isResponsiveSince(this.#completeAt);
+    if (!this.#isPassive && this.#kindTracker.detectLongPoll(this.#completeAt, target.tracker, isAlive))
+      this.#markPassive();
+    if (isLongPoll !== this.#kindTracker.isLongPoll) this.#holdQueue.wakeAll();
+    const hangs = !this.#isPassive && target.tracker.isStuck(this.#completeAt, target.activeTries);
+    const seen = target.liveness.since(this.#checkedAt);
+    const liveness = seen === "answers" && hangs ? "accepts" : seen;
     // A very late call means that this process stalled, and could not have received anything from the target.
-    const watchedMs = Math.min(now - this.#lookedAt, rules.tryTimeoutMs);
-    const silentMs = target === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;
+    const watchedMs = Math.min(now - this.#checkedAt, rules.tryTimeoutMs);
+    const silentMs = liveness === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;
     this.#silentMs = silentMs;
-    this.#lookedAt = now;
-    const patience = afterLook(rules, { ...facts, quietMs, silentMs, target, isEjected: at.isEjected });
-    if (isStarved || patience.kind === "leave" || patience.kind === "too-slow") return patience;
-    at.pulse.ask(patience.forMs);
-    if (isOverdue(rules, quietMs) && !this.#isOverdue) this.#becomeOverdue(patience.kind === "doubt");
-    return patience;
+    this.#checkedAt = now;
+    const decision = decideWait(rules, {
+      ...facts,
+      quietMs,
+      silentMs,
+      target: liveness,
+      isEjected: target.isEjected,
+    });
+    if (isWaitingForClient || decision.kind === "leave" || decision.kind === "too-slow") return decision;
+    target.liveness.probe(decision.forMs);
+    if (isOverdue(rules, quietMs) && !this.#isOverdue) this.#becomeOverdue(decision.kind === "doubt");
+    return decision;
   }
 
   /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */
   #becomeOverdue(isFailing: boolean): void {
     this.#isOverdue = true;
-    if (this.#isRepeat) this.#plan.repeating--;
+    if (this.#isRetry) this.#plan.retrying--;
     if (this.isWrite) this.#plan.writes.ended(this);
-    if (isFailing || !this.#isAside) this.learn(true);
-    if (isFailing) this.at.failed();
+    if (isFailing || !this.#isPassive) this.recordLatency(true);
+    if (isFailing) this.target.failed();
   }
 
-  get beganBesidePrimary(): boolean {
+  get beganInPrimaryRegion(): boolean {
     return this.#plan.route.dataStores.some(
-      (name) => this.#table.stores[name]?.writer?.region === this.at.region,
+      (name) => this.#table.stores[name]?.writer?.region === this.target.region,
     );
   }
 
@@ -216,29 +227,29 @@ export class Try extends Attempt {
     return monotonicNow() - this.since;
   }
 
-  get patienceMs(): SpanMs {
+  get timeoutMs(): SpanMs {
     return this.#plan.route.rules.tryTimeoutMs;
   }
 
   /** Releases the try's slots and budgets. Further calls do nothing. */
   settle(): void {
     if (!this.#isCounted) return;
-    const isWaitedFor = this.#isWaitedFor;
+    const hasWaiters = this.#hasWaiters;
     this.#isCounted = false;
-    this.#leavePaces();
-    this.at.inFlight--;
-    if (this.#watched !== null) this.at.streams.delete(this.#watched);
-    if (this.#isAside) this.#stepBack();
+    this.#leaveTrackers();
+    this.target.inFlight--;
+    if (this.#watched !== null) this.target.streams.delete(this.#watched);
+    if (this.#isPassive) this.#markActive();
     if (!this.#isOverdue) {
-      if (this.#isRepeat) this.#plan.repeating--;
+      if (this.#isRetry) this.#plan.retrying--;
       if (this.isWrite) this.#plan.writes.ended(this);
     }
-    if (isWaitedFor) this.#holdQueue.wakeSome(1);
+    if (hasWaiters) this.#holdQueue.wakeSome(1);
   }
 
   /** Whether a held request may be waiting for this try's slot. */
-  get #isWaitedFor(): boolean {
+  get #hasWaiters(): boolean {
     if (this.#holdQueue.held === 0) return false;
-    return !this.at.hasRoom("standard") || (this.isWrite && this.#plan.writes.areLimited);
+    return !this.target.hasCapacity("standard") || (this.isWrite && this.#plan.writes.areLimited);
   }
 }

@@ -36,11 +36,11 @@ export interface WebSocketLimits {
 }
 
 /** Both ends of a new WebSocket after the upstream's 101, the response headers, and the first bytes behind them. */
-export interface Opening {
+export interface WebSocketUpgrade {
   readonly client: Responder;
   readonly headers: readonly string[];
   readonly upstream: WebSocketEnd;
-  readonly first: Buffer | null;
+  readonly upstreamBytes: Buffer | null;
 }
 
 export class WebSockets {
@@ -60,13 +60,13 @@ export class WebSockets {
     this.#sweeper.unref();
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#isClosed && this.#open.size < this.#limits.webSocketsMax;
   }
 
-  open({ client, headers, upstream, first }: Opening, route: WebSocketRoute): void {
+  open({ client, headers, upstream, upstreamBytes }: WebSocketUpgrade, route: WebSocketRoute): void {
     // Checked again, because many upgrades may have been in flight when one slot was left, or when the edge began to stop.
-    const switched = this.hasRoom ? client.switchProtocols(headers) : null;
+    const switched = this.hasCapacity ? client.switchProtocols(headers) : null;
     if (switched === null) {
       upstream.socket.destroy();
       client.destroy();
@@ -77,19 +77,19 @@ export class WebSockets {
       this.#metrics.count("holdfast_edge_websockets_ended_total", { because });
     });
     this.#open.add(session);
-    session.begin(switched.ahead, first);
+    session.begin(switched.earlyBytes, upstreamBytes);
   }
 
   /** `changed`: the data stores whose primary has changed. */
   follow(table: RoutingTable, changed: readonly string[]): void {
     const now = monotonicNow();
-    const leavesAt = now + this.#limits.drainMs;
+    const closeAt = now + this.#limits.drainMs;
     for (const session of this.#open) {
       if (session.route.plan.route.dataStores.some((store) => changed.includes(store)))
         session.changedAt = now;
-      const because = whyOver(session.route, table, now < session.changedAt + lostWithinMs);
+      const because = closeReason(session.route, table, now < session.changedAt + lostWithinMs);
       if (because !== null) session.end(because);
-      else session.leave(whyLeaving(session.route, table, this.#ownRegion), leavesAt);
+      else session.scheduleClose(drainReason(session.route, table, this.#ownRegion), closeAt);
     }
   }
 
@@ -110,7 +110,7 @@ export class WebSockets {
 }
 
 /** WEBSOCKET-2. */
-function whyOver(
+function closeReason(
   { plan, region }: WebSocketRoute,
   table: RoutingTable,
   isAfterChange: boolean,
@@ -125,10 +125,14 @@ function whyOver(
 }
 
 /** WEBSOCKET-3. */
-function whyLeaving({ plan, region, url }: WebSocketRoute, table: RoutingTable, own: string): string | null {
+function drainReason(
+  { plan, region, url }: WebSocketRoute,
+  table: RoutingTable,
+  ownRegion: string,
+): string | null {
   if (table.services[plan.name] === undefined) return "service gone";
   if (isDrained(table.regions[region])) return "region drained";
-  if (isDrained(table.regions[own])) return "edge drained";
+  if (isDrained(table.regions[ownRegion])) return "edge drained";
   const isTarget = plan.route.targets.some((target) => target.region === region && target.url === url);
   return isTarget ? null : "target gone";
 }
@@ -144,12 +148,12 @@ class WebSocketSession {
   readonly #client: WebSocketEnd;
   readonly #upstream: WebSocketEnd;
   readonly #onEnd: (because: string) => void;
-  #movedBytes = 0;
-  #movedAt = monotonicNow();
+  #transferredBytes = 0;
+  #activeAt = monotonicNow();
   /** WEBSOCKET-3. */
-  #leaving: { readonly because: string; readonly at: number } | null = null;
+  #scheduledClose: { readonly because: string; readonly at: number } | null = null;
   #closedBy: string | null = null;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(
     client: WebSocketEnd,
@@ -163,17 +167,17 @@ class WebSocketSession {
     this.#onEnd = onEnd;
   }
 
-  /** `ahead`, `first`: bytes that the client and the upstream have already sent. */
-  begin(ahead: Buffer | null, first: Buffer | null): void {
+  /** `earlyBytes`, `upstreamBytes`: bytes that the client and the upstream have already sent. */
+  begin(clientBytes: Buffer | null, upstreamBytes: Buffer | null): void {
     const [client, upstream] = [this.#client.socket, this.#upstream.socket];
-    this.#carry(this.#client, upstream, "client");
-    this.#carry(this.#upstream, client, "service");
-    if (ahead !== null) this.#client.onBytes?.(ahead);
-    if (first !== null) this.#upstream.onBytes?.(first);
+    this.#pipe(this.#client, upstream, "client");
+    this.#pipe(this.#upstream, client, "service");
+    if (clientBytes !== null) this.#client.onBytes?.(clientBytes);
+    if (upstreamBytes !== null) this.#upstream.onBytes?.(upstreamBytes);
   }
 
   /** WEBSOCKET-1. */
-  #carry(from: WebSocketEnd, to: Socket, name: string): void {
+  #pipe(from: WebSocketEnd, to: Socket, name: string): void {
     const { socket } = from;
     from.onBytes = (bytes) => {
       if (!writeNow(to, bytes)) socket.pause();
@@ -194,23 +198,24 @@ class WebSocketSession {
   }
 
   /** `because`: null cancels the closing. */
-  leave(because: string | null, at: number): void {
-    if (because === null) this.#leaving = null;
-    else this.#leaving ??= { because, at };
+  scheduleClose(because: string | null, at: number): void {
+    if (because === null) this.#scheduledClose = null;
+    else this.#scheduledClose ??= { because, at };
   }
 
   sweep(now: number, quietForMs: number): void {
     // Reads the byte counters of the sockets, so that no work is done per byte.
     const bytes = this.#client.socket.bytesRead + this.#upstream.socket.bytesRead;
-    if (this.#movedBytes !== bytes) this.#movedAt = now;
-    this.#movedBytes = bytes;
-    if (this.#movedAt + quietForMs < now) this.end("quiet");
-    else if (this.#leaving !== null && this.#leaving.at < now) this.end(this.#leaving.because);
+    if (this.#transferredBytes !== bytes) this.#activeAt = now;
+    this.#transferredBytes = bytes;
+    if (this.#activeAt + quietForMs < now) this.end("quiet");
+    else if (this.#scheduledClose !== null && this.#scheduledClose.at < now)
+      this.end(this.#scheduledClose.because);
   }
 
   end(because: string): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#client.socket.destroy();
     this.#upstream.socket.destroy();
     this.#onEnd(because);

@@ -22,7 +22,7 @@ import type { Expected } from "../../host/trust/peer.ts";
 import { reset } from "../clients/reset.ts";
 import { connectWithSlab, type OnBytes } from "../clients/slab.ts";
 import type { Path, Paths } from "../links/paths.ts";
-import { announce } from "../telemetry/own-log.ts";
+import { logEvent } from "../telemetry/process-log.ts";
 import { LocalSocket } from "./local-socket.ts";
 import { overTunnel } from "./tunnel-socket.ts";
 
@@ -160,7 +160,7 @@ export class GateDialer {
     const expected: Expected = { topology, roles: ["edge"], regions: [region] };
     const socket = this.#gates.greet({ socket: carrier }, where, credentials, expected, (error) => {
       if (error === null) return onReady();
-      announce({ event: "gate-refused", gate: where, because: error.message });
+      logEvent({ event: "gate-refused", gate: where, because: error.message });
       socket.destroy(error);
     });
     return socket.on("data", onBytes);

@@ -1,6 +1,6 @@
 /** Writes the bytes of SQL sessions. A stream allocates a request and schedules a tick for each write, so it is used only when a write must wait. */
 import type { Socket } from "node:net";
-import { kept, type Piece, writeToKernel } from "../clients/slab.ts";
+import { copyIfShared, type Piece, writeToKernel } from "../clients/slab.ts";
 import { LocalSocket } from "./local-socket.ts";
 
 /**
@@ -12,13 +12,13 @@ export function send(socket: Socket, piece: Piece, onTaken?: () => void): boolea
   if (sent === piece.length) return true;
   return typeof piece === "string"
     ? socket.write(piece.slice(sent), "latin1", onTaken)
-    : socket.write(kept(sent === 0 ? piece : piece.subarray(sent)), onTaken);
+    : socket.write(copyIfShared(sent === 0 ? piece : piece.subarray(sent)), onTaken);
 }
 
 /** Returns the number of bytes that were sent. */
 function sendAtOnce(socket: Socket, piece: Piece): number {
   if (socket instanceof LocalSocket)
-    return socket.trySend(typeof piece === "string" ? Buffer.from(piece, "latin1") : kept(piece))
+    return socket.trySend(typeof piece === "string" ? Buffer.from(piece, "latin1") : copyIfShared(piece))
       ? piece.length
       : 0;
   return writeToKernel(socket, piece);

@@ -71,7 +71,7 @@ export class WriterWatch {
   }
 
   /** Whether all their gates have just responded. */
-  areWell(stores: readonly string[]): boolean {
+  areHealthy(stores: readonly string[]): boolean {
     return stores.every((name) => this.#isTrusted(name));
   }
 

@@ -18,7 +18,7 @@ export interface WriteTry {
   readonly since: InstantMs;
   readonly elapsedMs: SpanMs;
   /** Its timeout. */
-  readonly patienceMs: SpanMs;
+  readonly timeoutMs: SpanMs;
 }
 
 export class Writes {
@@ -50,11 +50,11 @@ export class Writes {
     return this.#returning !== unlimited;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#underWay < limitAt(this.#returning, monotonicNow());
   }
 
-  get goBesideWriter(): boolean {
+  get prefersPrimaryRegion(): boolean {
     return isBesideWriter(this.#returning);
   }
 
@@ -74,7 +74,7 @@ export class Writes {
     return this.#returning !== before;
   }
 
-  #endOf({ elapsedMs, patienceMs }: WriteTry): Write {
-    return { now: monotonicNow(), tookMs: elapsedMs, patienceMs, underWay: this.#underWay };
+  #endOf({ elapsedMs, timeoutMs }: WriteTry): Write {
+    return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#underWay };
   }
 }

@@ -1,24 +1,24 @@
-/** The thread behind `table-reading.ts`: it reads tables, and sends the changed services when asked. */
+/** The thread behind `table-loader.ts`: it reads tables, and sends the changed services when asked. */
 import { parentPort, workerData } from "node:worker_threads";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import { sha256, verifyTable } from "./signature.ts";
-import { type ReadTable, TableReader } from "./table-reader.ts";
 import {
   type ChangedService,
   type FromThread,
   type ThreadOptions,
   type ToThread,
   textOf,
-} from "./table-reading.ts";
+} from "./table-loader.ts";
+import { type ParsedTable, TableReader } from "./table-reader.ts";
 
 type Services = RoutingTable["services"];
 
 /** Services per message. Each costs the serving thread 3 to 10 microseconds. */
-const toldAtOnce = 64;
+const servicesPerMessage = 64;
 
 const { keys, base } = workerData as ThreadOptions;
 const reader = new TableReader();
-let last: ReadTable | null = null;
+let last: ParsedTable | null = null;
 let adopted: Services = {};
 
 async function read(bytes: Uint8Array): Promise<FromThread> {
@@ -35,13 +35,13 @@ async function read(bytes: Uint8Array): Promise<FromThread> {
     names: sameNames(adopted, services) ? null : Object.keys(services),
     changed: outcome.changed.length,
     invalid: keys === null ? "" : verifyTable(outcome.signed, keys, outcome.canonical),
-    digest: sha256(outcome.undigested),
+    digest: sha256(outcome.digestInput),
   };
 }
 
 function changedFrom(from: number): FromThread {
   const services = last?.signed.table.services ?? {};
-  const names = last?.changed.slice(from, from + toldAtOnce) ?? [];
+  const names = last?.changed.slice(from, from + servicesPerMessage) ?? [];
   return {
     kind: "changed",
     services: names.map((name) => changeOf(name, adoptedOf(name), services[name] as ServiceRoute)),
@@ -75,7 +75,7 @@ function adopt(): void {
   adopted = last.signed.table.services;
 }
 
-async function obey(message: ToThread): Promise<void> {
+async function handleMessage(message: ToThread): Promise<void> {
   if (message.kind === "read") parentPort?.postMessage(await read(message.bytes));
   else if (message.kind === "tell") parentPort?.postMessage(changedFrom(message.from));
   else adopt();
@@ -90,5 +90,5 @@ async function begin(): Promise<void> {
 let queue = begin();
 parentPort?.on("message", (message: ToThread) => {
   // An error ends this thread; the serving thread then reads the table itself.
-  queue = queue.then(() => obey(message));
+  queue = queue.then(() => handleMessage(message));
 });

@@ -8,7 +8,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RoutingTable, ServiceRoute, SignedTable } from "../../core/model/routing.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
-import { readRoute, readSignedTable } from "./table-shape.ts";
+import { readRoute, readSignedTable } from "./table-schema.ts";
 
 interface KnownService {
   readonly text: string;
@@ -16,19 +16,19 @@ interface KnownService {
   readonly canonical: string;
 }
 
-export interface ReadTable {
+export interface ParsedTable {
   readonly kind: "fits";
   readonly signed: SignedTable;
   /** The text that the signature covers. */
   readonly canonical: string;
   /** The text that the digest covers. */
-  readonly undigested: string;
+  readonly digestInput: string;
   /** Names of the services whose text differs from the table before. */
   readonly changed: readonly string[];
   readonly services: ReadonlyMap<string, KnownService>;
 }
 
-export interface Misfit {
+export interface InvalidTable {
   readonly kind: "misfit";
   readonly because: string;
 }
@@ -44,15 +44,15 @@ const comparedPerTurn = 512;
 export class TableReader {
   #known: ReadonlyMap<string, KnownService> = new Map();
 
-  async read(text: string): Promise<ReadTable | Misfit> {
-    const shape = readSignedTable(text);
-    if (shape.kind === "misfit") return shape;
+  async read(text: string): Promise<ParsedTable | InvalidTable> {
+    const parsed = readSignedTable(text);
+    if (parsed.kind === "misfit") return parsed;
     await nextTurn();
     const known = this.#known;
     const services = new Map<string, KnownService>();
     const changed: string[] = [];
     let compared = 0;
-    for (const [name, route] of Object.entries(shape.signed.table.services)) {
+    for (const [name, route] of Object.entries(parsed.signed.table.services)) {
       const routeText = JSON.stringify(route);
       const before = known.get(name);
       if (before?.text === routeText) {
@@ -63,14 +63,14 @@ export class TableReader {
       }
       const read = readRoute(name, route);
       if (read.kind === "misfit") return read;
-      const kept = before ? withFieldsOf(before.route, read.route) : read.route;
-      services.set(name, { text: routeText, route: kept, canonical: canonicalJson(route) });
+      const merged = before ? reuseEqualFields(before.route, read.route) : read.route;
+      services.set(name, { text: routeText, route: merged, canonical: canonicalJson(route) });
       changed.push(name);
       if (changed.length % changedPerTurn === 0) await nextTurn();
     }
     await nextTurn();
     const table: RoutingTable = {
-      ...shape.signed.table,
+      ...parsed.signed.table,
       // `fromEntries` and not assignment, because a service may be called `__proto__`.
       services: Object.fromEntries([...services].map(([name, { route }]) => [name, route])),
     };
@@ -79,26 +79,26 @@ export class TableReader {
     await nextTurn();
     return {
       kind: "fits",
-      signed: { ...shape.signed, table },
+      signed: { ...parsed.signed, table },
       canonical,
-      undigested: join(pieces.filter(([key]) => key !== "digest")),
+      digestInput: join(pieces.filter(([key]) => key !== "digest")),
       changed,
       services,
     };
   }
 
   /** Makes `read` the table that the next one is compared with. Called for each applied table. */
-  adopt(read: ReadTable): void {
+  adopt(read: ParsedTable): void {
     this.#known = read.services;
   }
 }
 
 /** `route`, with the objects of `before` for all fields that are equal. */
-function withFieldsOf(before: ServiceRoute, route: ServiceRoute): ServiceRoute {
+function reuseEqualFields(before: ServiceRoute, route: ServiceRoute): ServiceRoute {
   const known = before as unknown as Readonly<Record<string, unknown>>;
   const fields = Object.entries(route).map(([key, field]) => {
-    const kept = Object.hasOwn(known, key) && JSON.stringify(known[key]) === JSON.stringify(field);
-    return [key, kept ? known[key] : field] as const;
+    const isEqual = Object.hasOwn(known, key) && JSON.stringify(known[key]) === JSON.stringify(field);
+    return [key, isEqual ? known[key] : field] as const;
   });
   return Object.fromEntries(fields) as unknown as ServiceRoute;
 }

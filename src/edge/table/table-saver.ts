@@ -5,17 +5,17 @@
  * are closed until ordered, the gate of a former primary lets nothing pass, and its agent sends the table again.
  */
 import type { SpanMs } from "../../core/model/time.ts";
-import { complain } from "../telemetry/own-log.ts";
-import type { KeptTables, StagedFile, TableMark } from "./kept-tables.ts";
+import { logError } from "../telemetry/process-log.ts";
+import type { StagedFile, TableStore, TableVersion } from "./table-store.ts";
 
 /** Far above the sync of a busy disk. The table that announces a failover waits this long while the lease runs out anyway. */
-const patienceMs: SpanMs = 2000;
+const diskTimeoutMs: SpanMs = 2000;
 const retryMs: SpanMs = 1000;
 
 export class TableSaver {
-  readonly #kept: Pick<KeptTables, "stage" | "keep">;
+  readonly #store: Pick<TableStore, "stage" | "save">;
   /** The newest table, until it is on disk. */
-  #unsaved: { readonly bytes: Uint8Array; readonly mark: TableMark } | null = null;
+  #unsaved: { readonly bytes: Uint8Array; readonly version: TableVersion } | null = null;
   /** One job at a time, because each call that hangs takes one of the four threads that also resolve names. */
   #work: Promise<void> = Promise.resolve();
   #jobs = 0;
@@ -23,8 +23,8 @@ export class TableSaver {
   #isFailing = false;
   #isClosed = false;
 
-  constructor(kept: Pick<KeptTables, "stage" | "keep">) {
-    this.#kept = kept;
+  constructor(store: Pick<TableStore, "stage" | "save">) {
+    this.#store = store;
   }
 
   get hasUnsaved(): boolean {
@@ -33,69 +33,69 @@ export class TableSaver {
 
   /** Starts to write a table that is still being verified; null: the disk is busy with an earlier one. */
   stage(bytes: Uint8Array): StagedFile | null {
-    return this.#jobs === 0 ? this.#kept.stage(bytes) : null;
+    return this.#jobs === 0 ? this.#store.stage(bytes) : null;
   }
 
   /** Resolves when the table is on disk, or the disk has proved faulty. Never rejects. */
-  async save(staged: StagedFile | null, bytes: Uint8Array, mark: TableMark): Promise<void> {
-    const isFirstLate = this.#unsaved === null;
-    const table = { bytes, mark };
+  async save(staged: StagedFile | null, bytes: Uint8Array, version: TableVersion): Promise<void> {
+    const wasSaved = this.#unsaved === null;
+    const table = { bytes, version };
     this.#unsaved = table;
-    await this.#inTurn(staged === null ? () => this.#saveNewest() : () => this.#write(staged, table));
-    if (isFirstLate && this.hasUnsaved && !this.#isFailing)
-      complain(
+    await this.#enqueue(staged === null ? () => this.#saveNewest() : () => this.#write(staged, table));
+    if (wasSaved && this.hasUnsaved && !this.#isFailing)
+      logError(
         "the disk of the state directory does not respond; routing tables are applied now and saved later",
       );
   }
 
   /** Removes the file of a table that was not accepted. */
   async discard(staged: StagedFile | null): Promise<void> {
-    if (staged !== null) await this.#inTurn(() => staged.end());
+    if (staged !== null) await this.#enqueue(() => staged.cleanUp());
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#retry);
-    await patiently(this.#work);
+    await waitWithTimeout(this.#work);
   }
 
   /** Queues a disk job. The caller does not wait if an earlier job is still running, because that job has already timed out. */
-  async #inTurn(job: () => Promise<void>): Promise<void> {
+  async #enqueue(job: () => Promise<void>): Promise<void> {
     const isIdle = this.#jobs++ === 0;
     this.#work = this.#work
       .then(job)
       .catch(() => undefined)
       .finally(() => this.#jobs--);
-    if (isIdle) await patiently(this.#work);
+    if (isIdle) await waitWithTimeout(this.#work);
   }
 
   async #saveNewest(): Promise<void> {
-    if (this.#unsaved !== null) await this.#write(this.#kept.stage(this.#unsaved.bytes), this.#unsaved);
+    if (this.#unsaved !== null) await this.#write(this.#store.stage(this.#unsaved.bytes), this.#unsaved);
   }
 
-  async #write(staged: StagedFile, table: { readonly mark: TableMark }): Promise<void> {
+  async #write(staged: StagedFile, table: { readonly version: TableVersion }): Promise<void> {
     clearTimeout(this.#retry);
     try {
-      await this.#kept.keep(staged, table.mark);
+      await this.#store.save(staged, table.version);
       this.#isFailing = false;
       if (this.#unsaved === table) this.#unsaved = null;
     } catch (error) {
       if (!this.#isFailing)
-        complain(
+        logError(
           `cannot save routing tables: ${(error as Error).message}; they are applied now and saved later`,
         );
       this.#isFailing = true;
       if (!this.#isClosed)
-        this.#retry = setTimeout(() => void this.#inTurn(() => this.#saveNewest()), retryMs).unref();
+        this.#retry = setTimeout(() => void this.#enqueue(() => this.#saveNewest()), retryMs).unref();
     } finally {
-      await staged.end();
+      await staged.cleanUp();
     }
   }
 }
 
-function patiently(work: Promise<void>): Promise<void> {
+function waitWithTimeout(work: Promise<void>): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, patienceMs);
+    const timer = setTimeout(resolve, diskTimeoutMs);
     void work.then(() => {
       clearTimeout(timer);
       resolve();

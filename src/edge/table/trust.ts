@@ -14,13 +14,13 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { SignedTrust, TrustNotice } from "../../core/model/secrets.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { readIfThere, writeWhole } from "./kept-tables.ts";
 import { type PublicKeys, sha256, verifyText } from "./signature.ts";
-import { textOf } from "./table-reading.ts";
+import { textOf } from "./table-loader.ts";
+import { readIfExists, writeAtomically } from "./table-store.ts";
 
 const file = "trust.json";
 
-const trustNotice = z.object({
+const updateSchema = z.object({
   number: z.int().nonnegative(),
   tokens: z
     .array(z.string().regex(/^[0-9a-f]{64}$/))
@@ -29,57 +29,61 @@ const trustNotice = z.object({
   keys: z.record(z.string(), z.string()),
 });
 
-const keptTrust = z.object({ over: z.string(), notice: trustNotice, ever: z.record(z.string(), z.string()) });
+const storedSchema = z.object({
+  over: z.string(),
+  notice: updateSchema,
+  ever: z.record(z.string(), z.string()),
+});
 
-export interface GivenTrust {
+export interface ConfiguredTrust {
   /** The token, or `sha256:` and its digest in hexadecimal. */
   readonly token: string;
   readonly keys: PublicKeys;
 }
 
 export class Trust {
-  readonly #folder: string;
+  readonly #directory: string;
   /** Digest of the configured token and keys, which the update replaces. */
-  readonly #over: string;
-  #notice: TrustNotice;
+  readonly #configDigest: string;
+  #current: TrustNotice;
   /** The update that is on disk. */
   #saved: TrustNotice;
   /** Serializes writes, so that an older update never overwrites a newer one. */
   #saving: Promise<string> = Promise.resolve("");
-  #ever: PublicKeys;
+  #allKnownKeys: PublicKeys;
   /** Called when the accepted keys have changed. */
   onKeys: (keys: PublicKeys) => void = () => undefined;
 
-  private constructor(folder: string, given: GivenTrust, ever: PublicKeys) {
-    this.#folder = folder;
-    this.#over = sha256(JSON.stringify([given.token, Object.entries(given.keys).sort()]));
+  private constructor(directory: string, given: ConfiguredTrust, allKnownKeys: PublicKeys) {
+    this.#directory = directory;
+    this.#configDigest = sha256(JSON.stringify([given.token, Object.entries(given.keys).sort()]));
     const digest = /^sha256:([0-9a-f]{64})$/.exec(given.token)?.[1] ?? sha256(given.token);
-    this.#notice = { number: 0, tokens: [digest], keys: given.keys };
-    this.#saved = this.#notice;
-    this.#ever = { ...ever, ...given.keys };
+    this.#current = { number: 0, tokens: [digest], keys: given.keys };
+    this.#saved = this.#current;
+    this.#allKnownKeys = { ...allKnownKeys, ...given.keys };
   }
 
-  static async open(folder: string, given: GivenTrust): Promise<Trust> {
-    const bytes = await readIfThere(join(folder, file));
-    const kept = bytes && readAs<z.infer<typeof keptTrust>>(keptTrust, textOf(bytes));
-    const trust = new Trust(folder, given, kept?.ever ?? {});
+  static async open(directory: string, given: ConfiguredTrust): Promise<Trust> {
+    const bytes = await readIfExists(join(directory, file));
+    const stored = bytes && readAs<z.infer<typeof storedSchema>>(storedSchema, textOf(bytes));
+    const trust = new Trust(directory, given, stored?.ever ?? {});
     // TRUST-3
-    if (kept?.over === trust.#over) trust.#notice = trust.#saved = kept.notice;
+    if (stored?.over === trust.#configDigest) trust.#current = trust.#saved = stored.notice;
     return trust;
   }
 
   /** The number of the update in effect; 0 if only the configuration applies. */
   get number(): number {
-    return this.#notice.number;
+    return this.#current.number;
   }
 
   get keys(): PublicKeys {
-    return this.#notice.keys;
+    return this.#current.keys;
   }
 
   /** TRUST-4 */
-  get ownKeys(): PublicKeys {
-    return this.#ever;
+  get allKnownKeys(): PublicKeys {
+    return this.#allKnownKeys;
   }
 
   /** Compares in constant time: digests have the same length for all inputs. */
@@ -87,33 +91,33 @@ export class Trust {
     const given = createHash("sha256")
       .update(/^Bearer (.*)$/.exec(header ?? "")?.[1] ?? "")
       .digest();
-    return this.#notice.tokens
+    return this.#current.tokens
       .map((token) => timingSafeEqual(given, Buffer.from(token, "hex")))
       .includes(true);
   }
 
   /** The key that authenticates edges to each other without TLS. It rotates with the token, and grants none of the token's rights. */
   get linkKey(): string {
-    return linkKeyOf(this.#notice.tokens[0] as string);
+    return linkKeyOf(this.#current.tokens[0] as string);
   }
 
   isLinkKey(given: string): boolean {
     const digestOf = (key: string) => Buffer.from(sha256(key));
-    return this.#notice.tokens.some((token) => timingSafeEqual(digestOf(given), digestOf(linkKeyOf(token))));
+    return this.#current.tokens.some((token) => timingSafeEqual(digestOf(given), digestOf(linkKeyOf(token))));
   }
 
   /** Applies a signed update. Resolves with why it was refused or not saved, or with "" once it is in effect and durable. */
-  async take({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
+  async applyUpdate({ trust: text, keyId, signature }: SignedTrust): Promise<string> {
     const invalid = verifyText(text, keyId, signature, this.keys);
     if (invalid !== "") return invalid;
-    const notice = readAs<TrustNotice>(trustNotice, text);
-    if (notice === null) return "it is no notice of what to accept";
-    if (notice.number < this.number)
-      return `it is of change ${notice.number}, and ${this.number} counts here`;
-    if (JSON.stringify(notice) !== JSON.stringify(this.#notice)) {
-      this.#notice = notice;
-      this.#ever = { ...this.#ever, ...notice.keys };
-      this.onKeys(notice.keys);
+    const update = readAs<TrustNotice>(updateSchema, text);
+    if (update === null) return "it is no notice of what to accept";
+    if (update.number < this.number)
+      return `it is of change ${update.number}, and ${this.number} counts here`;
+    if (JSON.stringify(update) !== JSON.stringify(this.#current)) {
+      this.#current = update;
+      this.#allKnownKeys = { ...this.#allKnownKeys, ...update.keys };
+      this.onKeys(update.keys);
     }
     // Agents resend an update until it is confirmed.
     this.#saving = this.#saving.then(() => this.#save());
@@ -121,16 +125,16 @@ export class Trust {
   }
 
   async #save(): Promise<string> {
-    const notice = this.#notice;
-    if (notice === this.#saved) return "";
-    const kept = { over: this.#over, notice, ever: this.#ever };
+    const update = this.#current;
+    if (update === this.#saved) return "";
+    const stored = { over: this.#configDigest, notice: update, ever: this.#allKnownKeys };
     try {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-      await writeWhole(this.#folder, file, Buffer.from(JSON.stringify(kept)));
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await writeAtomically(this.#directory, file, Buffer.from(JSON.stringify(stored)));
     } catch (error) {
       return `it is in effect, and not on disk yet: ${(error as Error).message}`;
     }
-    this.#saved = notice;
+    this.#saved = update;
     return "";
   }
 }

@@ -46,14 +46,14 @@ export class TcpRoutes {
       else this.#close(key, route);
     }
     this.follow(this.#table);
-    const troubles: string[] = [];
+    const problems: string[] = [];
     for (const [key, config] of wanted)
       if (!this.#routes.has(key))
-        await this.#open(key, config).catch((error: Error) => troubles.push(error.message));
+        await this.#open(key, config).catch((error: Error) => problems.push(error.message));
     clearInterval(this.#timer);
     if (this.#routes.size > 0)
       this.#timer = setInterval(() => this.follow(this.#table), gatesEveryMs).unref();
-    return troubles;
+    return problems;
   }
 
   follow(table: RoutingTable | null): void {

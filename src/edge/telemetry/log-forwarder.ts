@@ -2,7 +2,7 @@
  * Forwards log lines to the process that writes them: buffered, sent in batches, and dropped if that process does not keep up.
  * One process writes for all, so that lines stay whole everywhere, in pipes too.
  */
-import type { LineTaker } from "./log-sink.ts";
+import type { LineSink } from "./log-sink.ts";
 import type { Counter } from "./metrics.ts";
 
 const sendEveryMs = 250;
@@ -11,7 +11,7 @@ const sendFromChars = 64 * 1024;
 /** Calls `sent` when the text is on its way. */
 export type SendLines = (text: string, lines: number, sent: () => void) => void;
 
-export class LogForwarder implements LineTaker {
+export class LogForwarder implements LineSink {
   readonly #send: SendLines;
   readonly #bufferMaxBytes: number;
   readonly #dropped: Counter;
@@ -46,7 +46,7 @@ export class LogForwarder implements LineTaker {
     const sent = new Promise<void>((resolve) => {
       this.#whenIdle = resolve;
       this.#flush();
-      this.#tellIdle();
+      this.#notifyIfIdle();
     });
     await Promise.race([deadline, sent]);
   }
@@ -60,11 +60,11 @@ export class LogForwarder implements LineTaker {
     this.#send(text, lines, () => {
       this.#sendingChars = 0;
       if (this.#whenIdle !== null) this.#flush();
-      this.#tellIdle();
+      this.#notifyIfIdle();
     });
   }
 
-  #tellIdle(): void {
+  #notifyIfIdle(): void {
     if (this.#sendingChars === 0 && this.#waitingLines === 0) this.#whenIdle?.();
   }
 }

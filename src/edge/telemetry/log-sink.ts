@@ -6,12 +6,12 @@
  */
 import { close, constants, fstatSync, open, openSync, write } from "node:fs";
 import type { Counter } from "./metrics.ts";
-import { complain } from "./own-log.ts";
+import { logError } from "./process-log.ts";
 
 const flushEveryMs = 250;
 /** Some 150 lines, which make a write worth its cost. */
 const flushFromBytes = 64 * 1024;
-const firstBytes = 2 * flushFromBytes;
+const initialBufferBytes = 2 * flushFromBytes;
 const mode = 0o640;
 /** Non-blocking, because a thread that waits for a pipe without a reader would keep the process from exiting. */
 const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants;
@@ -26,18 +26,18 @@ export interface LineSinkOptions {
 }
 
 /** A destination for log lines that never blocks. */
-export interface LineTaker {
+export interface LineSink {
   /** `text` is one or more whole lines. */
   push(text: string, lines?: number): void;
 }
 
-export class LogSink implements LineTaker {
+export class LogSink implements LineSink {
   readonly #options: LineSinkOptions;
   readonly #dropped: Counter;
   readonly #flusher: NodeJS.Timeout;
   #fd: number;
   /** Lines are copied into this buffer at once, because every garbage collection would move pending strings. */
-  #waiting: Buffer = Buffer.allocUnsafeSlow(firstBytes);
+  #waiting: Buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
   #waitingBytes = 0;
   #waitingLines = 0;
   /** The buffer of the last write, reused once the next write begins. */
@@ -57,8 +57,8 @@ export class LogSink implements LineTaker {
   }
 
   push(text: string, lines = 1): void {
-    const taken = this.#waitingBytes + (this.#writing?.bytes.length ?? 0);
-    if (this.#options.bufferMaxBytes < taken + text.length) {
+    const usedBytes = this.#waitingBytes + (this.#writing?.bytes.length ?? 0);
+    if (this.#options.bufferMaxBytes < usedBytes + text.length) {
       this.#dropped.add(lines);
       return;
     }
@@ -79,7 +79,7 @@ export class LogSink implements LineTaker {
     return new Promise((resolve) => {
       open(this.#options.file, flags, mode, (error, fd) => {
         if (error)
-          complain(
+          logError(
             `cannot reopen ${this.#options.file}, so lines still go to the old file: ${error.message}`,
           );
         else this.#afterWrite(() => this.#replace(fd));
@@ -124,9 +124,9 @@ export class LogSink implements LineTaker {
     if (this.#writing !== null || this.#waitingLines === 0) return;
     const full = this.#waiting;
     this.#writing = { bytes: full.subarray(0, this.#waitingBytes), lines: this.#waitingLines };
-    this.#waiting = this.#spare ?? Buffer.allocUnsafeSlow(firstBytes);
+    this.#waiting = this.#spare ?? Buffer.allocUnsafeSlow(initialBufferBytes);
     // Release a buffer that has grown during a stall.
-    this.#spare = full.length === firstBytes ? full : null;
+    this.#spare = full.length === initialBufferBytes ? full : null;
     this.#waitingBytes = 0;
     this.#waitingLines = 0;
     this.#write(this.#writing.bytes, this.#writing.lines);
@@ -153,7 +153,7 @@ export class LogSink implements LineTaker {
   #failed(error: Error, lines: number): void {
     this.#dropped.add(lines);
     if (!this.#isFailing)
-      complain(`cannot write to ${this.#options.file}, so lines are lost and counted: ${error.message}`);
+      logError(`cannot write to ${this.#options.file}, so lines are lost and counted: ${error.message}`);
     this.#isFailing = true;
   }
 }

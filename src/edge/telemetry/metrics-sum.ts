@@ -3,9 +3,9 @@
  * - Counters are summed and never decrease, because the counts of exited processes are retained.
  * - Gauges are summed too, except for those where every process measures the same thing.
  */
-import type { FamilyReading, HistogramReading } from "./metrics.ts";
+import type { FamilySnapshot, HistogramSnapshot } from "./metrics.ts";
 
-export type Reading = readonly FamilyReading[];
+export type MetricsSnapshot = readonly FamilySnapshot[];
 
 /** Gauges that are aggregated by taking the worst value. */
 const worst: Readonly<Record<string, (...values: number[]) => number>> = {
@@ -17,38 +17,38 @@ const worst: Readonly<Record<string, (...values: number[]) => number>> = {
   holdfast_edge_level_automatic: Math.max,
 };
 
-type Series = Map<string, number | HistogramReading>;
+type Series = Map<string, number | HistogramSnapshot>;
 
 interface Family {
-  readonly kind: FamilyReading["kind"];
+  readonly kind: FamilySnapshot["kind"];
   readonly series: Series;
 }
 
 export class MetricsSum {
   /** Counters and histograms of exited processes. */
-  readonly #ended = new Map<string, Family>();
+  readonly #exited = new Map<string, Family>();
 
-  retire(reading: Reading): void {
-    for (const family of reading) if (family.kind !== "gauge") merge(this.#ended, family);
+  retire(snapshot: MetricsSnapshot): void {
+    for (const family of snapshot) if (family.kind !== "gauge") merge(this.#exited, family);
   }
 
   /** `own`: the metrics of the aggregating process. */
-  of(own: Reading, living: readonly Reading[]): Reading {
-    this.#fold(living);
+  of(own: MetricsSnapshot, running: readonly MetricsSnapshot[]): MetricsSnapshot {
+    this.#fold(running);
     const sum = new Map<string, Family>();
-    for (const reading of [own, ...living]) for (const family of reading) merge(sum, family);
-    for (const [name, { kind, series }] of this.#ended) merge(sum, { name, kind, series });
+    for (const snapshot of [own, ...running]) for (const family of snapshot) merge(sum, family);
+    for (const [name, { kind, series }] of this.#exited) merge(sum, { name, kind, series });
     return [...sum].map(([name, { kind, series }]) => ({ name, kind, series }));
   }
 
   /** Moves counts of exited processes to the generation `older` once the running processes have done the same. */
-  #fold(living: readonly Reading[]): void {
+  #fold(running: readonly MetricsSnapshot[]): void {
     let oldest = Number.POSITIVE_INFINITY;
-    for (const reading of living)
-      for (const { series } of reading)
+    for (const snapshot of running)
+      for (const { series } of snapshot)
         for (const labels of series.keys()) oldest = Math.min(oldest, generationIn(labels));
     if (oldest === Number.POSITIVE_INFINITY) return;
-    for (const { series } of this.#ended.values())
+    for (const { series } of this.#exited.values())
       for (const [labels, value] of series) {
         if (oldest <= generationIn(labels)) continue;
         series.delete(labels);
@@ -65,7 +65,7 @@ function generationIn(labels: string): number {
   return Number(generation.exec(labels)?.[1] ?? Number.POSITIVE_INFINITY);
 }
 
-function merge(into: Map<string, Family>, { name, kind, series }: FamilyReading): void {
+function merge(into: Map<string, Family>, { name, kind, series }: FamilySnapshot): void {
   let family = into.get(name);
   if (!family) {
     family = { kind, series: new Map() };
@@ -77,13 +77,13 @@ function merge(into: Map<string, Family>, { name, kind, series }: FamilyReading)
 function add(
   series: Series,
   labels: string,
-  value: number | HistogramReading,
-  among?: typeof Math.max,
+  value: number | HistogramSnapshot,
+  combine?: typeof Math.max,
 ): void {
   const before = series.get(labels);
   if (before === undefined) series.set(labels, value);
   else if (typeof before === "number" && typeof value === "number")
-    series.set(labels, among ? among(before, value) : before + value);
+    series.set(labels, combine ? combine(before, value) : before + value);
   else if (typeof before !== "number" && typeof value !== "number")
     series.set(labels, {
       counts: before.counts.map((count, at) => count + (value.counts[at] ?? 0)),

@@ -31,21 +31,21 @@ export class Histogram {
 }
 
 interface Family {
-  readonly kind: FamilyReading["kind"];
+  readonly kind: FamilySnapshot["kind"];
   readonly series: Map<string, Counter | Histogram | (() => number)>;
 }
 
 /** A snapshot of the metrics, of one process or of several. */
-export interface HistogramReading {
+export interface HistogramSnapshot {
   readonly counts: readonly number[];
   readonly sum: number;
 }
 
-export interface FamilyReading {
+export interface FamilySnapshot {
   readonly name: string;
   readonly kind: "counter" | "gauge" | "histogram";
   /** By the text of the labels. */
-  readonly series: ReadonlyMap<string, number | HistogramReading>;
+  readonly series: ReadonlyMap<string, number | HistogramSnapshot>;
 }
 
 export class Metrics {
@@ -79,11 +79,11 @@ export class Metrics {
     return typeof found === "function" ? found() : 0;
   }
 
-  read(): readonly FamilyReading[] {
+  read(): readonly FamilySnapshot[] {
     return [...this.#families].map(([name, { kind, series }]) => ({
       name,
       kind,
-      series: new Map([...series].map(([labels, one]) => [labels, readingOf(one)])),
+      series: new Map([...series].map(([labels, value]) => [labels, snapshotOf(value)])),
     }));
   }
 
@@ -96,9 +96,9 @@ export class Metrics {
     const key = labelText(labels);
     const found = series.get(key);
     if (found !== undefined) return found as T;
-    const made = make();
-    series.set(key, made as Counter);
-    return made;
+    const created = make();
+    series.set(key, created as Counter);
+    return created;
   }
 
   #family(name: string, kind: Family["kind"]): Family {
@@ -111,19 +111,19 @@ export class Metrics {
   }
 }
 
-export function metricsText(families: readonly FamilyReading[]): string {
+export function metricsText(families: readonly FamilySnapshot[]): string {
   const lines: string[] = [];
   for (const { name, kind, series } of families) {
     lines.push(...metricHead(name, kind, helpTexts[name]));
-    for (const [labels, one] of series) {
-      if (typeof one === "number") lines.push(metricLine(name, labels, one));
-      else lines.push(...histogramLines(name, labels, one));
+    for (const [labels, value] of series) {
+      if (typeof value === "number") lines.push(metricLine(name, labels, value));
+      else lines.push(...histogramLines(name, labels, value));
     }
   }
   return `${lines.join("\n")}\n`;
 }
 
-function readingOf(series: Counter | Histogram | (() => number)): number | HistogramReading {
+function snapshotOf(series: Counter | Histogram | (() => number)): number | HistogramSnapshot {
   if (series instanceof Histogram) return { counts: [...series.counts], sum: series.sum };
   return series instanceof Counter ? series.value : series();
 }
@@ -187,7 +187,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_gate_orders_total: "Orders to the gate, by outcome.",
 };
 
-function histogramLines(name: string, labels: string, histogram: HistogramReading): string[] {
+function histogramLines(name: string, labels: string, histogram: HistogramSnapshot): string[] {
   const lines: string[] = [];
   const comma = labels === "" ? "" : `${labels},`;
   let total = 0;

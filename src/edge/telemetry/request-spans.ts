@@ -5,7 +5,7 @@
 import type { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { newTraceparent } from "./trace-ids.ts";
 
-interface Ended {
+interface SpanResult {
   readonly service: string;
   readonly epoch: number;
   readonly generation: number;
@@ -26,9 +26,9 @@ export class RequestSpans {
   /** null: this request is not recorded. `trace`: `traceparent` as the client sent it. */
   begin(trace: string | null, method: string, requestId: string): RequestSpan | null {
     const parent = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(trace ?? "");
-    const isWanted =
+    const isSampled =
       parent === null ? Math.random() < this.#share : (Number.parseInt(parent[3] ?? "", 16) & 1) === 1;
-    if (!isWanted) return null;
+    if (!isSampled) return null;
     const [, traceId = "", spanId = ""] = newTraceparent().split("-");
     return new RequestSpan(this.#exporter, {
       traceId: parent?.[1] ?? traceId,
@@ -40,7 +40,7 @@ export class RequestSpans {
   }
 }
 
-interface Begun {
+interface SpanStart {
   readonly traceId: string;
   readonly parentId: string;
   readonly spanId: string;
@@ -50,28 +50,28 @@ interface Begun {
 
 export class RequestSpan {
   readonly #exporter: SpanExporter;
-  readonly #begun: Begun;
+  readonly #start: SpanStart;
   readonly #beganAt = performance.timeOrigin + performance.now();
   #region = "none";
   #status = 0;
 
-  constructor(exporter: SpanExporter, begun: Begun) {
+  constructor(exporter: SpanExporter, start: SpanStart) {
     this.#exporter = exporter;
-    this.#begun = begun;
+    this.#start = start;
   }
 
   /** The header for the service, which makes its spans children of this one. */
   get traceparent(): string {
-    return `00-${this.#begun.traceId}-${this.#begun.spanId}-01`;
+    return `00-${this.#start.traceId}-${this.#start.spanId}-01`;
   }
 
-  answered(region: string, status: number): void {
+  setResponse(region: string, status: number): void {
     this.#region = region;
     this.#status = status;
   }
 
-  over({ service, epoch, generation, tries, heldMs }: Ended): void {
-    const { method, requestId, ...ids } = this.#begun;
+  finish({ service, epoch, generation, tries, heldMs }: SpanResult): void {
+    const { method, requestId, ...ids } = this.#start;
     this.#exporter.push({
       ...ids,
       name: `${method} ${service}`,

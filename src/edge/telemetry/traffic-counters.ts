@@ -15,7 +15,7 @@ const generationsKept = 2;
 /** Combinations of service, region and class. At some 30 lines each they make 150,000 lines, which Prometheus still reads. */
 const rowsMax = 5000;
 
-export interface Asked {
+export interface RequestLabels {
   readonly service: string;
   /** The region that responded; `none`: the edge itself. */
   readonly region: string;
@@ -23,7 +23,7 @@ export interface Asked {
   readonly generation: number;
 }
 
-export interface Answered {
+export interface ResponseSummary {
   readonly status: number;
   /** The edge's error code; empty if a service responded. */
   readonly code: string;
@@ -36,11 +36,11 @@ interface Row {
   readonly labels: Readonly<Record<"service" | "region" | "class", string>>;
   readonly seconds: Histogram;
   /** Newest first. */
-  readonly generations: Counted[];
+  readonly generations: GenerationCounters[];
 }
 
 /** The counters of one generation. */
-interface Counted {
+interface GenerationCounters {
   readonly generation: number;
   readonly statuses: readonly Counter[];
   readonly errors: Map<string, Counter>;
@@ -60,54 +60,54 @@ export class TrafficCounters {
     this.#metrics = metrics;
   }
 
-  answered(asked: Asked, { status, code, seconds, isLate }: Answered): void {
-    let row = this.#lastRows.get(asked.service);
-    if (row?.labels.region !== asked.region || row.labels.class !== asked.class) {
-      row = this.#row(asked);
-      this.#lastRows.set(asked.service, row);
+  responded(request: RequestLabels, { status, code, seconds, isLate }: ResponseSummary): void {
+    let row = this.#lastRows.get(request.service);
+    if (row?.labels.region !== request.region || row.labels.class !== request.class) {
+      row = this.#row(request);
+      this.#lastRows.set(request.service, row);
     }
-    const counted = this.#under(row, asked.generation);
-    counted.statuses[Math.floor(status / 100) - 1]?.add();
+    const counters = this.#countersOf(row, request.generation);
+    counters.statuses[Math.floor(status / 100) - 1]?.add();
     row.seconds.observe(seconds);
-    if (500 <= status) this.#error(row, counted, code === "" ? nameOf(status) : code).add();
+    if (500 <= status) this.#error(row, counters, code === "" ? nameOf(status) : code).add();
     if (isLate) this.#metrics.count("holdfast_edge_late_total", row.labels);
   }
 
-  #row({ service, region, class: className }: Asked): Row {
+  #row({ service, region, class: className }: RequestLabels): Row {
     const key = `${service} ${region} ${className}`;
     const found = this.#rows.get(key);
     if (found) return found;
     if (rowsMax <= this.#rows.size && className !== "beyond")
       return this.#row({ service, region, class: "beyond", generation: 0 });
     const labels = { service, region, class: className };
-    const made = {
+    const created = {
       labels,
       seconds: this.#metrics.histogram("holdfast_edge_request_seconds", labels),
       generations: [],
     };
-    this.#rows.set(key, made);
-    return made;
+    this.#rows.set(key, created);
+    return created;
   }
 
-  #under(row: Row, generation: number): Counted {
+  #countersOf(row: Row, generation: number): GenerationCounters {
     const [newest] = row.generations;
     if (newest?.generation === generation) return newest;
-    const found = row.generations.find((counted) => counted.generation === generation);
+    const found = row.generations.find((counters) => counters.generation === generation);
     if (found) return found;
     const labels = { ...row.labels, generation };
-    const made: Counted = {
+    const created: GenerationCounters = {
       generation,
       statuses: statuses.map((status) => this.#metrics.counter(requests, { ...labels, status })),
       errors: new Map(),
     };
-    row.generations.unshift(made);
+    row.generations.unshift(created);
     row.generations.sort((a, b) => b.generation - a.generation);
     for (const old of row.generations.splice(generationsKept)) this.#fold(row, old);
-    return made;
+    return created;
   }
 
   /** COUNTER-1. */
-  #fold({ labels }: Row, old: Counted): void {
+  #fold({ labels }: Row, old: GenerationCounters): void {
     const from = { ...labels, generation: old.generation };
     const to = { ...labels, generation: "older" };
     for (const [index, counter] of old.statuses.entries()) {
@@ -121,12 +121,12 @@ export class TrafficCounters {
     }
   }
 
-  #error({ labels }: Row, counted: Counted, code: string): Counter {
-    const found = counted.errors.get(code);
+  #error({ labels }: Row, counters: GenerationCounters, code: string): Counter {
+    const found = counters.errors.get(code);
     if (found) return found;
-    const made = this.#metrics.counter(errors, { ...labels, generation: counted.generation, code });
-    counted.errors.set(code, made);
-    return made;
+    const created = this.#metrics.counter(errors, { ...labels, generation: counters.generation, code });
+    counters.errors.set(code, created);
+    return created;
   }
 
   /** Counts an invalid request, or one that the edge does not forward. */
@@ -141,19 +141,19 @@ export class TrafficCounters {
   }
 
   /** Counts a try at one of two versions that share the requests of a region. `status` null: it had no response. */
-  compared(
-    of: Readonly<Record<"service" | "region" | "version", string>>,
+  triedVersion(
+    labels: Readonly<Record<"service" | "region" | "version", string>>,
     status: number | null,
     seconds: number,
   ): void {
-    this.#metrics.histogram("holdfast_edge_version_seconds", of).observe(seconds);
-    if (status === null || 500 <= status) this.#metrics.count("holdfast_edge_version_failures_total", of);
-    else if (400 <= status) this.#metrics.count("holdfast_edge_version_rejections_total", of);
+    this.#metrics.histogram("holdfast_edge_version_seconds", labels).observe(seconds);
+    if (status === null || 500 <= status) this.#metrics.count("holdfast_edge_version_failures_total", labels);
+    else if (400 <= status) this.#metrics.count("holdfast_edge_version_rejections_total", labels);
     else if (300 <= status && status !== 304)
-      this.#metrics.count("holdfast_edge_version_redirects_total", of);
+      this.#metrics.count("holdfast_edge_version_redirects_total", labels);
   }
 
-  repeated(because: string): void {
+  retried(because: string): void {
     this.#metrics.count("holdfast_edge_repeats_total", { because });
   }
 

@@ -7,8 +7,8 @@
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Waited } from "../../core/traffic/patience.ts";
 import type { RetryHint, TryEnd } from "../../core/traffic/repeat.ts";
+import type { WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketEnd } from "../clients/websocket.ts";
@@ -19,41 +19,41 @@ import type { UpstreamPool } from "./upstream-pool.ts";
  * Responses up to this size are buffered until complete. Larger: more memory and latency per response; smaller: more responses
  * can break in the middle.
  */
-const wholeUpToBytes = 64 * 1024;
+const bufferedMaxBytes = 64 * 1024;
 /** The same for HTML pages without a length. An issue page of Gitea has 92 KB. */
-const pageUpToBytes = 256 * 1024;
+const pageMaxBytes = 256 * 1024;
 /** Longer: pages that stream on purpose appear later; shorter: more pages can break in the middle. */
 const pageWithinMs: SpanMs = 500;
-const pulseEveryMs: SpanMs = 25;
+const livenessPollMs: SpanMs = 25;
 /** The rest of an unwanted response is read up to this size, so that the connection can be reused. */
-const discardUpToBytes = 64 * 1024;
+const discardMaxBytes = 64 * 1024;
 
 /** The instance that the attempt goes to. */
 export interface AttemptTarget {
   readonly region: string;
   readonly pool: UpstreamPool;
   /** Absent: pages are not buffered. */
-  readonly pulse?: { since(then: InstantMs): Waited["target"]; ask(withinMs: SpanMs): void };
+  readonly liveness?: { since(then: InstantMs): WaitFacts["target"]; probe(withinMs: SpanMs): void };
 }
 
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
 export interface AttemptListener {
   /** Returns true to discard the response, because the request will be retried. */
-  refuses(status: number, hint: RetryHint, attempt: Attempt): boolean;
+  shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean;
   /** Called on timeout. Returns the attempt's extra time, or its outcome. Without this method, the attempt is abandoned. */
-  late?(attempt: Attempt): SpanMs | TryEnd;
+  timedOut?(attempt: Attempt): SpanMs | TryEnd;
   /** An interim response, such as 103 (Early Hints). */
   interim?(head: ParsedHead): void;
   /** The attempt is over without a usable response. */
   ended(attempt: Attempt, end: TryEnd): void;
   /** A complete response in one piece. */
-  whole(attempt: Attempt, head: ParsedHead, body: Buffer | null): void;
+  complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void;
   head(attempt: Attempt, head: ParsedHead): void;
   /** False: the client is slow; pause until `resume`. */
   chunk(attempt: Attempt, chunk: Buffer): boolean;
   finished(attempt: Attempt, trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; its socket belongs to the listener now. */
-  switched?(attempt: Attempt, head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
+  switched?(attempt: Attempt, head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void;
   /** The upstream closed the connection in mid-body, or sent a malformed body. */
   broken(attempt: Attempt, unreadable?: string): void;
 }
@@ -70,10 +70,10 @@ export class Attempt implements ResponseReceiver {
   #phase: Phase = "connecting";
   #connection: UpstreamChannel | null = null;
   #head: ParsedHead | null = null;
-  #first: Buffer | null = null;
-  #more: Buffer[] | null = null;
+  #firstChunk: Buffer | null = null;
+  #chunks: Buffer[] | null = null;
   #bytes = 0;
-  #wasStarved = false;
+  #wasWaitingForClient = false;
 
   constructor(
     upstream: AttemptTarget,
@@ -84,7 +84,7 @@ export class Attempt implements ResponseReceiver {
     this.upstream = upstream;
     this.request = request;
     this.#listener = listener;
-    this.#timer = setTimeout(giveUp, timeoutMs, this);
+    this.#timer = setTimeout(onTimeout, timeoutMs, this);
   }
 
   start(): void {
@@ -92,7 +92,7 @@ export class Attempt implements ResponseReceiver {
   }
 
   /** Starts the attempt with the fault of a drill: it is sent late, or gets status 500 without reaching the upstream. */
-  startWith({ fails, delayMs }: Pick<EdgeFault, "fails" | "delayMs">): void {
+  startWithFault({ fails, delayMs }: Pick<EdgeFault, "fails" | "delayMs">): void {
     const proceed = () => {
       if (this.#phase !== "connecting") return;
       if (!fails) return this.start();
@@ -113,7 +113,7 @@ export class Attempt implements ResponseReceiver {
   abandon(): void {
     if (this.#phase === "over") return;
     if (this.#phase === "connecting") this.upstream.pool.withdraw(this);
-    this.#over();
+    this.#finish();
     this.#connection?.abandon();
   }
 
@@ -134,34 +134,36 @@ export class Attempt implements ResponseReceiver {
   }
 
   /** Whether any part of the request or response body was transferred since the last call. */
-  hasMoved(): boolean {
-    return this.#connection?.hasMoved() ?? false;
+  hasProgressed(): boolean {
+    return this.#connection?.hasProgressed() ?? false;
   }
 
   /** Whether the target is waiting for more of the client's request body. */
-  get isStarved(): boolean {
-    return this.#phase === "over" ? this.#wasStarved : (this.#connection?.isStarved ?? false);
+  get isWaitingForClient(): boolean {
+    return this.#phase === "over"
+      ? this.#wasWaitingForClient
+      : (this.#connection?.isWaitingForClient ?? false);
   }
 
   /** Called on timeout. Does nothing once a long response is streaming. */
-  giveUp(): void {
+  onTimeout(): void {
     if (this.#phase === "over" || this.#phase === "streaming") return;
     if (this.#phase === "discarding") {
       this.abandon();
       return;
     }
-    const next = this.#listener.late?.(this) ?? this.silence;
+    const next = this.#listener.timedOut?.(this) ?? this.timeoutOutcome;
     if (typeof next === "number") {
-      this.#timer = setTimeout(giveUp, next, this);
+      this.#timer = setTimeout(onTimeout, next, this);
       return;
     }
-    this.#wasStarved = this.isStarved;
+    this.#wasWaitingForClient = this.isWaitingForClient;
     this.abandon();
     this.#listener.ended(this, next);
   }
 
   /** The attempt's outcome if it is abandoned now. */
-  get silence(): TryEnd {
+  get timeoutOutcome(): TryEnd {
     return { kind: this.wasSent ? "no-answer" : "not-sent" };
   }
 
@@ -183,14 +185,14 @@ export class Attempt implements ResponseReceiver {
 
   head(head: ParsedHead): void {
     const { status, hint, contentLength } = head;
-    if (500 <= status && this.#listener.refuses(status, hint, this)) {
+    if (500 <= status && this.#listener.shouldDiscard(status, hint, this)) {
       // The timer keeps running, because nothing else would abort a response that stalls midway.
       this.#phase = "discarding";
       this.#listener.ended(this, { kind: "answered", status, hint });
-    } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= wholeUpToBytes)) {
+    } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= bufferedMaxBytes)) {
       this.#phase = "gathering";
       this.#head = head;
-    } else if (this.request.method === "GET" && this.upstream.pulse && isPage(head)) {
+    } else if (this.request.method === "GET" && this.upstream.liveness && isPage(head)) {
       this.#phase = "gathering";
       this.#head = head;
       const slowAt = monotonicNow() + pageWithinMs;
@@ -200,16 +202,16 @@ export class Attempt implements ResponseReceiver {
 
   /** The page stays buffered while the target is unresponsive, so that the request can still be retried elsewhere. */
   #streamIfAlive(since: InstantMs): void {
-    const { pulse } = this.upstream;
-    if (pulse?.since(since) === "answers") return void this.#stream(this.#head as ParsedHead);
-    pulse?.ask(pageWithinMs);
-    this.#pageTimer = setTimeout(() => this.#streamIfAlive(since), pulseEveryMs);
+    const { liveness } = this.upstream;
+    if (liveness?.since(since) === "answers") return void this.#stream(this.#head as ParsedHead);
+    liveness?.probe(pageWithinMs);
+    this.#pageTimer = setTimeout(() => this.#streamIfAlive(since), livenessPollMs);
   }
 
   /** Forwards the head and the buffered body. Returns false on backpressure from the client. */
   #stream(head: ParsedHead): boolean {
     const body = this.#body;
-    this.#first = this.#more = null;
+    this.#firstChunk = this.#chunks = null;
     this.#clearTimers();
     this.#phase = "streaming";
     this.#listener.head(this, head);
@@ -217,22 +219,22 @@ export class Attempt implements ResponseReceiver {
   }
 
   get #body(): Buffer | null {
-    return this.#more === null ? this.#first : Buffer.concat(this.#more);
+    return this.#chunks === null ? this.#firstChunk : Buffer.concat(this.#chunks);
   }
 
   chunk(bytes: Buffer): boolean {
     switch (this.#phase) {
       case "gathering":
-        if (this.#first === null) this.#first = bytes;
-        else if (this.#more === null) this.#more = [this.#first, bytes];
-        else this.#more.push(bytes);
+        if (this.#firstChunk === null) this.#firstChunk = bytes;
+        else if (this.#chunks === null) this.#chunks = [this.#firstChunk, bytes];
+        else this.#chunks.push(bytes);
         this.#bytes += bytes.length;
-        return this.#bytes <= pageUpToBytes || this.#stream(this.#head as ParsedHead);
+        return this.#bytes <= pageMaxBytes || this.#stream(this.#head as ParsedHead);
       case "streaming":
         return this.#listener.chunk(this, bytes);
       case "discarding":
         this.#bytes += bytes.length;
-        if (discardUpToBytes < this.#bytes) this.abandon();
+        if (discardMaxBytes < this.#bytes) this.abandon();
         return true;
       default:
         return true;
@@ -241,14 +243,14 @@ export class Attempt implements ResponseReceiver {
 
   end(trailers?: readonly string[]): void {
     const phase = this.#phase;
-    this.#over();
+    this.#finish();
     if (phase === "streaming") this.#listener.finished(this, trailers);
     if (phase !== "gathering") return;
     const head = this.#head as ParsedHead;
     const body = this.#body;
     if (trailers === undefined) {
       if (this.#pageTimer !== null) head.headers.push("content-length", String(this.#bytes));
-      this.#listener.whole(this, head, body);
+      this.#listener.complete(this, head, body);
       return;
     }
     this.#listener.head(this, head);
@@ -258,19 +260,19 @@ export class Attempt implements ResponseReceiver {
 
   refused(): void {
     if (this.#phase !== "sent") return;
-    this.#over();
+    this.#finish();
     this.#listener.ended(this, { kind: "not-sent" });
   }
 
-  switched(head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void {
-    this.#over();
-    if (this.#listener.switched) this.#listener.switched(this, head, end, first);
+  switched(head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void {
+    this.#finish();
+    if (this.#listener.switched) this.#listener.switched(this, head, end, earlyBytes);
     else end.socket.destroy();
   }
 
   failed(unreadable?: string): void {
     const phase = this.#phase;
-    this.#over();
+    this.#finish();
     if (unreadable !== undefined && phase === "sent")
       this.#listener.ended(this, { kind: "unreadable", because: unreadable });
     else if (phase === "connecting") this.#listener.ended(this, { kind: "not-sent" });
@@ -282,7 +284,7 @@ export class Attempt implements ResponseReceiver {
     return this.request.method === "HEAD" || status === 204 || status === 304;
   }
 
-  #over(): void {
+  #finish(): void {
     this.#clearTimers();
     this.#phase = "over";
   }
@@ -304,6 +306,6 @@ function isPage({ contentLength, headers }: ParsedHead): boolean {
   );
 }
 
-function giveUp(attempt: Attempt): void {
-  attempt.giveUp();
+function onTimeout(attempt: Attempt): void {
+  attempt.onTimeout();
 }

@@ -12,8 +12,8 @@ import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
 
 /** Maximum concurrent checks in this process. Further checks wait for their next interval. */
-const atOnceMax = 64;
-let atOnce = 0;
+const concurrentMax = 64;
+let concurrent = 0;
 
 export class HealthCheck {
   readonly #address: UpstreamAddress;
@@ -28,24 +28,24 @@ export class HealthCheck {
   }
 
   /** Checks at the interval of `rules` until the next call; null: stops. `isDue`: the first check is made at once. */
-  repeat(
+  schedule(
     rules: CheckRules | null,
     healthPath: string,
-    tell: (result: CheckResult) => void,
+    onResult: (result: CheckResult) => void,
     isDue = false,
   ): void {
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = null;
     if (rules === null || this.#isClosed) return;
     const timer = setTimeout(
-      () => void this.#turn(rules, healthPath, tell, timer),
+      () => void this.#runScheduled(rules, healthPath, onResult, timer),
       isDue ? 0 : nextCheckIn(rules, Math.random()),
     );
     timer.unref();
     this.#timer = timer;
   }
 
-  async ask(path: string, timeoutMs: number): Promise<CheckResult> {
+  async run(path: string, timeoutMs: number): Promise<CheckResult> {
     if (this.#isClosed) return "unreachable";
     // One connection for the periodic check, one for the probe of the circuit breaker, one for `/.holdfast/servez`.
     this.#pool ??= new UpstreamPool(this.#address, { connections: 3, pending: 0, countsStreaming: true });
@@ -65,67 +65,67 @@ export class HealthCheck {
     this.#pool?.destroy();
   }
 
-  async #turn(
+  async #runScheduled(
     rules: CheckRules,
     healthPath: string,
-    tell: (result: CheckResult) => void,
+    onResult: (result: CheckResult) => void,
     timer: NodeJS.Timeout,
   ): Promise<void> {
-    if (atOnce < atOnceMax) {
-      atOnce++;
-      const result = await this.ask(rules.path ?? healthPath, rules.timeoutMs);
-      atOnce--;
+    if (concurrent < concurrentMax) {
+      concurrent++;
+      const result = await this.run(rules.path ?? healthPath, rules.timeoutMs);
+      concurrent--;
       // The rules have changed or the check was closed, so this result no longer counts.
       if (this.#timer !== timer || this.#isClosed) return;
-      tell(result);
+      onResult(result);
     }
-    if (this.#timer === timer) this.repeat(rules, healthPath, tell);
+    if (this.#timer === timer) this.schedule(rules, healthPath, onResult);
   }
 }
 
 function grpcListenerOf(
   service: string,
   timeoutMs: number,
-  tell: (result: CheckResult) => void,
+  onResult: (result: CheckResult) => void,
 ): AttemptListener {
   let body: Buffer = Buffer.alloc(0);
   let timer: NodeJS.Timeout | undefined;
-  const judge = (fields: readonly string[] = []): void => {
+  const finish = (fields: readonly string[] = []): void => {
     clearTimeout(timer);
-    tell(whyNotServing(service, valuesOf(fields, "grpc-status")[0], body) === "" ? "passed" : "failed");
+    onResult(whyNotServing(service, valuesOf(fields, "grpc-status")[0], body) === "" ? "passed" : "failed");
   };
   return {
-    refuses: () => false,
-    ended: (attempt) => tell(attempt.wasSent ? "silent" : "unreachable"),
-    whole: (_attempt, { headers }) => judge(headers),
+    shouldDiscard: () => false,
+    ended: (attempt) => onResult(attempt.wasSent ? "silent" : "unreachable"),
+    complete: (_attempt, { headers }) => finish(headers),
     // An attempt has no time limit once its response streams.
     head: (attempt) => {
       timer = setTimeout(() => {
         attempt.abandon();
-        judge();
+        finish();
       }, timeoutMs);
     },
     chunk: (_attempt, bytes) => {
       if (body.length < 16) body = Buffer.concat([body, bytes]);
       return true;
     },
-    finished: (_attempt, trailers) => judge(trailers),
-    broken: () => judge(),
+    finished: (_attempt, trailers) => finish(trailers),
+    broken: () => finish(),
   };
 }
 
-function listenerOf(tell: (result: CheckResult) => void): AttemptListener {
-  const judge = (status: number): void => tell(isHealthyStatus(status) ? "passed" : "failed");
+function listenerOf(onResult: (result: CheckResult) => void): AttemptListener {
+  const finish = (status: number): void => onResult(isHealthyStatus(status) ? "passed" : "failed");
   return {
-    refuses: () => false,
-    ended: (attempt) => tell(attempt.wasSent ? "silent" : "unreachable"),
-    whole: (_attempt, { status }) => judge(status),
+    shouldDiscard: () => false,
+    ended: (attempt) => onResult(attempt.wasSent ? "silent" : "unreachable"),
+    complete: (_attempt, { status }) => finish(status),
     head: (attempt, { status }) => {
       attempt.abandon();
-      judge(status);
+      finish(status);
     },
     chunk: () => true,
     finished: () => undefined,
-    broken: () => tell("failed"),
+    broken: () => onResult("failed"),
   };
 }

@@ -10,7 +10,7 @@ import type { Socket } from "node:net";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { Http2Request, type RequestCarrier } from "./http2-request.ts";
+import { Http2Request, type RequestConnection } from "./http2-request.ts";
 import { connectWithinMs, type ResponseReceiver } from "./upstream-connection.ts";
 
 /** Streams per connection: the minimum that RFC 9113 recommends for servers. With more, one lost packet delays more requests. */
@@ -31,7 +31,7 @@ const sessionMemoryMb = 256;
 export interface Http2Owner {
   readonly bounds: { readonly connections: number; readonly pending: number };
   /** A response has begun. */
-  heard(): void;
+  onResponse(): void;
 }
 
 export class Http2Pool {
@@ -46,7 +46,7 @@ export class Http2Pool {
   }
 
   send(receiver: ResponseReceiver): void {
-    if (this.#place(receiver)) return;
+    if (this.#dispatch(receiver)) return;
     if (this.#queue.size < this.#owner.bounds.pending) this.#queue.add(receiver);
     else receiver.failed();
   }
@@ -73,30 +73,30 @@ export class Http2Pool {
     for (const connection of [...this.#all]) connection.destroy();
   }
 
-  #place(receiver: ResponseReceiver): boolean {
-    let connection = this.#withRoom();
+  #dispatch(receiver: ResponseReceiver): boolean {
+    let connection = this.#findAvailable();
     if (connection === null) {
       if (this.#owner.bounds.connections <= this.#all.size) return false;
       connection = new Http2Connection(this.#address, this.#events);
       this.#all.add(connection);
     }
-    connection.take(receiver);
+    connection.send(receiver);
     return true;
   }
 
-  #withRoom(): Http2Connection | null {
-    for (const connection of this.#all) if (connection.hasRoom) return connection;
+  #findAvailable(): Http2Connection | null {
+    for (const connection of this.#all) if (connection.hasCapacity) return connection;
     return null;
   }
 
   readonly #events: ConnectionEvents = {
-    heard: () => this.#owner.heard(),
+    onResponse: () => this.#owner.onResponse(),
     ready: (receiver) => this.send(receiver),
     freed: () => {
       for (const receiver of this.#queue) {
-        if (this.#withRoom() === null && this.#owner.bounds.connections <= this.#all.size) return;
+        if (this.#findAvailable() === null && this.#owner.bounds.connections <= this.#all.size) return;
         this.#queue.delete(receiver);
-        this.#place(receiver);
+        this.#dispatch(receiver);
       }
     },
     closed: (connection) => {
@@ -107,18 +107,18 @@ export class Http2Pool {
 }
 
 interface ConnectionEvents {
-  heard(): void;
+  onResponse(): void;
   /** Dispatches a request again that waited for the connection, now that the stream limit is known. */
   ready(receiver: ResponseReceiver): void;
   freed(): void;
   closed(connection: Http2Connection): void;
 }
 
-class Http2Connection implements RequestCarrier {
+class Http2Connection implements RequestConnection {
   /** HTTP2-6 */
   readonly waiting = new Set<ResponseReceiver>();
   readonly #events: ConnectionEvents;
-  readonly #ending = new AbortController();
+  readonly #abortController = new AbortController();
   readonly #connectTimer: NodeJS.Timeout;
   #session: ClientHttp2Session | null = null;
   /** Maximum concurrent streams; null until the upstream's SETTINGS arrive. */
@@ -135,7 +135,7 @@ class Http2Connection implements RequestCarrier {
   constructor(address: InstanceAddress, events: ConnectionEvents) {
     this.#events = events;
     this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
-    dialInstance(address, "h2", this.#ending.signal)
+    dialInstance(address, "h2", this.#abortController.signal)
       .then((socket) => this.#begin(address.url, socket))
       .catch(() => this.destroy());
   }
@@ -144,12 +144,12 @@ class Http2Connection implements RequestCarrier {
     return this.#session as ClientHttp2Session;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     if (this.#isRetired || this.#session?.closed || this.#session?.destroyed) return false;
     return this.#streams + this.waiting.size < (this.#limit ?? streamsMax);
   }
 
-  take(receiver: ResponseReceiver): void {
+  send(receiver: ResponseReceiver): void {
     if (this.#limit === null) {
       this.waiting.add(receiver);
       return;
@@ -175,21 +175,21 @@ class Http2Connection implements RequestCarrier {
   }
 
   destroy(): void {
-    if (this.#ending.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     this.#isRetired = true;
     clearTimeout(this.#connectTimer);
     // Pass an error code, so that no stream looks complete.
     if (this.#streams > 0)
       this.#session?.destroy(new Error("the connection was closed"), constants.NGHTTP2_CANCEL);
     else this.#session?.destroy();
-    this.#ending.abort();
+    this.#abortController.abort();
     const waiting = [...this.waiting];
     this.waiting.clear();
     this.#events.closed(this);
     for (const receiver of waiting) receiver.failed();
   }
 
-  // --- RequestCarrier ---
+  // --- RequestConnection ---
 
   hasRefused({ id = 0, rstCode }: ClientHttp2Stream): boolean {
     if (this.#goAway !== null && this.#goAway.lastStreamId < id) return true;
@@ -197,9 +197,9 @@ class Http2Connection implements RequestCarrier {
     return rstCode === constants.NGHTTP2_REFUSED_STREAM && this.#goAway?.code !== rstCode;
   }
 
-  heard(isHead: boolean): void {
+  onResponse(isHead: boolean): void {
     this.#silentSince = this.#ping = null;
-    if (isHead) this.#events.heard();
+    if (isHead) this.#events.onResponse();
   }
 
   released(): void {
@@ -209,14 +209,16 @@ class Http2Connection implements RequestCarrier {
   }
 
   #begin(url: string, socket: Socket): void {
-    if (this.#ending.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     for (const receiver of this.waiting) receiver.connected?.();
     const settings = { enablePush: false, initialWindowSize: streamWindowBytes };
     const options = { settings, maxSessionMemory: sessionMemoryMb, maxHeaderListPairs: 2000 };
     const session = connect(url, { ...options, createConnection: () => socket });
     this.#session = session;
     session
-      .on("remoteSettings", ({ maxConcurrentStreams = streamsMax }) => this.#settle(maxConcurrentStreams))
+      .on("remoteSettings", ({ maxConcurrentStreams = streamsMax }) =>
+        this.#applyStreamLimit(maxConcurrentStreams),
+      )
       .on("goaway", (code: number, lastStreamId: number) => {
         this.#goAway = { code, lastStreamId };
         this.#isRetired = true;
@@ -225,7 +227,7 @@ class Http2Connection implements RequestCarrier {
       .on("close", () => this.destroy());
   }
 
-  #settle(limit: number): void {
+  #applyStreamLimit(limit: number): void {
     const isFirst = this.#limit === null;
     if (limit === 0 || this.#isRetired) return this.retire();
     this.#limit = Math.min(limit, streamsMax);
@@ -234,7 +236,7 @@ class Http2Connection implements RequestCarrier {
     this.session.setLocalWindowSize(windowBytes);
     for (const receiver of [...this.waiting]) {
       this.waiting.delete(receiver);
-      if (this.#streams < this.#limit) this.take(receiver);
+      if (this.#streams < this.#limit) this.send(receiver);
       else this.#events.ready(receiver);
     }
   }

@@ -17,17 +17,17 @@ import { fieldsOf } from "../clients/http2-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
 import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstream-connection.ts";
 
-export interface RequestCarrier {
+export interface RequestConnection {
   readonly session: ClientHttp2Session;
   /** HTTP2-3 */
   hasRefused(stream: ClientHttp2Stream): boolean;
   /** A part of a response has arrived. `isHead`: its beginning. */
-  heard(isHead: boolean): void;
+  onResponse(isHead: boolean): void;
   released(): void;
 }
 
 export class Http2Request implements UpstreamChannel {
-  readonly #carrier: RequestCarrier;
+  readonly #connection: RequestConnection;
   readonly #request: UpstreamRequest;
   /** null after the receiver's last callback. */
   #receiver: ResponseReceiver | null;
@@ -37,10 +37,10 @@ export class Http2Request implements UpstreamChannel {
   #head: ParsedHead | null = null;
   #trailers: readonly string[] | undefined;
   #receivedBytes = 0;
-  #hasMoved = false;
+  #hasProgressed = false;
 
-  constructor(carrier: RequestCarrier, receiver: ResponseReceiver) {
-    this.#carrier = carrier;
+  constructor(connection: RequestConnection, receiver: ResponseReceiver) {
+    this.#connection = connection;
     this.#receiver = receiver;
     this.#request = receiver.request;
   }
@@ -49,7 +49,7 @@ export class Http2Request implements UpstreamChannel {
     this.#receiver?.sent(this);
     const stream = this.#receiver && this.#open();
     if (!stream) {
-      this.#carrier.released();
+      this.#connection.released();
       return;
     }
     this.#stream = stream;
@@ -63,20 +63,20 @@ export class Http2Request implements UpstreamChannel {
       )
       .on("trailers", (_trailers, _flags, fields: string[]) => {
         const parsed = parseFields(200, fields);
-        this.#carrier.heard(false);
+        this.#connection.onResponse(false);
         if (typeof parsed === "string") this.#fail(parsed);
         else this.#trailers = parsed.headers;
       })
       .on("data", (bytes: Buffer) => {
-        this.#hasMoved = true;
+        this.#hasProgressed = true;
         this.#receivedBytes += bytes.length;
-        this.#carrier.heard(false);
+        this.#connection.onResponse(false);
         if (this.#receiver?.chunk(bytes) === false) stream.pause();
       })
       .on("end", () => (this.#isComplete(stream) ? this.#finish() : this.#fail()))
       .on("error", () => undefined)
       .on("close", () => {
-        this.#carrier.released();
+        this.#connection.released();
         this.#fail();
       });
     this.#sendBody(stream);
@@ -97,13 +97,13 @@ export class Http2Request implements UpstreamChannel {
     this.#stream?.resume();
   }
 
-  hasMoved(): boolean {
-    const hasMoved = this.#hasMoved;
-    this.#hasMoved = false;
-    return hasMoved;
+  hasProgressed(): boolean {
+    const hasProgressed = this.#hasProgressed;
+    this.#hasProgressed = false;
+    return hasProgressed;
   }
 
-  get isStarved(): boolean {
+  get isWaitingForClient(): boolean {
     const stream = this.#stream;
     return stream !== null && !stream.destroyed && !stream.writableEnded && !stream.writableNeedDrain;
   }
@@ -122,7 +122,7 @@ export class Http2Request implements UpstreamChannel {
     };
     try {
       const endStream = body === null && !call;
-      return this.#carrier.session.request(fields, {
+      return this.#connection.session.request(fields, {
         endStream,
         ...(this.#reset && { signal: this.#reset.signal }),
       });
@@ -139,7 +139,7 @@ export class Http2Request implements UpstreamChannel {
     else
       body
         ?.on("data", () => {
-          this.#hasMoved = true;
+          this.#hasProgressed = true;
         })
         .pipe(stream);
   }
@@ -149,7 +149,7 @@ export class Http2Request implements UpstreamChannel {
       this.#fail(parsed);
       return;
     }
-    this.#carrier.heard(true);
+    this.#connection.onResponse(true);
     this.#head = this.#request.isCall ? callHeadOf(parsed, isLast) : parsed;
     this.#receiver?.head(this.#head);
     if (isLast) this.#finish();
@@ -177,7 +177,8 @@ export class Http2Request implements UpstreamChannel {
     if (receiver === null) return;
     const { body, call } = this.#request;
     const isReplayable = call ? call.isReplayable : body === null || Buffer.isBuffer(body);
-    const isRefused = this.#head === null && this.#stream !== null && this.#carrier.hasRefused(this.#stream);
+    const isRefused =
+      this.#head === null && this.#stream !== null && this.#connection.hasRefused(this.#stream);
     this.abandon();
     if (isRefused && isReplayable && receiver.refused) receiver.refused();
     else receiver.failed(unreadable);

@@ -7,7 +7,7 @@ import { Discovery, type Found } from "../../host/instances/discovery.ts";
 import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import { announce } from "../telemetry/own-log.ts";
+import { logEvent } from "../telemetry/process-log.ts";
 import type { UpstreamPaths } from "./upstream-paths.ts";
 
 export interface InstanceOptions {
@@ -85,7 +85,7 @@ export class InstanceRoutes {
     const key = groupKey(group);
     const services = [...this.#groups].flatMap(([service, groups]) => (groups.has(key) ? [service] : []));
     const count = instances?.length ?? 0;
-    announce({ event: "instances-changed", services, region: group.region, instances: count, problem });
+    logEvent({ event: "instances-changed", services, region: group.region, instances: count, problem });
     this.#onChange(services);
   }
 }

@@ -17,7 +17,7 @@ export interface PlanRules {
 }
 
 /** The rules of a service without traffic rules: one shared object, so that they cost nothing. */
-export const plainPlan: PlanRules = {
+export const defaultPlanRules: PlanRules = {
   arrange: plainArrangement,
   byLatency: false,
   ejectedShareMax: 1,
@@ -28,7 +28,7 @@ export const plainPlan: PlanRules = {
 };
 
 export function planRules(traffic: TrafficRules | undefined): PlanRules {
-  if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return plainPlan;
+  if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return defaultPlanRules;
   const { sovereignty, balance, affinity, outliers, deadlineMs, hedge } = traffic;
   return {
     arrange: balance ?? plainArrangement,

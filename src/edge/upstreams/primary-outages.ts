@@ -6,9 +6,9 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { WriterWatch } from "../sql/writer-watch.ts";
 
 /** A connection pool hands out dead connections for a moment after the primary is back. */
-const aftermathMs: SpanMs = 2000;
+const recoveryGraceMs: SpanMs = 2000;
 /** Slightly longer than the timeout of a gate probe. */
-const askWithinMs: SpanMs = 600;
+const probeTimeoutMs: SpanMs = 600;
 const pollMs: SpanMs = 2;
 
 export class PrimaryOutages {
@@ -36,44 +36,44 @@ export class PrimaryOutages {
   }
 
   /** Whether one of the data stores is known to have lacked a primary during a request that began at `since`. */
-  touched(stores: readonly string[], since: InstantMs): boolean {
+  hadOutageSince(stores: readonly string[], since: InstantMs): boolean {
     const never = Number.NEGATIVE_INFINITY;
     return stores.some(
       (name) =>
-        this.#isOut(name) ||
+        this.#hasOutage(name) ||
         since <= (this.#lostSessionAt.get(name) ?? never) ||
-        since <= (this.#endedAt.get(name) ?? never) + aftermathMs,
+        since <= (this.#endedAt.get(name) ?? never) + recoveryGraceMs,
     );
   }
 
   /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */
-  ask(stores: readonly string[]): Promise<void> | null {
-    const led = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
-    if (this.#writers.areWell(led)) return null;
-    this.#writers.suspect(led);
-    const until = monotonicNow() + askWithinMs;
-    const isOpen = () => !this.#writers.areWell(led) && !this.#writers.isFailing(led);
+  probe(stores: readonly string[]): Promise<void> | null {
+    const withPrimary = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
+    if (this.#writers.areHealthy(withPrimary)) return null;
+    this.#writers.suspect(withPrimary);
+    const until = monotonicNow() + probeTimeoutMs;
+    const isUndecided = () => !this.#writers.areHealthy(withPrimary) && !this.#writers.isFailing(withPrimary);
     return (async () => {
-      while (isOpen() && monotonicNow() < until) await sleep(pollMs);
+      while (isUndecided() && monotonicNow() < until) await sleep(pollMs);
     })();
   }
 
   /** The longest time that any of the data stores has had no reachable primary, counted from the first call that observed it. */
-  outForMs(stores: readonly string[]): SpanMs {
+  outageMs(stores: readonly string[]): SpanMs {
     const now = monotonicNow();
     const spans = stores.map((name) => {
-      if (!this.#isOut(name)) this.#failingSince.delete(name);
+      if (!this.#hasOutage(name)) this.#failingSince.delete(name);
       else if (!this.#failingSince.has(name)) this.#failingSince.set(name, now);
       return now - (this.#failingSince.get(name) ?? now);
     });
     return Math.max(0, ...spans);
   }
 
-  isOut(stores: readonly string[]): boolean {
-    return stores.some((name) => this.#isOut(name));
+  hasOutage(stores: readonly string[]): boolean {
+    return stores.some((name) => this.#hasOutage(name));
   }
 
-  #isOut(name: string): boolean {
+  #hasOutage(name: string): boolean {
     return this.#tableOf()?.stores[name]?.changing === true || this.#writers.isFailing([name]);
   }
 }

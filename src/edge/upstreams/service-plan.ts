@@ -21,7 +21,7 @@ import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { type PlanRules, planRules } from "./plan-rules.ts";
-import { keyOf, type LaneWorld, TargetPicker } from "./target-picker.ts";
+import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
 
 /** The fault of a drill, with its expiry by the host's monotonic clock. */
@@ -36,18 +36,18 @@ export class ServicePlan {
   rules: PlanRules;
   /** The target picker for requests without region restrictions. */
   readonly picker: TargetPicker;
-  readonly #world: LaneWorld;
+  readonly #context: PickerContext;
   /** Target pickers by set of allowed regions; null until needed. The map is weak, so a picker is collected with its set. */
   #limited: WeakMap<AllowedRegions, TargetPicker> | null = null;
   /** For the retry budget: requests in flight, including held ones, and retries in flight. */
   active = 0;
-  repeating = 0;
+  retrying = 0;
   /** Totals, for `ServiceCheck`. */
   requests = 0;
   successes = 0;
   readonly ledger = new RetryLedger();
   /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
-  usualMs = 0;
+  hedgeAfterMs = 0;
   readonly writes = new Writes();
   /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
@@ -55,14 +55,14 @@ export class ServicePlan {
   isDrainedInPart: boolean;
   fault: TimedFault | null = null;
   /** The rules before the hold time was last shortened, and when that was. */
-  #longer: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
+  #extendedRules: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
   readonly #sampling: SamplingWorld;
   #sampler: TrafficSampler | null = null;
   /** null: the service never had an endpoint with several instances. */
   outliers: Outliers<Upstream> | null = null;
   #upstreams: readonly Upstream[] | null = null;
 
-  constructor(name: string, route: ServiceRoute, world: LaneWorld, sampling: SamplingWorld) {
+  constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingWorld) {
     this.#sampling = sampling;
     this.isDrainedInPart = isDrainedInPart(route);
     this.name = name;
@@ -70,12 +70,12 @@ export class ServicePlan {
     this.declared = route;
     this.versions = versionsOf(route);
     this.rules = planRules(route.traffic);
-    this.#world = world;
-    this.picker = new TargetPicker(world, route, this.rules, null);
+    this.#context = context;
+    this.picker = new TargetPicker(context, route, this.rules, null);
   }
 
   get table(): RoutingTable {
-    return this.#world.table;
+    return this.#context.table;
   }
 
   /** Created lazily, because most of thousands of services get no request at a given edge. */
@@ -103,12 +103,14 @@ export class ServicePlan {
 
   /** A request that has waited through a long pause keeps its extended timeouts, because the normal ones would expire at once. */
   rulesSince(beganAt: InstantMs): ServiceRoute["rules"] {
-    return this.#longer !== null && beganAt <= this.#longer.until ? this.#longer.rules : this.route.rules;
+    return this.#extendedRules !== null && beganAt <= this.#extendedRules.until
+      ? this.#extendedRules.rules
+      : this.route.rules;
   }
 
   follow(route: ServiceRoute): void {
     const { rules } = this.route;
-    if (route.rules.holdMaxMs < rules.holdMaxMs) this.#longer = { rules, until: monotonicNow() };
+    if (route.rules.holdMaxMs < rules.holdMaxMs) this.#extendedRules = { rules, until: monotonicNow() };
     if (route.prefer?.regions.join() !== this.route.prefer?.regions.join())
       this.#sampler?.primaryChanged(monotonicNow());
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
@@ -122,7 +124,7 @@ export class ServicePlan {
 
   get upstreams(): readonly Upstream[] {
     this.#upstreams ??= this.route.targets.flatMap(
-      (target) => this.#world.upstreams.get(keyOf(target)) ?? [],
+      (target) => this.#context.upstreams.get(keyOf(target)) ?? [],
     );
     return this.#upstreams;
   }
@@ -140,7 +142,7 @@ export class ServicePlan {
     });
     const endpoints = [...groupBy(instances, ({ region, isTrial }) => `${region} ${isTrial}`).values()];
     this.outliers.follow(
-      endpoints.map((some) => some.flatMap((one) => this.#world.upstreams.get(keyOf(one)) ?? [])),
+      endpoints.map((some) => some.flatMap((one) => this.#context.upstreams.get(keyOf(one)) ?? [])),
     );
   }
 
@@ -154,7 +156,7 @@ export class ServicePlan {
     this.#limited ??= new WeakMap();
     const known = this.#limited.get(limit);
     if (known) return known;
-    const picker = new TargetPicker(this.#world, this.route, this.rules, limit);
+    const picker = new TargetPicker(this.#context, this.route, this.rules, limit);
     this.#limited.set(limit, picker);
     return picker;
   }
@@ -172,7 +174,7 @@ function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
 }
 
 /** An upstream and the services that use it. */
-interface Place {
+interface UpstreamEntry {
   readonly upstream: Upstream;
   readonly plans: Set<ServicePlan>;
 }
@@ -180,7 +182,7 @@ interface Place {
 export class ServicePlans {
   readonly #metrics: Metrics;
   readonly #upstreams = new Map<string, Upstream>();
-  readonly #places = new Map<string, Place>();
+  readonly #entries = new Map<string, UpstreamEntry>();
   readonly #plans = new Map<string, ServicePlan>();
   readonly #ownRegion: string;
   readonly #drainMs: number;
@@ -190,8 +192,8 @@ export class ServicePlans {
   readonly #instances: InstanceRoutes;
   /** Called when the upstreams have changed without a new table. */
   onInstances: (() => void) | null = null;
-  #world: LaneWorld | null = null;
-  #only: ServicePlan | null = null;
+  #context: PickerContext | null = null;
+  #onlyPlan: ServicePlan | null = null;
   /** null until the next request compiles it. */
   #finder: ServiceFinder | null = null;
   /** Upstreams that have left the table with requests in flight. */
@@ -224,7 +226,7 @@ export class ServicePlans {
   }
 
   get hasTable(): boolean {
-    return this.#world !== null;
+    return this.#context !== null;
   }
 
   inject(fault: TimedFault): void {
@@ -234,8 +236,8 @@ export class ServicePlans {
 
   /** null: no service has this host and path. */
   find(host: string, path: string): ServicePlan | null {
-    if (this.#only) return this.#only;
-    if (!this.#world) return null;
+    if (this.#onlyPlan) return this.#onlyPlan;
+    if (!this.#context) return null;
     this.#finder ??= compileServiceFinder(
       [...this.all].map(({ name, route }) => ({ name, routes: route.routes })),
     );
@@ -248,19 +250,19 @@ export class ServicePlans {
    * before is skipped, so the cost depends only on what changed.
    */
   follow(table: RoutingTable): void {
-    const regionsBefore = this.#world?.table.regions;
-    this.#world ??= { ownRegion: this.#ownRegion, upstreams: this.#upstreams, table, era: 0 };
-    this.#world.table = table;
+    const regionsBefore = this.#context?.table.regions;
+    this.#context ??= { ownRegion: this.#ownRegion, upstreams: this.#upstreams, table, regionsRevision: 0 };
+    this.#context.table = table;
     if (regionsBefore && canonicalJson(regionsBefore) !== canonicalJson(table.regions)) {
-      this.#world.era++;
-      this.#turnRegions(regionsBefore, table.regions);
+      this.#context.regionsRevision++;
+      this.#applyRegionStates(regionsBefore, table.regions);
     }
     const touched = new Set<string>();
     for (const [name, route] of Object.entries(table.services)) {
       const plan = this.#plans.get(name);
       if (plan?.declared === route) continue;
       if (!plan || plan.declared.routes !== route.routes) this.#finder = null;
-      const followed = plan ?? this.#add(name, route, this.#world);
+      const followed = plan ?? this.#add(name, route, this.#context);
       followed.declared = route;
       this.#reroute(followed, plan?.route ?? null, this.#instances.expand(name, route), touched);
     }
@@ -270,11 +272,11 @@ export class ServicePlans {
       this.#finder = null;
       plan.outliers?.follow([]);
       this.#instances.forget(name);
-      for (const target of plan.route.targets) this.#leave(keyOf(target), plan, touched);
+      for (const target of plan.route.targets) this.#detach(keyOf(target), plan, touched);
     }
     const [first] = this.all;
-    this.#only = this.#plans.size === 1 && first && !first.route.routes ? first : null;
-    for (const key of touched) this.#settle(key, table);
+    this.#onlyPlan = this.#plans.size === 1 && first && !first.route.routes ? first : null;
+    for (const key of touched) this.#reconcileUpstream(key, table);
     this.#instances.dropUnused();
   }
 
@@ -284,12 +286,12 @@ export class ServicePlans {
       const plan = this.#plans.get(name);
       if (plan) this.#reroute(plan, plan.route, this.#instances.expand(name, plan.declared), touched);
     }
-    for (const key of touched) this.#settle(key, (this.#world as LaneWorld).table);
+    for (const key of touched) this.#reconcileUpstream(key, (this.#context as PickerContext).table);
     this.onInstances?.();
   }
 
   /** Begins a slow start in regions that serve again, and drains those that no longer do. */
-  #turnRegions(before: RoutingTable["regions"], after: RoutingTable["regions"]): void {
+  #applyRegionStates(before: RoutingTable["regions"], after: RoutingTable["regions"]): void {
     for (const upstream of this.#upstreams.values()) {
       const [was, is] = [mayServe(before[upstream.region]), mayServe(after[upstream.region])];
       if (!was && is) upstream.returned();
@@ -297,8 +299,8 @@ export class ServicePlans {
     }
   }
 
-  #add(name: string, route: ServiceRoute, world: LaneWorld): ServicePlan {
-    const plan = new ServicePlan(name, route, world, this.#sampling);
+  #add(name: string, route: ServiceRoute, context: PickerContext): ServicePlan {
+    const plan = new ServicePlan(name, route, context, this.#sampling);
     this.#plans.set(name, plan);
     return plan;
   }
@@ -310,51 +312,52 @@ export class ServicePlans {
       plan.followUpstreams();
       return;
     }
-    for (const target of before?.targets ?? []) this.#leave(keyOf(target), plan, touched);
+    for (const target of before?.targets ?? []) this.#detach(keyOf(target), plan, touched);
     for (const target of route.targets) {
       const key = keyOf(target);
-      const known = this.#places.get(key);
-      const place = known ?? this.#open(key, target);
+      const known = this.#entries.get(key);
+      const entry = known ?? this.#open(key, target);
       // A new upstream of a running service begins with a slow start.
-      if (!known && before) place.upstream.returned();
-      const isBeside = ({ region, isTrial }: Target) =>
+      if (!known && before) entry.upstream.returned();
+      const isSameEndpoint = ({ region, isTrial }: Target) =>
         region === target.region && isTrial === target.isTrial;
-      if (!known && place.upstream.isInstance && before?.targets.some(isBeside)) place.upstream.awaitCheck();
+      if (!known && entry.upstream.isInstance && before?.targets.some(isSameEndpoint))
+        entry.upstream.awaitCheck();
       // No agent has checked a new version.
-      if (!known && before && target.version !== undefined) place.upstream.awaitCheck();
-      place.plans.add(plan);
+      if (!known && before && target.version !== undefined) entry.upstream.awaitCheck();
+      entry.plans.add(plan);
       touched.add(key);
     }
     plan.followUpstreams();
   }
 
-  #leave(key: string, plan: ServicePlan, touched: Set<string>): void {
-    this.#places.get(key)?.plans.delete(plan);
+  #detach(key: string, plan: ServicePlan, touched: Set<string>): void {
+    this.#entries.get(key)?.plans.delete(plan);
     touched.add(key);
   }
 
   /** Runs once for each upstream, however many services use it. */
-  #settle(key: string, table: RoutingTable): void {
-    const place = this.#places.get(key);
-    if (!place) return;
-    if (place.plans.size > 0) {
-      const rules = mergeRules([...place.plans].map((each) => each.route.traffic));
-      place.upstream.follow(partOfRules(rules, this.#part));
+  #reconcileUpstream(key: string, table: RoutingTable): void {
+    const entry = this.#entries.get(key);
+    if (!entry) return;
+    if (entry.plans.size > 0) {
+      const rules = mergeRules([...entry.plans].map((each) => each.route.traffic));
+      entry.upstream.follow(partOfRules(rules, this.#part));
       return;
     }
-    this.#places.delete(key);
+    this.#entries.delete(key);
     this.#upstreams.delete(key);
-    const { region, url, isInstance } = place.upstream;
+    const { region, url, isInstance } = entry.upstream;
     // Addresses of discovered instances seldom come back, so their series would pile up.
     if (isInstance) this.#metrics.forget("holdfast_edge_breaker_open", { region, url });
     const state = table.regions[region];
     // In a long pause, a health check that needs the database fails, while requests there still wait for their SQL sessions.
     const pauseMs = Math.max(0, ...Object.values(table.stores).map(({ holdMs = 0 }) => holdMs));
     // Requests in flight there must be aborted now (SAFE-14). Those that are safe to retry go to the current targets.
-    if (state === "fenced" || state === "forbidden") place.upstream.destroy();
-    else place.upstream.retire(this.#drainMs + pauseMs);
+    if (state === "fenced" || state === "forbidden") entry.upstream.destroy();
+    else entry.upstream.retire(this.#drainMs + pauseMs);
     for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);
-    if (place.upstream.isInUse) this.#retired.set(key, place.upstream);
+    if (entry.upstream.isInUse) this.#retired.set(key, entry.upstream);
   }
 
   async close(): Promise<void> {
@@ -362,22 +365,22 @@ export class ServicePlans {
     await this.#instances.close();
   }
 
-  #open(key: string, target: Target): Place {
+  #open(key: string, target: Target): UpstreamEntry {
     const plans = new Set<ServicePlan>();
     const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
       for (const plan of plans) plan.rearrange();
     });
     upstream.peers = () => plans.values().next().value?.upstreams ?? [];
     const retired = this.#retired.get(key);
-    if (retired && mayServe(this.#world?.table.regions[target.region])) upstream.adopt(retired);
+    if (retired && mayServe(this.#context?.table.regions[target.region])) upstream.adopt(retired);
     this.#retired.delete(key);
-    const place = { upstream, plans };
+    const entry = { upstream, plans };
     this.#upstreams.set(key, upstream);
-    this.#places.set(key, place);
+    this.#entries.set(key, entry);
     this.#metrics.gauge("holdfast_edge_breaker_open", { region: target.region, url: target.url }, () =>
       this.#upstreams.get(key)?.isEjected ? 1 : 0,
     );
-    return place;
+    return entry;
   }
 }
 

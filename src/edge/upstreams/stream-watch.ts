@@ -6,7 +6,7 @@
  */
 import type { SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { Pulse } from "./pulse.ts";
+import type { Liveness } from "./liveness.ts";
 
 export interface WatchedStream {
   /** Whether bytes have arrived since the last call, or the stream waits for its client. */
@@ -19,15 +19,15 @@ export interface WatchedStream {
 const everyMs: SpanMs = 1000;
 
 export class StreamWatch {
-  readonly #pulse: Pulse;
+  readonly #liveness: Liveness;
   readonly #streams = new Set<WatchedStream>();
   #timer: NodeJS.Timeout | null = null;
   #sweptAt = 0;
   /** Counted in sweeps, so that a stall of this process is not taken for silence. */
   #silentMs: SpanMs = 0;
 
-  constructor(pulse: Pulse) {
-    this.#pulse = pulse;
+  constructor(liveness: Liveness) {
+    this.#liveness = liveness;
   }
 
   add(stream: WatchedStream): void {
@@ -43,7 +43,7 @@ export class StreamWatch {
   }
 
   /** Called when the instance has responded to a periodic health check. */
-  heard(): void {
+  recordResponse(): void {
     this.#silentMs = 0;
   }
 
@@ -53,7 +53,7 @@ export class StreamWatch {
       this.#timer = null;
       return;
     }
-    let isAlive = this.#pulse.hasRunSince(this.#sweptAt);
+    let isAlive = this.#liveness.hasRunSince(this.#sweptAt);
     this.#sweptAt = monotonicNow();
     for (const stream of this.#streams) if (stream.isActive()) isAlive = true;
     this.#silentMs = isAlive ? 0 : this.#silentMs + everyMs;
@@ -62,7 +62,7 @@ export class StreamWatch {
     const longestMs = limits.reduce((most, { limitMs }) => Math.max(most, limitMs), 0);
     // The count begins again after a failover, which the instance needs time to recover from.
     if (longestMs === Number.POSITIVE_INFINITY) this.#silentMs = 0;
-    else if (everyMs < this.#silentMs) this.#pulse.ask(longestMs / 2);
+    else if (everyMs < this.#silentMs) this.#liveness.probe(longestMs / 2);
     for (const { stream, limitMs } of limits) if (limitMs <= this.#silentMs) stream.close();
   }
 }

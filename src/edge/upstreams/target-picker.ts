@@ -24,12 +24,12 @@ import type { PlanRules } from "./plan-rules.ts";
 import type { Upstream } from "./upstream.ts";
 
 /** The state that all target pickers of an edge share. */
-export interface LaneWorld {
+export interface PickerContext {
   readonly ownRegion: string;
   readonly upstreams: ReadonlyMap<string, Upstream>;
   table: RoutingTable;
   /** Incremented when a region's state changes, which invalidates the order of every picker. */
-  era: number;
+  regionsRevision: number;
 }
 
 /** During a slow start the share of an upstream grows in steps of this length. */
@@ -38,18 +38,18 @@ const rampStepMs = 100;
 /** After so many tries in a region another one comes first, so that a lost region does not cost a timeout for each of its instances. */
 const triesPerRegion = 2;
 
-const chance = Math.random;
-const anybody = (): boolean => true;
+const random = Math.random;
+const acceptAll = (): boolean => true;
 
 export class TargetPicker {
-  readonly #world: LaneWorld;
-  readonly #limit: AllowedRegions | null;
+  readonly #context: PickerContext;
+  readonly #allowedRegions: AllowedRegions | null;
   readonly #isForWrites: boolean;
   #forWrites: TargetPicker | null = null;
   #route: ServiceRoute;
   #rules: PlanRules;
   /** The era in which the order was computed; -1: compute it again. */
-  #era = -1;
+  #regionsRevision = -1;
   /** When to compute the order again because of a slow start. */
   #until: InstantMs = Number.POSITIVE_INFINITY;
   #arrangement: Arrangement<Upstream> = { ordered: [], spill: [], levels: [], keyed: [], sticky: [] };
@@ -63,17 +63,17 @@ export class TargetPicker {
   arranged = 0;
 
   constructor(
-    world: LaneWorld,
+    context: PickerContext,
     route: ServiceRoute,
     rules: PlanRules,
-    limit: AllowedRegions | null,
+    allowedRegions: AllowedRegions | null,
     isForWrites = false,
   ) {
     this.#isForWrites = isForWrites;
-    this.#world = world;
+    this.#context = context;
     this.#route = route;
     this.#rules = rules;
-    this.#limit = limit;
+    this.#allowedRegions = allowedRegions;
   }
 
   follow(route: ServiceRoute, rules: PlanRules): void {
@@ -84,37 +84,37 @@ export class TargetPicker {
 
   /** Called when an upstream was ejected or is back. */
   rearrange(): void {
-    this.#era = -1;
+    this.#regionsRevision = -1;
     this.#forWrites?.follow(this.#route, this.#rules);
   }
 
   /** The picker for unsafe requests. It is a separate picker if only writes prefer the primary's region. */
   get forWrites(): TargetPicker {
     if (!this.#route.prefer?.writesOnly) return this;
-    this.#forWrites ??= new TargetPicker(this.#world, this.#route, this.#rules, this.#limit, true);
+    this.#forWrites ??= new TargetPicker(this.#context, this.#route, this.#rules, this.#allowedRegions, true);
     return this.#forWrites;
   }
 
   /** In the order in which to try them. */
   get ordered(): readonly Upstream[] {
-    return this.#now().ordered;
+    return this.#currentArrangement().ordered;
   }
 
   /** The healthy targets where a session may stay, with their upstreams. */
   get healthy(): Arrangement<Upstream>["keyed"] {
-    return this.#now().sticky;
+    return this.#currentArrangement().sticky;
   }
 
   /** Whether requests are spread over several regions, at random or by the hash of an affinity key. */
   spreadsOverRegions(isKeyed: boolean): boolean {
-    const { levels, keyed } = this.#now();
+    const { levels, keyed } = this.#currentArrangement();
     const drawn = isKeyed ? keyed.map(({ who }) => who) : levels.flatMap(({ who }) => who);
     return drawn.some(({ region }) => region !== drawn[0]?.region);
   }
 
   /** Where the balancer would send a request if `region` were drained; null: nowhere. */
   chooseOutside(region: string): Upstream | null {
-    this.#now();
+    this.#currentArrangement();
     const known = this.#outside.get(region);
     const arrangement =
       known ??
@@ -128,38 +128,38 @@ export class TargetPicker {
 
   #draw(arrangement: Arrangement<Upstream>): Upstream | null {
     return this.#rules.byLatency
-      ? drawCheaper(arrangement, chance, this.#costNow)
-      : draw(arrangement, chance);
+      ? drawCheaper(arrangement, random, this.#costNow)
+      : draw(arrangement, random);
   }
 
   /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */
   chooseIn(region: string, tried: readonly Upstream[], priority: Priority): Upstream | null {
-    const fits = (each: Upstream) =>
-      each.region === region && !tried.includes(each) && !each.isEjected && each.hasRoom(priority);
-    return this.#firstOf(this.#now().ordered, fits);
+    const isEligible = (each: Upstream) =>
+      each.region === region && !tried.includes(each) && !each.isEjected && each.hasCapacity(priority);
+    return this.#firstOf(this.#currentArrangement().ordered, isEligible);
   }
 
   /** The next upstream that is not in `tried`, or null. `key`: hash of the affinity key. */
   choose(tried: readonly Upstream[], key: number | null): Upstream | null {
-    const arrangement = this.#now();
-    const fits = tried.length === 0 ? anybody : this.#worthTrying(tried);
+    const arrangement = this.#currentArrangement();
+    const isEligible = tried.length === 0 ? acceptAll : this.#retryFilter(tried);
     if (key !== null) {
-      const owner = ownerOf(arrangement, key, fits);
+      const owner = ownerOf(arrangement, key, isEligible);
       if (owner !== null) return owner;
     }
-    if (tried.length > 0) return this.#firstOf(arrangement.ordered, fits);
+    if (tried.length > 0) return this.#firstOf(arrangement.ordered, isEligible);
     return this.#draw(arrangement);
   }
 
   /** Like `choose`, but skips upstreams that are at capacity. */
-  chooseWithRoom(tried: readonly Upstream[], priority: Priority, key: number | null): Upstream | null {
-    const arrangement = this.#now();
-    const fits = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasRoom(priority);
-    const owner = key === null ? null : ownerOf(arrangement, key, fits);
-    return owner ?? this.#firstOf(arrangement.spill, fits);
+  chooseWithCapacity(tried: readonly Upstream[], priority: Priority, key: number | null): Upstream | null {
+    const arrangement = this.#currentArrangement();
+    const isEligible = (upstream: Upstream) => !tried.includes(upstream) && upstream.hasCapacity(priority);
+    const owner = key === null ? null : ownerOf(arrangement, key, isEligible);
+    return owner ?? this.#firstOf(arrangement.spill, isEligible);
   }
 
-  #worthTrying(tried: readonly Upstream[]): (upstream: Upstream) => boolean {
+  #retryFilter(tried: readonly Upstream[]): (upstream: Upstream) => boolean {
     const isUntried = (each: Upstream) => !tried.includes(each);
     const isFresh = (each: Upstream) =>
       isUntried(each) &&
@@ -169,20 +169,20 @@ export class TargetPicker {
   }
 
   /** Any instance of the first endpoint that fits, so that retries and overflow do not all go to the same one. */
-  #firstOf(upstreams: readonly Upstream[], fits: (upstream: Upstream) => boolean): Upstream | null {
-    const first = upstreams.find(fits) ?? null;
-    const siblings = first && this.#siblings.get(first)?.filter(fits);
-    return siblings?.[Math.floor(chance() * siblings.length)] ?? first;
+  #firstOf(upstreams: readonly Upstream[], isEligible: (upstream: Upstream) => boolean): Upstream | null {
+    const first = upstreams.find(isEligible) ?? null;
+    const siblings = first && this.#siblings.get(first)?.filter(isEligible);
+    return siblings?.[Math.floor(random() * siblings.length)] ?? first;
   }
 
-  #now(): Arrangement<Upstream> {
-    if (this.#era !== this.#world.era) this.#arrange();
+  #currentArrangement(): Arrangement<Upstream> {
+    if (this.#regionsRevision !== this.#context.regionsRevision) this.#arrange();
     else if (this.#until < Number.POSITIVE_INFINITY && this.#until <= monotonicNow()) this.#arrange();
     return this.#arrangement;
   }
 
   #arrange(): void {
-    const { table, ownRegion, upstreams, era } = this.#world;
+    const { table, ownRegion, upstreams, regionsRevision } = this.#context;
     const now = monotonicNow();
     const { targets, allow } = this.#route;
     const preferred = preferredRegions(this.#route, ownRegion, this.#isForWrites);
@@ -192,7 +192,7 @@ export class TargetPicker {
       const who = upstreams.get(keyOf(target));
       return who ? [{ target, who, ramp: who.rampAt(now) }] : [];
     });
-    const out = boundEjections(
+    const ejected = boundEjections(
       candidates.map(({ who }) => who.ejectedSince),
       this.#rules.ejectedShareMax,
     );
@@ -203,7 +203,7 @@ export class TargetPicker {
       state: table.regions[target.region] as RegionState,
       hash: who.hash,
       isPreferred: preferred.includes(target.region),
-      isEjected: who.isUnhealthy || (out[at] as boolean),
+      isEjected: who.isUnhealthy || (ejected[at] as boolean),
     }));
     const arranged = withoutBackups(judged);
     const instances = arranged.filter(({ who, isEjected }) => who.isInstance && !isEjected);
@@ -214,13 +214,14 @@ export class TargetPicker {
         return all.map((who) => [who, all] as const);
       }),
     );
-    const limit = this.#limit;
-    this.#candidates = limit === null ? arranged : arranged.filter(({ target }) => limit.has(target.region));
+    const allowedRegions = this.#allowedRegions;
+    this.#candidates =
+      allowedRegions === null ? arranged : arranged.filter(({ target }) => allowedRegions.has(target.region));
     this.#arrangement = arrange(this.#candidates, this.#rules.arrange);
     this.#outside.clear();
     const isRamping = candidates.some(({ ramp }) => ramp < 1);
     this.#until = isRamping ? now + rampStepMs : Number.POSITIVE_INFINITY;
-    this.#era = era;
+    this.#regionsRevision = regionsRevision;
     this.arranged++;
   }
 }

@@ -20,7 +20,7 @@ import { ChunkedReader } from "../clients/chunked.ts";
 import { withFields } from "../clients/fields.ts";
 import { hasBareLineFeed } from "../clients/request-head.ts";
 import { type ParsedHead, parseResponseHead } from "../clients/response-head.ts";
-import { connectWithSlab, kept, readReceived, writeDirect } from "../clients/slab.ts";
+import { connectWithSlab, copyIfShared, readReceived, writeDirect } from "../clients/slab.ts";
 import { isAcceptOf, type WebSocketEnd } from "../clients/websocket.ts";
 import { flushSoon } from "../clients/write-batch.ts";
 
@@ -29,7 +29,7 @@ const headMaxBytes = 64 * 1024;
 /** Longer than any try waits, and shorter than the kernel's two minutes, in which a silent region would tie up all connections. */
 export const connectWithinMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
-const unannouncedMs = 1000;
+const defaultSafeIdleMs = 1000;
 const headEnd = Buffer.from("\r\n\r\n");
 const tooLong = `a head of more than ${headMaxBytes} bytes`;
 
@@ -42,7 +42,7 @@ export interface UpstreamRequest {
   /** Declared length of a stream; null: unknown, so the body is sent in chunks. */
   readonly bodyLength: number | null;
   /** The request must not be resent once it may have arrived. */
-  readonly isOnce?: boolean;
+  readonly isAtMostOnce?: boolean;
   /** The `Sec-WebSocket-Key` of an upgrade request, which `headers` contain too. */
   readonly webSocketKey?: string | null;
   /** Whether the request is a gRPC call. */
@@ -57,9 +57,9 @@ export interface UpstreamChannel {
   abandon(): void;
   resume(): void;
   /** Whether any part of a streamed body was sent, or any part of the response received, since the last call. */
-  hasMoved(): boolean;
+  hasProgressed(): boolean;
   /** Whether the upstream waits for the rest of a streamed body, which the client has not sent yet. */
-  readonly isStarved: boolean;
+  readonly isWaitingForClient: boolean;
 }
 
 export interface ResponseReceiver {
@@ -78,8 +78,8 @@ export interface ResponseReceiver {
   chunk(bytes: Buffer): boolean;
   /** `trailers`: the trailers of an HTTP/2 response, as alternating names and values. */
   end(trailers?: readonly string[]): void;
-  /** The upstream has accepted a WebSocket; `first` came with its response. The socket belongs to the receiver now. */
-  switched(head: ParsedHead, end: WebSocketEnd, first: Buffer | null): void;
+  /** The upstream has accepted a WebSocket; `earlyBytes` came with its response. The socket belongs to the receiver now. */
+  switched(head: ParsedHead, end: WebSocketEnd, earlyBytes: Buffer | null): void;
   /** The connection failed or broke. `unreadable`: why the response is malformed, if it is. This is the last call. */
   failed(unreadable?: string): void;
 }
@@ -88,7 +88,7 @@ export interface ConnectionOwner {
   /** The connection is free for another request. */
   idle(connection: UpstreamConnection): void;
   /** A response has begun. */
-  heard(): void;
+  onResponse(): void;
   closed(connection: UpstreamConnection): void;
 }
 
@@ -103,31 +103,31 @@ export class UpstreamConnection implements UpstreamChannel {
   #isRequestSent = true;
   /** A request without a body that waits for its batch. */
   #unsent = "";
-  /** Bytes sent of a streamed body, and the total of sent and received bytes that `hasMoved` last saw. */
-  #fedBytes = 0;
+  /** Bytes sent of a streamed body, and the total of sent and received bytes that `hasProgressed` last saw. */
+  #sentBytes = 0;
   #seenBytes = 0;
   #pending: Buffer | null = null;
   #head: ParsedHead | null = null;
   /** Bytes of the body still to come; Infinity: until the connection closes. */
-  #rest = 0;
+  #remainingBytes = 0;
   #chunked: ChunkedReader | null = null;
   #isPaused = false;
   /** Not null: the connection carries a WebSocket. */
-  #end: WebSocketEnd | null = null;
+  #webSocket: WebSocketEnd | null = null;
   /** How long the connection may stay idle, counted from `idleSince`. */
   keepAliveMs: number;
   /** The idle time within which the upstream is certain not to close the connection. */
-  certainMs = unannouncedMs;
+  safeIdleMs = defaultSafeIdleMs;
   idleSince = 0;
 
   constructor(
     address: InstanceAddress,
     keepAliveMs: number,
     owner: ConnectionOwner,
-    first: ResponseReceiver,
+    firstReceiver: ResponseReceiver,
   ) {
     this.#owner = owner;
-    this.#receiver = first;
+    this.#receiver = firstReceiver;
     this.#isDirect = address.tunnel === undefined;
     this.keepAliveMs = keepAliveMs;
     this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
@@ -182,7 +182,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   /** Sends the next request. Only for a connection that was reported idle. */
-  take(receiver: ResponseReceiver): void {
+  send(receiver: ResponseReceiver): void {
     this.#receiver = receiver;
     this.#send(receiver);
   }
@@ -211,14 +211,14 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#socket.resume();
   }
 
-  hasMoved(): boolean {
-    const movedBytes = this.#fedBytes + this.#socket.bytesRead;
-    const hasMoved = this.#seenBytes < movedBytes;
-    this.#seenBytes = movedBytes;
-    return hasMoved;
+  hasProgressed(): boolean {
+    const transferredBytes = this.#sentBytes + this.#socket.bytesRead;
+    const hasProgressed = this.#seenBytes < transferredBytes;
+    this.#seenBytes = transferredBytes;
+    return hasProgressed;
   }
 
-  get isStarved(): boolean {
+  get isWaitingForClient(): boolean {
     return !this.#isRequestSent && !this.#socket.writableNeedDrain;
   }
 
@@ -231,7 +231,7 @@ export class UpstreamConnection implements UpstreamChannel {
   };
 
   #send(receiver: ResponseReceiver): void {
-    this.#fedBytes = 0;
+    this.#sentBytes = 0;
     this.#seenBytes = this.#socket.bytesRead;
     receiver.sent(this);
     if (this.#isClosed) return;
@@ -263,20 +263,20 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#isRequestSent = false;
     body.on("data", (bytes: Buffer) => {
       if (this.#isClosed) return;
-      this.#fedBytes += bytes.length;
+      this.#sentBytes += bytes.length;
       this.#socket.cork();
       if (length === null) this.#socket.write(`${bytes.length.toString(16)}\r\n`, "latin1");
-      const flows = this.#socket.write(bytes, this.#written);
+      const canWriteMore = this.#socket.write(bytes, this.#written);
       if (length === null) this.#socket.write("\r\n", "latin1");
       this.#socket.uncork();
-      if (flows) return;
+      if (canWriteMore) return;
       body.pause();
       this.#socket.once("drain", () => body.resume());
     });
     body.on("end", () => {
       if (this.#isClosed) return;
       if (length === null) this.#socket.write("0\r\n\r\n", "latin1");
-      else if (this.#fedBytes !== length) {
+      else if (this.#sentBytes !== length) {
         this.destroy();
         return;
       }
@@ -287,8 +287,8 @@ export class UpstreamConnection implements UpstreamChannel {
   #read(bytes: Buffer): void {
     if (!this.#receiver || this.#unsent !== "") {
       // UPSTREAM-3.
-      if (this.#end === null) this.destroy();
-      else this.#end.onBytes?.(bytes);
+      if (this.#webSocket === null) this.destroy();
+      else this.#webSocket.onBytes?.(bytes);
       return;
     }
     if (this.#head === null) this.#readHead(bytes);
@@ -299,8 +299,8 @@ export class UpstreamConnection implements UpstreamChannel {
     const all = this.#pending === null ? bytes : Buffer.concat([this.#pending, bytes]);
     const end = all.indexOf(headEnd);
     if (end < 0) {
-      const because = headMaxBytes < all.length ? tooLong : whyNoHead(all);
-      if (because === null) this.#pending = kept(all);
+      const because = headMaxBytes < all.length ? tooLong : invalidHeadReason(all);
+      if (because === null) this.#pending = copyIfShared(all);
       else this.destroy(because);
       return;
     }
@@ -310,7 +310,7 @@ export class UpstreamConnection implements UpstreamChannel {
       this.destroy(head);
       return;
     }
-    this.#owner.heard();
+    this.#owner.onResponse();
     const rest = end + 4 < all.length ? all.subarray(end + 4) : null;
     if (head.status < 200) {
       if (head.status === 101) this.#switch(head, rest);
@@ -326,12 +326,12 @@ export class UpstreamConnection implements UpstreamChannel {
     const receiver = this.#receiver as ResponseReceiver;
     receiver.head(head);
     if (this.#receiver !== receiver) return;
-    if (this.#rest === 0 && this.#chunked === null) this.#finish(rest === null ? 0 : rest.length);
+    if (this.#remainingBytes === 0 && this.#chunked === null) this.#finish(rest === null ? 0 : rest.length);
     else if (rest) this.#readBody(rest);
   }
 
   /** Accepts a 101 only after an upgrade request, and only with the matching `Sec-WebSocket-Accept`. */
-  #switch(head: ParsedHead, first: Buffer | null): void {
+  #switch(head: ParsedHead, earlyBytes: Buffer | null): void {
     const receiver = this.#receiver as ResponseReceiver;
     const key = receiver.request.webSocketKey;
     if (!key || !isAcceptOf(key, head.headers)) {
@@ -340,36 +340,37 @@ export class UpstreamConnection implements UpstreamChannel {
     }
     this.#isClosed = true;
     this.#receiver = null;
-    this.#end = { socket: this.#socket, onBytes: null };
+    this.#webSocket = { socket: this.#socket, onBytes: null };
     this.#owner.closed(this);
-    receiver.switched(head, this.#end, first);
+    receiver.switched(head, this.#webSocket, earlyBytes);
   }
 
   /** RFC 9112 section 6.3. */
   #frame(head: ParsedHead): void {
     const { status, contentLength, chunked } = head;
     this.#chunked = null;
-    if (this.#receiver?.request.method === "HEAD" || status === 204 || status === 304) this.#rest = 0;
+    if (this.#receiver?.request.method === "HEAD" || status === 204 || status === 304)
+      this.#remainingBytes = 0;
     else if (chunked) this.#chunked = new ChunkedReader();
-    else this.#rest = contentLength ?? Number.POSITIVE_INFINITY;
+    else this.#remainingBytes = contentLength ?? Number.POSITIVE_INFINITY;
   }
 
   #readBody(bytes: Buffer): void {
     if (this.#chunked !== null) {
-      const outcome = this.#chunked.read(bytes, (body) => this.#give(body));
+      const outcome = this.#chunked.read(bytes, (body) => this.#emitChunk(body));
       if (this.#isClosed || outcome === "more") return;
       if (outcome === "error") this.destroy("a body that is not well chunked");
       else this.#finish(this.#chunked.leftover);
       return;
     }
-    const body = bytes.length <= this.#rest ? bytes : bytes.subarray(0, this.#rest);
-    this.#rest -= body.length;
-    this.#give(body);
-    if (this.#rest === 0 && !this.#isClosed) this.#finish(bytes.length - body.length);
+    const body = bytes.length <= this.#remainingBytes ? bytes : bytes.subarray(0, this.#remainingBytes);
+    this.#remainingBytes -= body.length;
+    this.#emitChunk(body);
+    if (this.#remainingBytes === 0 && !this.#isClosed) this.#finish(bytes.length - body.length);
   }
 
-  #give(body: Buffer): void {
-    if (this.#receiver?.chunk(kept(body)) !== false || this.#isPaused) return;
+  #emitChunk(body: Buffer): void {
+    if (this.#receiver?.chunk(copyIfShared(body)) !== false || this.#isPaused) return;
     this.#isPaused = true;
     this.#socket.pause();
   }
@@ -380,14 +381,17 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#receiver = null;
     this.#head = null;
     const isReusable =
-      head.keepAlive && this.#isRequestSent && surplusBytes === 0 && this.#rest !== Number.POSITIVE_INFINITY;
+      head.keepAlive &&
+      this.#isRequestSent &&
+      surplusBytes === 0 &&
+      this.#remainingBytes !== Number.POSITIVE_INFINITY;
     if (!isReusable) this.destroy();
     else {
       if (head.keepAliveMs !== null) {
         // One second less than the upstream announces, so that it does not close while the next request is on its way.
         this.keepAliveMs = Math.max(0, head.keepAliveMs - 1000);
         // The burst after a hold takes the oldest connections, just when the upstream may need over a second to read from them.
-        this.certainMs = Math.min(this.keepAliveMs, head.keepAliveMs / 2);
+        this.safeIdleMs = Math.min(this.keepAliveMs, head.keepAliveMs / 2);
       }
       this.resume();
       this.#owner.idle(this);
@@ -396,14 +400,14 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   #ended(): void {
-    if (this.#head !== null && this.#rest === Number.POSITIVE_INFINITY && this.#chunked === null)
+    if (this.#head !== null && this.#remainingBytes === Number.POSITIVE_INFINITY && this.#chunked === null)
       this.#finish(0);
     this.destroy();
   }
 }
 
 /** Why these bytes cannot be the start of a response head; null if they can. */
-function whyNoHead(bytes: Buffer): string | null {
+function invalidHeadReason(bytes: Buffer): string | null {
   if (!"HTTP/".startsWith(bytes.toString("latin1", 0, 5))) return "no HTTP/1 status line";
   return hasBareLineFeed(bytes) ? "a line that ends without a carriage return" : null;
 }

@@ -21,17 +21,17 @@ export class UpstreamPaths {
   }
 
   #reroute(upstreams: Iterable<Upstream>): void {
-    const judged = [...upstreams].map(({ url, region, pool, pulse }) => {
+    const judged = [...upstreams].map(({ url, region, pool, liveness }) => {
       const before = this.#relays.get(url) ?? null;
       const verdict = this.#paths.judge(before, authorityOf(url), region);
       const path = verdict === "current" ? before : this.#paths.pathTo(authorityOf(url));
-      return { url, pool, pulse, verdict, path };
+      return { url, pool, liveness, verdict, path };
     });
     // Set first, because closing a connection retries its request at once.
     this.#relays = new Map(judged.filter(({ path }) => path !== null).map(({ url, path }) => [url, path]));
-    for (const { pool, pulse, verdict } of judged) {
+    for (const { pool, liveness, verdict } of judged) {
       if (verdict === "current") continue;
-      pulse.close();
+      liveness.close();
       pool.renew();
       if (verdict === "broken") pool.cut();
     }

@@ -31,15 +31,15 @@ export class UpstreamPool implements ConnectionOwner {
   /** Connections that take no further request. */
   readonly #outdated = new Set<UpstreamConnection>();
   #isClosed = false;
-  #aside = 0;
+  #passive = 0;
   /** May change at any time. Surplus connections close when they become idle. */
   bounds: PoolBounds;
 
   /** Called when a response begins. */
-  readonly heard: () => void;
+  readonly onResponse: () => void;
 
-  constructor(address: UpstreamAddress, bounds: PoolBounds, heard: () => void = () => undefined) {
-    this.heard = heard;
+  constructor(address: UpstreamAddress, bounds: PoolBounds, onResponse: () => void = () => undefined) {
+    this.onResponse = onResponse;
     this.#address = address;
     this.#http2 = address.protocol ? new Http2Pool(address, this) : null;
     this.bounds = bounds;
@@ -61,11 +61,11 @@ export class UpstreamPool implements ConnectionOwner {
       const idleMs = now - idle.idleSince;
       // The upstream may be closing this connection, which would leave the outcome unknown. The others have been idle even
       // longer.
-      const isDoubtful = receiver.request.isOnce === true && idle.certainMs <= idleMs;
-      if (isDoubtful && this.#counted < this.bounds.connections) break;
+      const mayBeClosed = receiver.request.isAtMostOnce === true && idle.safeIdleMs <= idleMs;
+      if (mayBeClosed && this.#counted < this.bounds.connections) break;
       this.#idle.pop();
-      if (!isDoubtful && idleMs < idle.keepAliveMs) {
-        idle.take(receiver);
+      if (!mayBeClosed && idleMs < idle.keepAliveMs) {
+        idle.send(receiver);
         return;
       }
       idle.destroy();
@@ -82,19 +82,19 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   /** The number of connections that put no load on the upstream, such as streams and long polls. See `Try`. */
-  get aside(): number {
-    return this.#aside;
+  get passive(): number {
+    return this.#passive;
   }
 
-  stepAside(): void {
-    this.#aside++;
+  markPassive(): void {
+    this.#passive++;
     if (this.bounds.connections <= this.#counted) return;
     const next = this.#takeQueued();
     if (next) this.#open(next);
   }
 
-  stepBack(): void {
-    this.#aside--;
+  markActive(): void {
+    this.#passive--;
   }
 
   /** Sends later requests over new connections. Requests in flight may finish. */
@@ -134,7 +134,7 @@ export class UpstreamPool implements ConnectionOwner {
     }
     const next = this.#takeQueued();
     if (next) {
-      connection.take(next);
+      connection.send(next);
       return;
     }
     connection.idleSince = monotonicNow();
@@ -152,7 +152,7 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   get #counted(): number {
-    return this.bounds.countsStreaming ? this.#all.size : this.#all.size - this.#aside;
+    return this.bounds.countsStreaming ? this.#all.size : this.#all.size - this.#passive;
   }
 
   #open(receiver: ResponseReceiver): void {

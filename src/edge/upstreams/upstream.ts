@@ -26,21 +26,21 @@ import {
 } from "../../core/traffic/concurrency.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { afterLatency, costOf, type Latency, unknownLatency } from "../../core/traffic/latency.ts";
-import { Pace } from "../../core/traffic/pace.ts";
 import { rampAt } from "../../core/traffic/ramp.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
+import { ResponseTracker } from "../../core/traffic/response-tracker.ts";
 import { plainRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { AttemptTarget } from "./attempt.ts";
 import { type CheckResult, HealthCheck } from "./health-check.ts";
-import { Pulse } from "./pulse.ts";
+import { Liveness } from "./liveness.ts";
 import { StreamWatch } from "./stream-watch.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
 /** HEALTH-1: the result of an upstream without periodic checks is renewed after this time, when another one fails. */
-const resultKeptMs = 2000;
+const resultTtlMs = 2000;
 /** Maximum number of request kinds whose response times are tracked. Most services have a few dozen. */
-const pacesMax = 500;
+const trackersMax = 500;
 
 export class Upstream implements AttemptTarget {
   readonly url: string;
@@ -49,7 +49,7 @@ export class Upstream implements AttemptTarget {
   /** Whether it is one of the instances of an endpoint. */
   readonly isInstance: boolean;
   readonly pool: UpstreamPool;
-  readonly pulse: Pulse;
+  readonly liveness: Liveness;
   readonly streams: StreamWatch;
   /** The upstreams of its service, itself included. */
   peers: () => readonly Upstream[] = () => [];
@@ -58,16 +58,16 @@ export class Upstream implements AttemptTarget {
   #result: CheckResult = "passed";
   #resultAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** Whether its last response to a client was a success, and came while its check was failing. */
-  #servesAnyway = false;
+  #servesDespiteCheck = false;
   /** The services that have ejected it as an outlier. */
   #outlierCount = 0;
   /** Retired upstreams of the same address that still carry streams. */
   #predecessors: readonly Upstream[] = [];
   /** Response time trackers: one for all requests, and one per kind of request. */
-  readonly pace = new Pace();
-  readonly #paces = new Map<string, Pace>();
+  readonly tracker = new ResponseTracker();
+  readonly #trackers = new Map<string, ResponseTracker>();
   readonly #healthPath: string;
-  readonly #onTurned: () => void;
+  readonly #onEjectionChange: () => void;
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
   inFlight = 0;
@@ -75,17 +75,21 @@ export class Upstream implements AttemptTarget {
   readonly #limits: ConcurrencyRules;
   #limit: ConcurrencyLimit;
   #breaker: Breaker = closedBreaker;
-  #checked: Checked = unchecked;
+  #checkState: Checked = unchecked;
   #latency: Latency = unknownLatency;
   /** When the upstream last returned to service; null if it was never out of service. */
   #returnedAt: InstantMs | null = null;
   #probing: NodeJS.Timeout | null = null;
-  #hardEnd: NodeJS.Timeout | null = null;
+  #forceCloseTimer: NodeJS.Timeout | null = null;
   #retired = false;
-  #asking: Promise<CheckResult> | null = null;
+  #runningCheck: Promise<CheckResult> | null = null;
 
-  /** `onTurned` is called when the upstream is ejected and when it is back. */
-  constructor(target: InstanceTarget & UpstreamAddress, limits: ConcurrencyRules, onTurned: () => void) {
+  /** `onEjectionChange` is called when the upstream is ejected and when it is back. */
+  constructor(
+    target: InstanceTarget & UpstreamAddress,
+    limits: ConcurrencyRules,
+    onEjectionChange: () => void,
+  ) {
     this.url = target.url;
     this.isInstance = target.priority !== undefined;
     this.#needsChecks = this.isInstance || target.version !== undefined;
@@ -95,33 +99,34 @@ export class Upstream implements AttemptTarget {
     this.region = target.region;
     this.hash = hashOf(`${target.region} ${target.url}`);
     this.#healthPath = target.healthPath;
-    this.#onTurned = onTurned;
-    this.pulse = new Pulse(target, target.healthPath);
-    this.streams = new StreamWatch(this.pulse);
-    this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.pulse.heard());
+    this.#onEjectionChange = onEjectionChange;
+    this.liveness = new Liveness(target, target.healthPath);
+    this.streams = new StreamWatch(this.liveness);
+    this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.liveness.recordResponse());
     this.#check = new HealthCheck(target, target.region);
   }
 
   /** Applies the merged rules of the services that use the upstream. */
-  follow(asked: UpstreamRules): void {
+  follow(requested: UpstreamRules): void {
     const before = this.#rules;
-    const rules = this.#needsChecks && asked.checks === null ? { ...asked, checks: instanceChecks } : asked;
+    const rules =
+      this.#needsChecks && requested.checks === null ? { ...requested, checks: instanceChecks } : requested;
     if (before === rules) return;
     this.#rules = rules;
     this.pool.bounds = rules.bulkhead;
     if (JSON.stringify(before.checks) === JSON.stringify(rules.checks)) return;
-    if (rules.checks === null) this.#turnChecked(unchecked);
-    const tell = (result: CheckResult) => {
-      this.#note(result);
-      const passed = result === "passed" || (result !== "unreachable" && this.#isOverruled());
-      if (this.#rules.checks) this.#turnChecked(afterCheck(this.#checked, passed, this.#rules.checks));
+    if (rules.checks === null) this.#setCheckState(unchecked);
+    const onResult = (result: CheckResult) => {
+      this.#recordResult(result);
+      const passed = result === "passed" || (result !== "unreachable" && this.#failsOpen());
+      if (this.#rules.checks) this.#setCheckState(afterCheck(this.#checkState, passed, this.#rules.checks));
     };
-    this.#check.repeat(rules.checks, this.#healthPath, tell, this.#needsChecks);
+    this.#check.schedule(rules.checks, this.#healthPath, onResult, this.#needsChecks);
   }
 
   /** See `unproven`. */
   awaitCheck(): void {
-    this.#checked = unproven;
+    this.#checkState = unproven;
   }
 
   get isEjected(): boolean {
@@ -133,17 +138,17 @@ export class Upstream implements AttemptTarget {
    * check do not count towards the maximum ejected share.
    */
   get ejectedSince(): InstantMs | null {
-    return isOpen(this.#breaker) && this.#checked.isHealthy ? this.#breaker.turnedAt : null;
+    return isOpen(this.#breaker) && this.#checkState.isHealthy ? this.#breaker.turnedAt : null;
   }
 
   get isUnhealthy(): boolean {
-    return !this.#checked.isHealthy || 0 < this.#outlierCount;
+    return !this.#checkState.isHealthy || 0 < this.#outlierCount;
   }
 
   markOutlier(isOutlier: boolean): void {
-    const was = this.isEjected;
+    const wasEjected = this.isEjected;
     this.#outlierCount += isOutlier ? 1 : -1;
-    this.#tellTurned(was);
+    this.#notifyIfChanged(wasEjected);
   }
 
   get isInUse(): boolean {
@@ -161,31 +166,32 @@ export class Upstream implements AttemptTarget {
     return Math.min(Math.floor(this.#limit.limit), this.#rules.bulkhead.requests);
   }
 
-  hasRoom(priority: Priority): boolean {
-    return this.#mayTake && mayEnter(this.#limit.limit, this.working, priority);
+  hasCapacity(priority: Priority): boolean {
+    return this.#isBelowBulkhead && mayEnter(this.#limit.limit, this.activeTries, priority);
   }
 
   /** PACE-2. Whether a request of this kind is admitted outside the adaptive concurrency limit. */
-  takesAside(kind: string): boolean {
-    return this.#mayTake && (this.#paces.get(kind)?.isLeisurely ?? false);
+  acceptsLongPoll(kind: string): boolean {
+    return this.#isBelowBulkhead && (this.#trackers.get(kind)?.isLongPoll ?? false);
   }
 
-  get #mayTake(): boolean {
+  get #isBelowBulkhead(): boolean {
     return this.inFlight < this.#rules.bulkhead.requests;
   }
 
-  paceOf(kind: string): Pace {
-    const known = this.#paces.get(kind);
+  trackerOf(kind: string): ResponseTracker {
+    const known = this.#trackers.get(kind);
     if (known !== undefined) return known;
-    const pace = new Pace();
-    if (pacesMax <= this.#paces.size) this.#paces.delete(this.#paces.keys().next().value as string);
-    this.#paces.set(kind, pace);
-    return pace;
+    const tracker = new ResponseTracker();
+    if (trackersMax <= this.#trackers.size)
+      this.#trackers.delete(this.#trackers.keys().next().value as string);
+    this.#trackers.set(kind, tracker);
+    return tracker;
   }
 
   /** Tries in flight that wait for the upstream, not for their clients. */
-  get working(): number {
-    return this.inFlight - this.pool.aside;
+  get activeTries(): number {
+    return this.inFlight - this.pool.passive;
   }
 
   /** See `rampAt`. */
@@ -195,75 +201,75 @@ export class Upstream implements AttemptTarget {
 
   /** Begins the slow start after the region has returned to service, and cancels the drain deadline. */
   returned(): void {
-    if (this.#hardEnd) clearTimeout(this.#hardEnd);
-    this.#hardEnd = null;
+    if (this.#forceCloseTimer) clearTimeout(this.#forceCloseTimer);
+    this.#forceCloseTimer = null;
     this.#returnedAt = monotonicNow();
   }
 
-  /** Gives requests in flight `hardEndMs` to finish, and then closes their connections. */
-  drain(hardEndMs: number): void {
-    this.#hardEnd ??= setTimeout(() => {
+  /** Gives requests in flight `forceCloseAfterMs` to finish, and then closes their connections. */
+  drain(forceCloseAfterMs: number): void {
+    this.#forceCloseTimer ??= setTimeout(() => {
       for (const { pool } of [this, ...this.#predecessors]) pool.cut();
-    }, hardEndMs).unref();
+    }, forceCloseAfterMs).unref();
   }
 
-  /** Requests the health path once, within `leastMs` or the service's longer timeout. The result ejects nothing. */
-  async passesCheck(leastMs: number): Promise<boolean> {
-    const result = await this.#ask(leastMs);
-    return result === "passed" || (result === "failed" && this.#servesAnyway && this.#doPeersFail());
+  /** Requests the health path once, within `timeoutMinMs` or the service's longer timeout. The result ejects nothing. */
+  async passesCheck(timeoutMinMs: number): Promise<boolean> {
+    const result = await this.#runCheck(timeoutMinMs);
+    return result === "passed" || (result === "failed" && this.#servesDespiteCheck && this.#doPeersFail());
   }
 
-  #ask(leastMs = 0): Promise<CheckResult> {
+  #runCheck(timeoutMinMs = 0): Promise<CheckResult> {
     const { path, timeoutMs = healthTimeoutMs } = this.#rules.checks ?? {};
     // Concurrent callers share one check, because there is only one connection for it.
-    this.#asking ??= this.#check
-      .ask(path ?? this.#healthPath, Math.max(leastMs, timeoutMs))
+    this.#runningCheck ??= this.#check
+      .run(path ?? this.#healthPath, Math.max(timeoutMinMs, timeoutMs))
       .then((result) => {
-        this.#asking = null;
-        this.#note(result);
+        this.#runningCheck = null;
+        this.#recordResult(result);
         return result;
       });
-    return this.#asking;
+    return this.#runningCheck;
   }
 
-  #note(result: CheckResult): void {
-    if (this.#result === "passed") this.#servesAnyway = false;
-    if (result === "passed" || result === "failed") this.streams.heard();
+  #recordResult(result: CheckResult): void {
+    if (this.#result === "passed") this.#servesDespiteCheck = false;
+    if (result === "passed" || result === "failed") this.streams.recordResponse();
     this.#result = result;
     this.#resultAt = monotonicNow();
   }
 
   /** HEALTH-1. The only upstream of a service gets its requests anyway. */
-  #isOverruled(): boolean {
+  #failsOpen(): boolean {
     return 1 < this.peers().length && this.#doPeersFail();
   }
 
   #doPeersFail(): boolean {
     const peers = this.peers();
     for (const peer of peers)
-      if (peer.#rules.checks === null && peer.#resultAt + resultKeptMs < monotonicNow()) void peer.#ask();
+      if (peer.#rules.checks === null && peer.#resultAt + resultTtlMs < monotonicNow()) void peer.#runCheck();
     return peers.every((peer) => peer.#result !== "passed");
   }
 
   costAt(now: InstantMs): number {
-    return costOf(this.#latency, this.working, now);
+    return costOf(this.#latency, this.activeTries, now);
   }
 
   /**
    * Updates the latency and the concurrency limit. `inFlight`: the upstream's active tries when this one began, including
    * itself. `dropped`: the upstream refused the try or did not respond.
    */
-  learn(tookMs: number, inFlight: number, dropped: boolean): void {
+  recordLatency(tookMs: number, inFlight: number, dropped: boolean): void {
     if (this.#rules.learnsLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
     // A dead upstream says nothing about its capacity; the circuit breaker handles it.
     if (this.isEjected) return;
-    const answered = { now: monotonicNow(), tookMs, inFlight, dropped };
-    this.#limit = afterAnswer(this.#limit, answered, this.#limits);
+    const sample = { now: monotonicNow(), tookMs, inFlight, dropped };
+    this.#limit = afterAnswer(this.#limit, sample, this.#limits);
   }
 
   /** Updates the circuit breaker from a response that went to the client. */
-  answered(status: number): void {
-    if (status < 400 || 500 <= status) this.#servesAnyway = status < 400;
+  recordStatus(status: number): void {
+    if (status < 400 || 500 <= status) this.#servesDespiteCheck = status < 400;
     const isGateway = status === 502 || status === 504;
     const { counts } = this.#rules;
     if (counts !== null && (isGateway || (counts === "all-5xx" && 500 <= status))) this.failed();
@@ -276,47 +282,47 @@ export class Upstream implements AttemptTarget {
   }
 
   failed(): void {
-    this.#turn(afterFailure(this.#breaker, monotonicNow(), this.#rules.breaker));
+    this.#setBreaker(afterFailure(this.#breaker, monotonicNow(), this.#rules.breaker));
   }
 
-  /** Called when the upstream leaves the table. Stops the checks, and closes connections when idle or after `hardEndMs`. */
-  retire(hardEndMs: number): void {
-    this.#stopAsking();
+  /** Called when the upstream leaves the table. Stops the checks, and closes connections when idle or after `forceCloseAfterMs`. */
+  retire(forceCloseAfterMs: number): void {
+    this.#stopChecks();
     this.pool.retire();
-    this.drain(hardEndMs);
+    this.drain(forceCloseAfterMs);
   }
 
   destroy(): void {
-    this.#stopAsking();
-    if (this.#hardEnd) clearTimeout(this.#hardEnd);
+    this.#stopChecks();
+    if (this.#forceCloseTimer) clearTimeout(this.#forceCloseTimer);
     for (const { pool } of [this, ...this.#predecessors]) pool.destroy();
   }
 
-  #stopAsking(): void {
+  #stopChecks(): void {
     this.#retired = true;
-    this.pulse.close();
+    this.liveness.close();
     if (this.#probing) clearTimeout(this.#probing);
     this.#check.close();
   }
 
-  #turn(next: Breaker): void {
-    const was = this.isEjected;
+  #setBreaker(next: Breaker): void {
+    const wasEjected = this.isEjected;
     this.#breaker = next;
     if (isOpen(next) && !this.#probing && !this.#retired) this.#probeLater();
-    this.#tellTurned(was);
+    this.#notifyIfChanged(wasEjected);
   }
 
-  #turnChecked(next: Checked): void {
-    const was = this.isEjected;
-    this.#checked = next;
-    this.#tellTurned(was);
+  #setCheckState(next: Checked): void {
+    const wasEjected = this.isEjected;
+    this.#checkState = next;
+    this.#notifyIfChanged(wasEjected);
   }
 
-  #tellTurned(was: boolean): void {
-    if (was === this.isEjected) return;
+  #notifyIfChanged(wasEjected: boolean): void {
+    if (wasEjected === this.isEjected) return;
     // Not `returned`: the region may still be draining.
-    if (was) this.#returnedAt = monotonicNow();
-    this.#onTurned();
+    if (wasEjected) this.#returnedAt = monotonicNow();
+    this.#onEjectionChange();
   }
 
   #probeLater(): void {
@@ -332,11 +338,11 @@ export class Upstream implements AttemptTarget {
   async #probe(): Promise<void> {
     if (this.#retired) return;
     if (!mayProbe(this.#breaker, monotonicNow())) return this.#probeLater();
-    const result = await this.#ask();
-    const healthy = result === "passed" || (result === "failed" && this.#isOverruled());
+    const result = await this.#runCheck();
+    const healthy = result === "passed" || (result === "failed" && this.#failsOpen());
     if (this.#retired) return;
     const now = monotonicNow();
-    if (healthy) return this.#turn(afterSuccess(this.#breaker, now));
-    this.#turn(afterProbeFailure(this.#breaker, now, this.#rules.breaker));
+    if (healthy) return this.#setBreaker(afterSuccess(this.#breaker, now));
+    this.#setBreaker(afterProbeFailure(this.#breaker, now, this.#rules.breaker));
   }
 }

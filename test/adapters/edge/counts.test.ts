@@ -10,10 +10,10 @@ test("requests are summed over classes, tables and statuses, by service and regi
   const counters = new TrafficCounters(metrics);
   const asked = { service: "orders", region: "eu-west", class: "buy", generation: 3 };
   const answered = { status: 200, code: "", seconds: 0.01, isLate: false };
-  counters.answered(asked, { ...answered, isLate: true });
-  counters.answered({ ...asked, class: "look", generation: 4 }, answered);
-  counters.answered(asked, { ...answered, status: 503 });
-  counters.answered({ ...asked, region: "none" }, { ...answered, status: 503, code: "no-target" });
+  counters.responded(asked, { ...answered, isLate: true });
+  counters.responded({ ...asked, class: "look", generation: 4 }, answered);
+  counters.responded(asked, { ...answered, status: 503 });
+  counters.responded({ ...asked, region: "none" }, { ...answered, status: 503, code: "no-target" });
   counters.held("primary changes");
   metrics.gauge("holdfast_edge_held", {}, () => 2);
   assert.deepEqual(countsIn(metrics.text()), {
@@ -32,9 +32,9 @@ test("of two versions each has its own tries, failures and times", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   const old = { service: "orders", region: "eu-west", version: "" };
-  counters.compared(old, 200, 0.004);
-  counters.compared(old, 200, 0.04);
-  counters.compared({ ...old, version: "2.1" }, 500, 7);
+  counters.triedVersion(old, 200, 0.004);
+  counters.triedVersion(old, 200, 0.04);
+  counters.triedVersion({ ...old, version: "2.1" }, 500, 7);
   const { versions = [] } = countsIn(metrics.text());
   assert.deepEqual(
     versions.map(({ version, answered, failed }) => [version, answered, failed]),

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { Service, Topology } from "../../../src/core/model/topology.ts";
 import type { Levels } from "../../../src/core/model/traffic/degradation.ts";
-import { standAt, treatmentOf } from "../../../src/core/traffic/degrade.ts";
+import { levelStateAt, treatmentOf } from "../../../src/core/traffic/degrade.ts";
 import { capacityOf, entitledRps, placesOf } from "../../../src/core/traffic/share.ts";
 import { compile, facts, topology } from "./tables.ts";
 
@@ -84,7 +84,7 @@ test("an edge goes by the higher of what was ordered and what it takes itself, w
   assert.ok(route);
   fc.assert(
     fc.property(fc.nat(4), fc.nat(4), fc.nat(2), (ordered, automatic, allowed) => {
-      const stand = standAt(
+      const stand = levelStateAt(
         { ...route, level: ordered, levels: { ...levels, automatic: allowed } },
         automatic,
       );
@@ -97,15 +97,15 @@ test("an edge goes by the higher of what was ordered and what it takes itself, w
 test("features are told as a structured field, in one order, at level 0 too", () => {
   const route = compile({ topology: degradable }).services.orders;
   assert.ok(route);
-  assert.equal(standAt(route, 0).flags, "recommendations=?1, search=?1");
-  assert.equal(standAt({ ...route, level: 1 }, 0).flags, "recommendations=?0, search=?1");
-  assert.equal(standAt({ ...route, level: 2 }, 0).flags, "recommendations=?0, search=?0");
+  assert.equal(levelStateAt(route, 0).flags, "recommendations=?1, search=?1");
+  assert.equal(levelStateAt({ ...route, level: 1 }, 0).flags, "recommendations=?0, search=?1");
+  assert.equal(levelStateAt({ ...route, level: 2 }, 0).flags, "recommendations=?0, search=?0");
 });
 
 test("a class that a level does not name is served, also one that is called as things are in JavaScript", () => {
   const route = compile({ topology: degradable, facts: { ...facts, levels: { orders: 2 } } }).services.orders;
   assert.ok(route);
-  const stand = standAt(route, 0);
+  const stand = levelStateAt(route, 0);
   for (const [name, expected] of [
     ["crawlers", "refuse"],
     ["search", "stale"],

@@ -24,7 +24,7 @@ function afterAll(returning: Returning, tooks: readonly number[], underWay = 8):
   let next = returning;
   for (const tookMs of tooks) {
     now += tookMs;
-    next = afterWriteSucceeded(next, { now, tookMs, patienceMs: 1000, underWay });
+    next = afterWriteSucceeded(next, { now, tookMs, timeoutMs: 1000, underWay });
   }
   return next;
 }
@@ -56,7 +56,7 @@ test("writes that wait for a good part of their time let in one more a round; th
 
 test("what is halved is halved once for all that were under way, not once for each of them", () => {
   const halved = afterAll(afterAll(afterWriterFailed(0), [20]), [600], 40);
-  const before = { now: halved.halvedAt + 10, tookMs: 600, patienceMs: 1000, underWay: 39 };
+  const before = { now: halved.halvedAt + 10, tookMs: 600, timeoutMs: 1000, underWay: 39 };
   assert.equal(afterWriteSucceeded(halved, before).limit, 20);
   assert.equal(afterWriterBusy(halved, before), halved);
 });
@@ -76,7 +76,7 @@ test("the first slow writes do not wait for one another, and time alone lets in 
 test("a writer that cannot keep up gets half of what was under way, from every region, and never fewer than eight", () => {
   const failed = afterWriterFailed(0);
   const busy = (underWay: number) =>
-    afterWriterBusy(failed, { now: 1000, tookMs: 900, patienceMs: 1000, underWay });
+    afterWriterBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, underWay });
   assert.equal(limitAt(busy(61), 1000), 30);
   assert.equal(limitAt(busy(3), 1000), 8);
   assert.equal(isBesideWriter(failed), true);

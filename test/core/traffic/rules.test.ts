@@ -95,11 +95,11 @@ test("repeats are a fifth of the requests under way, and three at least", () => 
 
 test("pauses double up to 100 ms, up to a second where news are told, and end with the hold", () => {
   const rules = { ...orders.rules, holdMaxMs: 1000, holdMaxCount: 10 };
-  const decide = (now: number, pauses: number, { held = 0, isTold = false } = {}) =>
-    decideHold(rules, { now, arrivedAt: 0, pauses, held, isTold });
-  const pausesOf = (isTold: boolean) =>
+  const decide = (now: number, pauses: number, { held = 0, isWokenByEvent = false } = {}) =>
+    decideHold(rules, { now, arrivedAt: 0, pauses, held, isWokenByEvent });
+  const pausesOf = (isWokenByEvent: boolean) =>
     [0, 1, 2, 3, 4, 5, 50].map((n) => {
-      const decision = decide(0, n, { isTold });
+      const decision = decide(0, n, { isWokenByEvent });
       return decision.kind === "wait" && decision.pauseMs;
     });
   assert.deepEqual(pausesOf(false), [5, 10, 20, 40, 80, 100, 100]);

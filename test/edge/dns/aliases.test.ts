@@ -17,7 +17,7 @@ test("an address family keeps its addresses after a timeout, and loses them afte
   const resolver = { resolve4: () => old(), resolve6: () => young() } as unknown as Resolver;
   const aliases = new Aliases({ "@": "cdn.example.net" }, originOf(zoneConfig), () => undefined, resolver);
   const shown = async () => {
-    await aliases.look();
+    await aliases.refresh();
     return aliases.records.map(({ type, data }) => {
       const bytes = Array.from(data, (character) => character.charCodeAt(0));
       return type === types.A ? bytes.join(".") : formatIpv6(bytes);

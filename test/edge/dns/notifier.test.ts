@@ -23,7 +23,7 @@ for (const [from, expected] of [
     t.after(() => secondary.close());
     await once(secondary, "listening");
     const { port } = secondary.address() as AddressInfo;
-    new Notifier(from).tell(zone, { host: "127.0.0.1", port }, key);
+    new Notifier(from).notify(zone, { host: "127.0.0.1", port }, key);
     const [message, sender] = (await once(secondary, "message")) as [Buffer, AddressInfo];
     assert.equal(sender.address, expected);
     // Confirmed: it is not sent again.

@@ -7,11 +7,11 @@ import { after, test } from "node:test";
 import { parseName } from "../../../src/core/dns/name.ts";
 import { readU32, types } from "../../../src/core/dns/record.ts";
 import { serialOf, soaOf, type Zone } from "../../../src/core/dns/zone.ts";
-import { NameService } from "../../../src/edge/dns/dns.ts";
+import { DnsServer } from "../../../src/edge/dns/dns.ts";
 import type { ZoneConfig } from "../../../src/edge/dns/dns-config.ts";
 import { ServedZone } from "../../../src/edge/dns/served-zone.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
-import { writeLogTo } from "../../../src/edge/telemetry/own-log.ts";
+import { writeLogTo } from "../../../src/edge/telemetry/process-log.ts";
 import { deferred } from "../../../src/host/deferred.ts";
 import { folder } from "../parts/edges.ts";
 import { dnsOf, tableOf, zoneConfig } from "./parts/zone.ts";
@@ -49,7 +49,7 @@ test("a changed zone file gets a higher serial within five minutes, the same at 
   // A copy that has this number would not look again.
   assert.deepEqual([serialOf(publish(one, 1, now + 1)), hasMail(before)], [serialOf(before), false]);
   assert.equal(hasMail(publish(one, 1, now + 1)), false);
-  assert.ok(one.isBehind(now + 300) && !one.isBehind(now + 299));
+  assert.ok(one.needsNewSerial(now + 300) && !one.needsNewSerial(now + 299));
   other.read(now + 200);
   const [first, second] = [publish(one, 1, now + 300), publish(other, 1, now + 300)];
   assert.ok(hasMail(first) && hasMail(second));
@@ -96,7 +96,7 @@ test("a zone file error found during a reload is logged", { timeout: 20_000 }, a
     done();
   };
   writeLogTo(hear, hear);
-  const names = new NameService({ edge: "edge-west", config: dnsOf({ file }), token: "t" }, new Metrics());
+  const names = new DnsServer({ edge: "edge-west", config: dnsOf({ file }), token: "t" }, new Metrics());
   t.after(() => names.close());
   await names.listen();
   names.follow(tableOf(1, "west"));

@@ -1,5 +1,5 @@
 /** What an edge in this process says of itself, line by line. */
-import { writeLogTo } from "../../../src/edge/telemetry/own-log.ts";
+import { writeLogTo } from "../../../src/edge/telemetry/process-log.ts";
 import type { Send } from "../../../src/host/telemetry/log-lines.ts";
 
 export function hearLog(): { readonly events: string[]; readonly complaints: string[] } {

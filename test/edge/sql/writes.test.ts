@@ -9,11 +9,11 @@ test("writes that hang at the old primary do not block the first write to the ne
   const hanging = { since: monotonicNow() - 500 };
   for (let count = 0; count < 8; count++) writes.began();
   writes.writerChanged();
-  assert.equal(writes.hasRoom, true);
+  assert.equal(writes.hasCapacity, true);
 
   // As many as time alone ever lets in.
   for (let count = 0; count < 8; count++) writes.began();
-  assert.equal(writes.hasRoom, false);
+  assert.equal(writes.hasCapacity, false);
   writes.ended(hanging);
-  assert.equal(writes.hasRoom, false, "the end of an older one makes no room");
+  assert.equal(writes.hasCapacity, false, "the end of an older one makes no room");
 });

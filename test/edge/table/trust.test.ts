@@ -47,27 +47,31 @@ test("a rotation accepts old and new tokens, then only the new one, even after a
     ["the token of before", "the new token", "another"].map((token) => one.isToken(`Bearer ${token}`));
   assert.deepEqual(isIn(trust), [true, false, false]);
   const both = noticeBy(old, 1, ["the token of before", "the new token"], [old, next]);
-  assert.equal(await trust.take(both), "");
+  assert.equal(await trust.applyUpdate(both), "");
   assert.deepEqual(isIn(trust), [true, true, false]);
   // TRUST-1: the new one may sign what ends the old one.
-  assert.equal(await trust.take(noticeBy(next, 3, ["the new token"], [next])), "");
+  assert.equal(await trust.applyUpdate(noticeBy(next, 3, ["the new token"], [next])), "");
   assert.deepEqual([isIn(trust), Object.keys(trust.keys)], [[false, true, false], ["next"]]);
 
   const again = await Trust.open(folder, given);
   assert.deepEqual([isIn(again), Object.keys(again.keys), again.number], [[false, true, false], ["next"], 3]);
-  assert.deepEqual(Object.keys(again.ownKeys).sort(), ["next", "old"], "TRUST-4");
-  assert.match(await again.take(both), /does not know the key "old"/);
-  assert.match(await again.take(noticeBy(next, 2, ["x"], [next])), /change 2, and 3 counts here/, "TRUST-2");
+  assert.deepEqual(Object.keys(again.allKnownKeys).sort(), ["next", "old"], "TRUST-4");
+  assert.match(await again.applyUpdate(both), /does not know the key "old"/);
+  assert.match(
+    await again.applyUpdate(noticeBy(next, 2, ["x"], [next])),
+    /change 2, and 3 counts here/,
+    "TRUST-2",
+  );
 });
 
 test("TRUST-1: an update without a trusted signature cannot add a signing key", async () => {
   const trust = await Trust.open(join(root, "stranger"), given);
   assert.match(
-    await trust.take(noticeBy(stranger, 9, ["x"], [stranger])),
+    await trust.applyUpdate(noticeBy(stranger, 9, ["x"], [stranger])),
     /does not know the key "stranger"/,
   );
   const forged = { ...noticeBy(stranger, 9, ["x"], [stranger]), keyId: "old" };
-  assert.match(await trust.take(forged), /does not match/);
+  assert.match(await trust.applyUpdate(forged), /does not match/);
   assert.deepEqual(Object.keys(trust.keys), ["old"]);
 });
 
@@ -77,11 +81,11 @@ test("TRUST-3: a revocation applies at once on a failing disk, and survives a re
   // No file can take its place.
   const file = join(folder, "trust.json");
   mkdirSync(file, { recursive: true });
-  const answer = trust.take(noticeBy(old, 1, ["the new token"], [next]));
+  const answer = trust.applyUpdate(noticeBy(old, 1, ["the new token"], [next]));
   assert.deepEqual([trust.isToken("Bearer the token of before"), Object.keys(trust.keys)], [false, ["next"]]);
   assert.match(await answer, /^it is in effect, and not on disk yet: /);
   rmSync(file, { recursive: true });
-  assert.equal(await trust.take(noticeBy(next, 1, ["the new token"], [next])), "");
+  assert.equal(await trust.applyUpdate(noticeBy(next, 1, ["the new token"], [next])), "");
   const again = await Trust.open(folder, given);
   assert.deepEqual([again.isToken("Bearer the token of before"), Object.keys(again.keys)], [false, ["next"]]);
 });
@@ -89,7 +93,7 @@ test("TRUST-3: a revocation applies at once on a failing disk, and survives a re
 test("TRUST-3: a changed configuration overrides earlier updates", async () => {
   const folder = join(root, "configured");
   const trust = await Trust.open(folder, given);
-  assert.equal(await trust.take(noticeBy(old, 5, ["told"], [next])), "");
+  assert.equal(await trust.applyUpdate(noticeBy(old, 5, ["told"], [next])), "");
   const anew = await Trust.open(folder, { token: "by hand", keys: { stranger: stranger.spki } });
   assert.deepEqual([anew.isToken("Bearer by hand"), anew.isToken("Bearer told")], [true, false]);
   assert.deepEqual([Object.keys(anew.keys), anew.number], [["stranger"], 0]);

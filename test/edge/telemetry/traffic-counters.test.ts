@@ -26,7 +26,7 @@ test("COUNTER-1: no count is lost across generations, and only the newest have t
         for (const { newer, status } of asked) {
           generation += newer;
           const about = { service: "shop", region: "west", class: "other", generation };
-          counters.answered(about, {
+          counters.responded(about, {
             status,
             code: status === 503 ? "HOLDFAST_SHED" : "",
             seconds: 0.01,
@@ -49,7 +49,7 @@ test("COUNTER-2: the number of series is limited, and requests beyond the limit 
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   for (let index = 0; index < 6000; index++)
-    counters.answered(
+    counters.responded(
       { service: "shop", region: "west", class: `class-${index}`, generation: 1 },
       { status: 200, code: "", seconds: 0.01, isLate: false },
     );
@@ -72,7 +72,7 @@ test("statuses above 504 share one error series", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   for (let status = 500; status < 600; status++)
-    counters.answered(
+    counters.responded(
       { service: "shop", region: "west", class: "other", generation: 1 },
       { status, code: "", seconds: 0.01, isLate: false },
     );

@@ -103,10 +103,10 @@ test("a revocation counts though the disk takes nothing, and is there after a re
   // No file can take its place.
   const file = join(state.path, "certificate.json");
   mkdirSync(file);
-  await own.take(sign(JSON.stringify(notice)), keys);
+  await own.applyUpdate(sign(JSON.stringify(notice)), keys);
   assert.equal(own.live.credentials?.texts.revoked, revoked);
   rmSync(file, { recursive: true });
-  await own.look();
+  await own.reload();
   const again = await OwnCertificate.open(state.path, { ...config, first });
   assert.equal(again.live.credentials?.texts.revoked, revoked);
   assert.equal(again.live.isRequired, true);
@@ -127,13 +127,13 @@ test("files that people or their tools replace are read again; half of a pair is
   assert.equal(shown(), first.leaf);
   const next = await leaf();
   writeFileSync(files.leaf, next.slice(0, next.indexOf("-----BEGIN CERTIFICATE")));
-  await own.look();
+  await own.reload();
   assert.equal(shown(), first.leaf);
   writeFileSync(files.leaf, next);
-  await own.look();
+  await own.reload();
   assert.equal(shown(), next);
   rmSync(files.leaf);
   mkdirSync(files.leaf);
-  await own.look();
+  await own.reload();
   assert.equal(shown(), next);
 });

@@ -22,7 +22,7 @@ import { monotonicNow } from "../../../host/monotonic.ts";
 import { Waiters } from "../../../host/waiters.ts";
 import { reset } from "../../clients/reset.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
-import { announce } from "../../telemetry/own-log.ts";
+import { logEvent } from "../../telemetry/process-log.ts";
 import type { HeardEdges } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
@@ -279,7 +279,7 @@ export class GateSide implements SessionOwner<GateSession> {
     if (decision.kind === "moves" || !this.isDraining || this.#reasons.has(decision.because)) return;
     this.#reasons.add(decision.because);
     if (this.#reasons.size <= reasonsMax)
-      announce({ event: "session-ends", member, because: decision.because });
+      logEvent({ event: "session-ends", member, because: decision.because });
   }
 
   async redirected(request: Buffer): Promise<Buffer | null> {

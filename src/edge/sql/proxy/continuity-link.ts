@@ -3,7 +3,7 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { RestorableState } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { announce } from "../../telemetry/own-log.ts";
+import { logEvent } from "../../telemetry/process-log.ts";
 import { Continuity } from "../continuity/continuity.ts";
 import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/crash-evidence.ts";
 import type { SequenceUse } from "../continuity/sequence-values.ts";
@@ -179,8 +179,8 @@ export class ContinuityLink {
       this.#loss = null;
       this.#host.recovered(end.kind);
       if (end.kind === "committed")
-        announce({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
-      if (end.cause) announce({ event: "transaction-rolled-back", client: session.address, ...end.cause });
+        logEvent({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
+      if (end.cause) logEvent({ event: "transaction-rolled-back", client: session.address, ...end.cause });
     }
     if (received !== undefined || end !== null) this.#awaitRest();
     if (this.#isClientPaused && !continuity.isFull) session.resumeClient();
@@ -212,7 +212,7 @@ export class ContinuityLink {
   #logClosed(because: string): void {
     if (this.#hasLoggedClose) return;
     this.#hasLoggedClose = true;
-    announce({ event: "session-not-moved", client: this.#session.address, because });
+    logEvent({ event: "session-not-moved", client: this.#session.address, because });
     this.#host.recovered("closed");
   }
 }

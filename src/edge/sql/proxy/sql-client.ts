@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
-import { acceptWithSlab, kept, type Piece } from "../../clients/slab.ts";
+import { acceptWithSlab, copyIfShared, type Piece } from "../../clients/slab.ts";
 import { withLocalDelivery } from "../local-socket.ts";
 import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
@@ -96,7 +96,7 @@ export class SqlClient {
   #receive(bytes: Buffer): void {
     if (this.#isClosing) return;
     if (this.#isOpen) return this.#owner.fromClient(bytes);
-    this.#opening.take(kept(bytes));
+    this.#opening.take(copyIfShared(bytes));
     this.#open();
   }
 

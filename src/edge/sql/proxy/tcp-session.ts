@@ -14,8 +14,8 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { kept, type Piece, pieceOf } from "../../clients/slab.ts";
-import { announce } from "../../telemetry/own-log.ts";
+import { copyIfShared, type Piece, pieceOf } from "../../clients/slab.ts";
+import { logEvent } from "../../telemetry/process-log.ts";
 import { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { offerIn } from "../move-offer.ts";
@@ -250,7 +250,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     if (response.length > 0) this.#toClient(response);
     if (!hasStarted) this.#startTracking();
     if (response !== chunk && target === this.#link.established)
-      this.#receiveOffer(target, kept(chunk.subarray(response.length)));
+      this.#receiveOffer(target, copyIfShared(chunk.subarray(response.length)));
   }
 
   #toClient(bytes: Buffer): void {
@@ -357,7 +357,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   }
 
   #logNotMoved(because: string): void {
-    announce({ event: "session-not-moved", client: this.#origin.address, because });
+    logEvent({ event: "session-not-moved", client: this.#origin.address, because });
   }
 
   #reportLoss({ replica }: GateTarget): void {

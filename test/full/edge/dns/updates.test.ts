@@ -85,10 +85,10 @@ test("a CNAME that keeps addresses out is named, and the addresses come when it 
   });
   const table = tableOf(1, "central");
   const zone = compileZone({ plan: zoneConfig, records: [], table, more: 0 }, plainView);
-  await assert.rejects(updates.bring(zone, table), /^Error: www\.shop\.example\.com has a CNAME .*remove it/);
+  await assert.rejects(updates.sync(zone, table), /^Error: www\.shop\.example\.com has a CNAME .*remove it/);
   assert.equal(await addresses(server.port, "shop.example.com"), "192.0.2.2");
   nsupdate("update delete www.shop.example.com CNAME");
-  await updates.bring(zone, table);
+  await updates.sync(zone, table);
   assert.equal(await addresses(server.port, "www.shop.example.com"), "192.0.2.2");
 });
 
@@ -121,7 +121,7 @@ for (const [name, program, start] of [
         found.add(await addresses(server.port, `${customers[at]}.shop.example.com`));
       return found;
     };
-    await writer().bring(...wanted(1, "west", "central"));
+    await writer().sync(...wanted(1, "west", "central"));
     assert.deepEqual([...(await lead())], ["192.0.2.1,192.0.2.2"]);
 
     const [from, mark] = wanted(2, "central");
@@ -131,9 +131,9 @@ for (const [name, program, start] of [
     const { message } = signMessage(writeUpdate(first), key, Math.floor(Date.now() / 1000), hmac);
     await askOverStream({ host: "127.0.0.1", port: server.port }, message, 3000);
     assert.equal((await lead()).size, 2);
-    await writer().bring(...wanted(1, "west"));
+    await writer().sync(...wanted(1, "west"));
     assert.equal((await lead()).size, 2);
-    await writer().bring(from, mark);
+    await writer().sync(from, mark);
     assert.deepEqual([...(await lead())], ["192.0.2.2"]);
   });
 

@@ -12,9 +12,9 @@ import { calculateJwkThumbprint, exportJWK } from "jose";
 import { loadOrMakeAcmeAccount } from "../../../../src/adapters/system/acme-account.ts";
 import { makeSigningKey, signingKeyIn } from "../../../../src/adapters/system/keys.ts";
 import { Challenges } from "../../../../src/edge/acme/account.ts";
-import { orderCertificate } from "../../../../src/edge/acme/authority.ts";
-import { CertificateOrders, orderedFile, renewalAt } from "../../../../src/edge/acme/orders.ts";
-import { Refusal } from "../../../../src/edge/acme/refusal.ts";
+import { orderCertificate } from "../../../../src/edge/acme/acme-client.ts";
+import { AcmeError } from "../../../../src/edge/acme/acme-error.ts";
+import { CertificateOrders, managedCertificateFile, renewalAt } from "../../../../src/edge/acme/orders.ts";
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 import { hearLog } from "../../../edge/parts/hear-log.ts";
@@ -46,7 +46,7 @@ test("a challenge gets its token and the account's thumbprint, and all else goes
   ];
   for (const [host, asked, isAnswered] of cases)
     assert.equal(
-      challenges?.answer(host, asked),
+      challenges?.keyAuthorization(host, asked),
       isAnswered ? `${token}.${thumbprint}` : null,
       `${host} ${asked}`,
     );
@@ -64,10 +64,10 @@ test("a certificate is renewed between 60 % and two thirds of its life, and not 
 test("listeners with the same order have one certificate", () => {
   const tcpTls = { ...common, acme, required: true };
   const config = { stateDir: "/state", tls, tcpTls };
-  assert.equal(orderedFile(config, "tcpTls"), orderedFile(config, "tls"));
+  assert.equal(managedCertificateFile(config, "tcpTls"), managedCertificateFile(config, "tls"));
   const other = { ...tcpTls, acme: { ...acme, names: ["db.example.com"] } };
-  assert.equal(orderedFile({ ...config, tcpTls: other }, "tcpTls"), "/state/acme-sql.pem");
-  assert.equal(orderedFile({ ...config, tls: undefined }, "tls"), undefined);
+  assert.equal(managedCertificateFile({ ...config, tcpTls: other }, "tcpTls"), "/state/acme-sql.pem");
+  assert.equal(managedCertificateFile({ ...config, tls: undefined }, "tls"), undefined);
 });
 
 test("an edge that starts again and again does not order each time", async () => {
@@ -107,7 +107,7 @@ test("an authority that this host does not know is told with the field for its r
   const directory = `https://localhost:${(server.address() as AddressInfo).port}/directory`;
   const order = (root?: string) =>
     orderCertificate({ ...acme, directory, account: acmeAccount, root }, createPrivateKey(key), t.signal);
-  await assert.rejects(order(pem), { message: /status 405/, mend: /acme\.directory/ });
+  await assert.rejects(order(pem), { message: /status 405/, hint: /acme\.directory/ });
   await assert.rejects(
     order(),
     /does not trust its authority .* name its root certificate with authorityFile$/,
@@ -122,9 +122,9 @@ test("a refusal says which name it is about, why, and what to do", () => {
   const kind = "urn:ietf:params:acme:error:";
   const about = { type: "dns", value: "a.example" };
   const subproblems = [{ type: `${kind}caa`, detail: "CAA forbids\nit", identifier: about }];
-  const refusal = Refusal.from({ type: `${kind}compound`, detail: "some", subproblems }, undefined, 5000);
+  const refusal = AcmeError.from({ type: `${kind}compound`, detail: "some", subproblems }, undefined, 5000);
   assert.equal(refusal.message, "a.example: CAA forbids it");
-  assert.match(refusal.mend, /CAA records/);
+  assert.match(refusal.hint, /CAA records/);
   assert.equal(refusal.retryAfterMs, 5000);
-  assert.equal(Refusal.from(null).message, "it gave no reason");
+  assert.equal(AcmeError.from(null).message, "it gave no reason");
 });

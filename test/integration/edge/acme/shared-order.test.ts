@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
-import { orderCertificate } from "../../../../src/edge/acme/authority.ts";
+import { orderCertificate } from "../../../../src/edge/acme/acme-client.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 import { folder } from "../../../edge/parts/edges.ts";
 

@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { connect as connectTls } from "node:tls";
-import { readOpening } from "../../../../src/edge/clients/proxy-protocol.ts";
+import { parseProxyHeader } from "../../../../src/edge/clients/proxy-protocol.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 import { folder } from "../../../edge/parts/edges.ts";
 import { startServed } from "../../../edge/parts/served.ts";
@@ -47,10 +47,10 @@ test("both versions are read, whole or in pieces, and nothing else is taken for 
     [health, named(null, health.length)],
   ];
   for (const [bytes, expected] of cases) {
-    assert.deepEqual(readOpening(bytes), expected);
+    assert.deepEqual(parseProxyHeader(bytes), expected);
     const whole = (expected as { bytes: number }).bytes;
     for (let length = 1; length < whole; length++)
-      assert.equal(readOpening(bytes.subarray(0, length)).kind, "more", `${length} bytes`);
+      assert.equal(parseProxyHeader(bytes.subarray(0, length)).kind, "more", `${length} bytes`);
   }
   for (const other of [
     "GET / HTTP/1.1\r\n",
@@ -59,7 +59,7 @@ test("both versions are read, whole or in pieces, and nothing else is taken for 
     "PROXY TCP4 a b\r\n",
     "\x16\x03\x01",
   ])
-    assert.equal(readOpening(Buffer.from(other, "latin1")).kind, "none", other);
+    assert.equal(parseProxyHeader(Buffer.from(other, "latin1")).kind, "none", other);
 });
 
 const ask = "GET / HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 10.9.9.9\r\nConnection: close\r\n\r\n";

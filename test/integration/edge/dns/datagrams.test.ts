@@ -61,7 +61,7 @@ test("a batch takes all that waits, in one turn of the event loop", {
       questions.map((each) => new Promise((resolve) => client.send(each, port, "127.0.0.1", resolve))),
     );
     const taken: string[] = [];
-    batches.answerWaiting((message) => {
+    batches.respondToQueued((message) => {
       taken.push(message);
       return message.replace("question", "answer");
     });

@@ -192,7 +192,7 @@ test("an alias has the addresses of its host, and keeps them while no name serve
     const found = aliases.records.map(({ name, type, data }) => [name === origin, type, data]);
     assert.deepEqual(found, [[true, types.A, "\xc0\0\x02\xc8"]]);
     await elsewhere[Symbol.asyncDispose]();
-    await aliases.look();
+    await aliases.refresh();
     assert.deepEqual([aliases.records.length, changes], [1, 1]);
   } finally {
     aliases.close();

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { compileZone, plainView, serviceNamesOf } from "../../../../src/core/dns/service-zone.ts";
-import { namesAtProvider } from "../../../../src/edge/dns/names-at-provider.ts";
+import { providerUpdateTarget } from "../../../../src/edge/dns/provider-updates.ts";
 import { cloudflareToken, startCloudflare } from "../../../edge/dns/parts/cloudflare-server.ts";
 import { addressesOf, type ProviderServer } from "../../../edge/dns/parts/provider-server.ts";
 import { route53Credentials, startRoute53 } from "../../../edge/dns/parts/route53-server.ts";
@@ -54,11 +54,14 @@ function credentialsOf(kind: Kind, text: string = providers[kind].credentials): 
 
 /** An edge's part: brings the names of a table to the server. */
 function writerTo(kind: Kind, { url }: ProviderServer, credentialsFile = credentialsOf(kind)) {
-  const target = namesAtProvider({ kind, zoneId: "Z1", credentialsFile, url }, serviceNamesOf(zoneConfig));
+  const target = providerUpdateTarget(
+    { kind, zoneId: "Z1", credentialsFile, url },
+    serviceNamesOf(zoneConfig),
+  );
   return (generation: number, ...regions: readonly string[]) => {
     const table = tableOf(generation, ...regions);
     const from = compileZone({ plan: zoneConfig, records: [], table, more: 0 }, plainView);
-    return target.bring(from, table);
+    return target.sync(from, table);
   };
 }
 
@@ -131,7 +134,7 @@ for (const [kind, count] of [
     const bring = (generation: number, ...regions: readonly string[]) => {
       const table = tableOf(generation, ...regions);
       const from = compileZone({ plan: manyNames, records: [], table, more: 0 }, plainView);
-      return namesAtProvider(provider, serviceNamesOf(manyNames)).bring(from, table);
+      return providerUpdateTarget(provider, serviceNamesOf(manyNames)).sync(from, table);
     };
     const lead = () =>
       new Set(customers.map((name) => addressesOf(server.records(), `${name}.shop.example.com`)));

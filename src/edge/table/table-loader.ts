@@ -11,11 +11,11 @@
 import { Worker } from "node:worker_threads";
 import type { RoutingTable, ServiceRoute, SignedTable } from "../../core/model/routing.ts";
 import { programFile } from "../../host/program-file.ts";
-import { complain } from "../telemetry/own-log.ts";
+import { logError } from "../telemetry/process-log.ts";
 import { type PublicKeys, sha256, verifyTable } from "./signature.ts";
-import { type Misfit, TableReader } from "./table-reader.ts";
+import { type InvalidTable, TableReader } from "./table-reader.ts";
 
-export interface Reading {
+export interface LoadedTable {
   readonly kind: "fits";
   readonly signed: SignedTable;
   /** Why the signature is invalid; empty: it is valid, or was not checked. */
@@ -40,11 +40,11 @@ export type ToThread =
   | { readonly kind: "tell"; readonly from: number }
   | { readonly kind: "adopt" };
 
-export type FromThread = { readonly kind: "ready" } | Answer;
+export type FromThread = { readonly kind: "ready" } | ThreadResponse;
 
-type Answer = Misfit | Fits | Changed;
+type ThreadResponse = InvalidTable | ValidTable | ChangedServices;
 
-interface Changed {
+interface ChangedServices {
   readonly kind: "changed";
   readonly services: readonly ChangedService[];
 }
@@ -57,7 +57,7 @@ export interface ChangedService {
   readonly gone: readonly string[] | null;
 }
 
-interface Fits {
+interface ValidTable {
   readonly kind: "fits";
   readonly head: Omit<RoutingTable, "services">;
   readonly keyId: string;
@@ -76,13 +76,13 @@ interface ReadingThread {
   /** The services of the table that the thread has adopted. */
   services: Services;
   /** The callback for the pending response. There is at most one, because tables are applied sequentially. */
-  waiting: ((answer: Answer | null) => void) | null;
+  waiting: ((response: ThreadResponse | null) => void) | null;
 }
 
 /** The size of about a hundred services. A smaller table is read in a few milliseconds, and a thread costs 10 MB. */
-const threadFromBytes = 65_536;
+const threadMinBytes = 65_536;
 
-export class TableReading {
+export class TableLoader {
   #keys: PublicKeys | null;
   readonly #reader = new TableReader();
   #thread: ReadingThread | null = null;
@@ -93,7 +93,7 @@ export class TableReading {
   }
 
   /** Replaces the verification keys. Terminates the thread, which has the old keys; the next thread starts with the new ones. */
-  believe(keys: PublicKeys): void {
+  setKeys(keys: PublicKeys): void {
     this.#keys = keys;
     void this.#thread?.worker.terminate();
     this.#thread = null;
@@ -105,24 +105,24 @@ export class TableReading {
   }
 
   /** Reads a table in UTF-8. One call at a time. Bytes in shared memory save this thread a copy. */
-  async read(bytes: Uint8Array): Promise<Reading | Misfit> {
+  async read(bytes: Uint8Array): Promise<LoadedTable | InvalidTable> {
     const thread = this.#thread;
-    if (bytes.length < threadFromBytes || !thread?.isReady) return this.readHere(bytes);
-    return (await this.#readThere(thread, bytes)) ?? this.readHere(bytes);
+    if (bytes.length < threadMinBytes || !thread?.isReady) return this.readInline(bytes);
+    return (await this.#readInThread(thread, bytes)) ?? this.readInline(bytes);
   }
 
-  async readHere(bytes: Uint8Array): Promise<Reading | Misfit> {
+  async readInline(bytes: Uint8Array): Promise<LoadedTable | InvalidTable> {
     const read = await this.#reader.read(textOf(bytes));
     if (read.kind === "misfit") return read;
-    const { signed, canonical, undigested } = read;
+    const { signed, canonical, digestInput } = read;
     return {
       kind: "fits",
       signed,
       invalid: this.#keys === null ? "" : verifyTable(signed, this.#keys, canonical),
-      digest: sha256(undigested),
+      digest: sha256(digestInput),
       adopt: () => {
         this.#reader.adopt(read);
-        if (bytes.length >= threadFromBytes) this.#thread ??= this.#start(bytes, signed.table.services);
+        if (bytes.length >= threadMinBytes) this.#thread ??= this.#start(bytes, signed.table.services);
       },
     };
   }
@@ -133,21 +133,21 @@ export class TableReading {
   }
 
   /** Resolves with null if the thread has exited. */
-  async #readThere(thread: ReadingThread, bytes: Uint8Array): Promise<Reading | Misfit | null> {
+  async #readInThread(thread: ReadingThread, bytes: Uint8Array): Promise<LoadedTable | InvalidTable | null> {
     const { worker } = thread;
     worker.ref();
     try {
-      const told = await ask(thread, { kind: "read", bytes });
-      if (told?.kind === "misfit") return told;
-      if (told?.kind !== "fits") return null;
+      const response = await request(thread, { kind: "read", bytes });
+      if (response?.kind === "misfit") return response;
+      if (response?.kind !== "fits") return null;
       const changed = new Map<string, ServiceRoute>();
-      while (changed.size < told.changed) {
-        const more = await ask(thread, { kind: "tell", from: changed.size });
+      while (changed.size < response.changed) {
+        const more = await request(thread, { kind: "tell", from: changed.size });
         if (more?.kind !== "changed" || more.services.length === 0) return null;
         for (const service of more.services)
           changed.set(service.name, routeOf(thread.services[service.name], service));
       }
-      return wholeOf(thread, told, changed);
+      return assembleTable(thread, response, changed);
     } finally {
       worker.unref();
     }
@@ -162,31 +162,31 @@ export class TableReading {
     });
     worker.unref();
     const thread: ReadingThread = { worker, isReady: false, services, waiting: null };
-    const take = (answer: Answer | null): void => {
+    const deliver = (response: ThreadResponse | null): void => {
       const { waiting } = thread;
       thread.waiting = null;
-      waiting?.(answer);
+      waiting?.(response);
     };
     worker.on("message", (message: FromThread) => {
       if (message.kind === "ready") thread.isReady = true;
-      else take(message);
+      else deliver(message);
     });
     worker.on("error", (error) =>
-      complain(`HOLDFAST_EDGE_READING: ${error.message}; tables are read without it`),
+      logError(`HOLDFAST_EDGE_READING: ${error.message}; tables are read without it`),
     );
     worker.on("exit", () => {
       if (this.#thread === thread) this.#thread = null;
-      take(null);
+      deliver(null);
     });
     return thread;
   }
 }
 
 /** Resolves with null if the thread has exited. */
-function ask(thread: ReadingThread, question: ToThread): Promise<Answer | null> {
+function request(thread: ReadingThread, message: ToThread): Promise<ThreadResponse | null> {
   return new Promise((resolve) => {
     thread.waiting = resolve;
-    thread.worker.postMessage(question);
+    thread.worker.postMessage(message);
   });
 }
 
@@ -201,8 +201,12 @@ function routeOf(before: ServiceRoute | undefined, { fields, gone }: ChangedServ
   return route;
 }
 
-function wholeOf(thread: ReadingThread, told: Fits, changed: ReadonlyMap<string, ServiceRoute>): Reading {
-  const { head, names, keyId, signature, invalid, digest } = told;
+function assembleTable(
+  thread: ReadingThread,
+  response: ValidTable,
+  changed: ReadonlyMap<string, ServiceRoute>,
+): LoadedTable {
+  const { head, names, keyId, signature, invalid, digest } = response;
   const services = Object.fromEntries(
     (names ?? Object.keys(thread.services)).map((name) => [
       name,

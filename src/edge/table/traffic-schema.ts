@@ -1,7 +1,7 @@
 /** The JSON shape of `TrafficRules`: how the edge chooses and loads the upstreams of a service. */
 import { z } from "zod";
 import { parseNetwork } from "../../core/model/traffic/network.ts";
-import { word } from "./word.ts";
+import { openEnum } from "./open-enum.ts";
 
 const count = z.number().int().min(1);
 const spanMs = z.number().positive();
@@ -9,7 +9,7 @@ const share = z.number().min(0).max(1);
 const named = (kind: "header" | "cookie") => z.object({ kind: z.literal(kind), name: z.string().min(1) });
 
 // Strict, because ignoring a sovereignty rule would violate it: an unknown matcher or an invalid network rejects the table.
-const mark = z.discriminatedUnion("kind", [
+const matcher = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("header"), name: z.string().min(1), value: z.string() }),
   z.object({ kind: z.literal("host"), name: z.string().min(1) }),
   z.object({ kind: z.literal("path"), prefix: z.string().startsWith("/") }),
@@ -20,32 +20,32 @@ const mark = z.discriminatedUnion("kind", [
 ]);
 
 /** Whether a kind of affinity key comes from a newer version. The edge then works without affinity. */
-const isNew = (kind: string) => !["header", "cookie", "client"].includes(kind);
+const isUnknownKind = (kind: string) => !["header", "cookie", "client"].includes(kind);
 
 export const trafficRules = z.object({
   sovereignty: z
     .object({
-      limits: z.array(z.object({ when: mark, regions: z.array(z.string()) })),
-      others: word(["allow", "refuse"], "refuse"),
+      limits: z.array(z.object({ when: matcher, regions: z.array(z.string()) })),
+      others: openEnum(["allow", "refuse"], "refuse"),
     })
     .optional(),
   balance: z
     .object({
-      regions: word(["local-first", "shared"], "local-first"),
-      pick: word(["weight", "latency"], "weight"),
+      regions: openEnum(["local-first", "shared"], "local-first"),
+      pick: openEnum(["weight", "latency"], "weight"),
       overprovisioning: z.number().min(1),
       panicBelow: share,
     })
     .optional(),
   affinity: z
     .discriminatedUnion("kind", [named("header"), named("cookie"), z.object({ kind: z.literal("client") })])
-    .or(z.object({ kind: z.string().refine(isNew) }).transform(() => undefined))
+    .or(z.object({ kind: z.string().refine(isUnknownKind) }).transform(() => undefined))
     .optional(),
   slowStartMs: spanMs.optional(),
   outliers: z
     .object({
       failures: count,
-      count: word(["gateway", "all-5xx"], "gateway"),
+      count: openEnum(["gateway", "all-5xx"], "gateway"),
       ejectionMs: spanMs,
       ejectionMaxMs: spanMs,
       shareMax: share,

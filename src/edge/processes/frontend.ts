@@ -18,7 +18,7 @@ export interface ServingAddresses {
   readonly tcpReads: Readonly<Record<string, Address>>;
 }
 
-export interface Front {
+export interface Frontend {
   /** Ids of the processes that serve clients. */
   readonly serving: readonly number[];
   /** The oldest table that any of them uses. */
@@ -29,7 +29,7 @@ export interface Front {
   /** Lets clients log in to a local member before a table names it as the primary; null cancels that. */
   expectWriter(store: string, expected: ExpectedWriter | null): void;
   /** Sets the roles with which sessions of a data store can move (LOGIN-1). */
-  knowRoles(store: string, terms: MoveTerms): void;
+  setRoles(store: string, terms: MoveTerms): void;
   /** Sets the fault of a drill for one service. */
   inject(fault: TimedFault): void;
   updatePaths(view: PathsView, linkKey: string): void;
@@ -40,7 +40,7 @@ export interface Front {
   /** Opens and closes SQL listeners. Resolves with the changes that failed, or "" on success. */
   changeSql(addresses: SqlAddresses): Promise<string>;
   /** Resolves with the processes that may not use the newest table yet; empty: all do. */
-  whatLags(): Promise<string> | string;
+  describeLag(): Promise<string> | string;
   state(): Promise<ServingState> | ServingState;
   /** Each service's traffic statistics for the last few seconds. */
   traffic(): Promise<readonly ServiceTraffic[]> | readonly ServiceTraffic[];

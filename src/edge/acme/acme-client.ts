@@ -11,24 +11,24 @@ import { type WayOut, wayOutTo } from "../../host/network/outbound.ts";
 import { retryAfterMsIn } from "../../host/network/retry-after.ts";
 import { request } from "../../host/network/undici.ts";
 import { publicJwk } from "./account.ts";
+import { AcmeError, hintFor } from "./acme-error.ts";
 import { certificateRequest } from "./certificate-request.ts";
-import { mendFor, Refusal } from "./refusal.ts";
 
-const answersWithinMs = 20_000;
+const responseTimeoutMs = 20_000;
 /** Some CAs validate from several locations in sequence. */
-const decidesWithinMs = 90_000;
-const firstLookAfterMs = 250;
-const longestPauseMs = 5000;
+const orderTimeoutMs = 90_000;
+const firstPollAfterMs = 250;
+const pauseMaxMs = 5000;
 /** A chain of four certificates has 8 KB. */
-const answerMaxBytes = 256 * 1024;
+const responseMaxBytes = 256 * 1024;
 /** Attempts per request, because nonces become invalid when a CA restarts. */
 const triesMax = 3;
 /** When several edges order at the same time, only one gets its certificate in each round. */
 const ordersMax = 10;
 
-const checkDirectory = "compare the address in acme.directory with the one that the authority publishes";
+const directoryHint = "compare the address in acme.directory with the one that the authority publishes";
 
-interface Wish extends AcmeOrder {
+interface OrderOptions extends AcmeOrder {
   /** Private key of the account, PEM. */
   readonly account: string;
   /** The root certificate of a private CA, in PEM. Absent: the public roots. */
@@ -36,16 +36,20 @@ interface Wish extends AcmeOrder {
 }
 
 /** Resolves with the PEM certificate chain for the private key `key`. Rejects with a `Refusal`, or if the CA is unreachable. */
-export async function orderCertificate(wish: Wish, key: KeyObject, ending: AbortSignal): Promise<string> {
-  const way = wayOutTo(wish.directory, { root: wish.root, maxResponseSize: answerMaxBytes });
+export async function orderCertificate(
+  options: OrderOptions,
+  key: KeyObject,
+  signal: AbortSignal,
+): Promise<string> {
+  const outbound = wayOutTo(options.directory, { root: options.root, maxResponseSize: responseMaxBytes });
   try {
-    return await new Conversation({ ...wish, directory: way.url }, way, ending).order(key);
+    return await new AcmeClient({ ...options, directory: outbound.url }, outbound, signal).order(key);
   } finally {
-    await way.dispatcher.destroy();
+    await outbound.dispatcher.destroy();
   }
 }
 
-interface Answer {
+interface AcmeResponse {
   readonly location: string;
   readonly retryAfterMs: number;
   readonly text: string;
@@ -67,41 +71,41 @@ interface Resource {
   }[];
 }
 
-class Conversation {
-  readonly #wish: Wish;
-  readonly #way: WayOut;
-  readonly #ending: AbortSignal;
+class AcmeClient {
+  readonly #options: OrderOptions;
+  readonly #outbound: WayOut;
+  readonly #signal: AbortSignal;
   readonly #key: KeyObject;
   /** Deadline of the current order. */
-  #until = 0;
+  #deadline = 0;
   #nonce = "";
   #newNonce = "";
   /** URL of the account, once it is known. */
-  #account = "";
+  #accountUrl = "";
 
-  constructor(wish: Wish, way: WayOut, ending: AbortSignal) {
-    this.#wish = wish;
-    this.#way = way;
-    this.#ending = ending;
-    this.#key = createPrivateKey(wish.account);
+  constructor(options: OrderOptions, outbound: WayOut, signal: AbortSignal) {
+    this.#options = options;
+    this.#outbound = outbound;
+    this.#signal = signal;
+    this.#key = createPrivateKey(options.account);
   }
 
   async order(key: KeyObject): Promise<string> {
-    const { directory, email } = this.#wish;
-    const names = this.#wish.names.map((name) => name.toLowerCase());
+    const { directory, email } = this.#options;
+    const names = this.#options.names.map((name) => name.toLowerCase());
     const { newNonce, newAccount, newOrder, meta } = await this.#send("GET", directory)
       .then(parsed<Readonly<Record<string, string>>>)
       .catch((error: unknown) => {
-        if (!(error instanceof Refusal) || error.mend !== "") throw error;
-        throw new Refusal(error.message, checkDirectory, error.type, error.retryAfterMs);
+        if (!(error instanceof AcmeError) || error.hint !== "") throw error;
+        throw new AcmeError(error.message, directoryHint, error.type, error.retryAfterMs);
       });
     if (!newNonce || !newAccount || !newOrder)
-      throw new Refusal(`${directory} is no ACME directory`, checkDirectory);
+      throw new AcmeError(`${directory} is no ACME directory`, directoryHint);
     if ((meta as { externalAccountRequired?: boolean } | undefined)?.externalAccountRequired)
-      throw Refusal.from({ type: "externalAccountRequired", detail: "it serves only accounts of its own" });
+      throw AcmeError.from({ type: "externalAccountRequired", detail: "it serves only accounts of its own" });
     this.#newNonce = newNonce;
     const contact = email === undefined ? {} : { contact: [`mailto:${email}`] };
-    this.#account = (await this.#post(newAccount, { termsOfServiceAgreed: true, ...contact })).location;
+    this.#accountUrl = (await this.#post(newAccount, { termsOfServiceAgreed: true, ...contact })).location;
 
     for (let orders = 0; orders < ordersMax; orders++) {
       const chain = await this.#orderOnce(newOrder, names, key);
@@ -116,68 +120,70 @@ class Conversation {
    * to each that asks for the same names.
    */
   async #orderOnce(newOrder: string, names: readonly string[], key: KeyObject): Promise<string | null> {
-    this.#until = performance.now() + decidesWithinMs;
+    this.#deadline = performance.now() + orderTimeoutMs;
     const placed = await this.#post(newOrder, {
       identifiers: names.map((value) => ({ type: "dns", value })),
     });
     const { authorizations, finalize } = parsed<Resource>(placed);
-    for (const url of authorizations) await this.#confirm(url);
-    if ((await this.#settled(placed.location, "ready")).status === "valid") return null;
+    for (const url of authorizations) await this.#authorize(url);
+    if ((await this.#pollUntil(placed.location, "ready")).status === "valid") return null;
     try {
       await this.#post(finalize, { csr: certificateRequest(names, key).toString("base64url") });
     } catch (error) {
-      if (!(error instanceof Refusal) || error.retryAfterMs > 0) throw error;
+      if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
       const { status } = parsed<Resource>(await this.#post(placed.location, null));
       if (status !== "processing" && status !== "valid") throw error;
-      await this.#settled(placed.location, "valid");
+      await this.#pollUntil(placed.location, "valid");
       return null;
     }
-    const { certificate } = await this.#settled(placed.location, "valid");
+    const { certificate } = await this.#pollUntil(placed.location, "valid");
     const chain = (await this.#post(certificate, null)).text;
     return new X509Certificate(chain).checkPrivateKey(key) ? chain : null;
   }
 
   /** Starts the challenge for one name, and waits until the CA has validated it. */
-  async #confirm(url: string): Promise<void> {
+  async #authorize(url: string): Promise<void> {
     const { status, challenges, identifier } = parsed<Resource>(await this.#post(url, null));
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === "http-01");
     if (challenge === undefined)
-      throw new Refusal(`it offers no challenge by HTTP for ${identifier.value}`, mendFor("unsupported"));
+      throw new AcmeError(`it offers no challenge by HTTP for ${identifier.value}`, hintFor("unsupported"));
     try {
       await this.#post(challenge.url, {});
     } catch (error) {
       // Edges share authorizations too: another one may have started the challenge.
-      if (!(error instanceof Refusal) || error.retryAfterMs > 0) throw error;
-      const now = parsed<Resource>(await this.#post(url, null));
-      const isStarted = now.status !== "pending" || now.challenges.some((one) => one.status === "processing");
+      if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
+      const current = parsed<Resource>(await this.#post(url, null));
+      const isStarted =
+        current.status !== "pending" || current.challenges.some((one) => one.status === "processing");
       if (!isStarted && error.type !== "conflict") throw error;
     }
-    await this.#settled(url, "valid");
+    await this.#pollUntil(url, "valid");
   }
 
   /** Polls until the resource has the wanted status, or can no longer reach it. */
-  async #settled(url: string, wanted: "ready" | "valid"): Promise<Resource> {
-    for (let pauseMs = firstLookAfterMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
-      const answer = await this.#post(url, null);
-      const resource = parsed<Resource>(answer);
+  async #pollUntil(url: string, wanted: "ready" | "valid"): Promise<Resource> {
+    for (let pauseMs = firstPollAfterMs; ; pauseMs = Math.min(2 * pauseMs, pauseMaxMs)) {
+      const response = await this.#post(url, null);
+      const resource = parsed<Resource>(response);
       if (resource.status === wanted || resource.status === "valid") return resource;
       // Some CAs leave a challenge pending after a failure, so that a client can request a retry.
       const error = resource.error ?? resource.challenges?.find((one) => one.error !== undefined)?.error;
-      if (error !== undefined) throw Refusal.from(error, resource.identifier?.value);
-      if (resource.status === "invalid") throw new Refusal("it refused the order and gave no reason", "");
-      const waitMs = Math.max(pauseMs, answer.retryAfterMs);
-      if (this.#until < performance.now() + waitMs)
-        throw new Refusal(`it has not decided within ${decidesWithinMs / 1000} s`, mendFor("connection"));
-      await pause(waitMs, undefined, { signal: this.#ending });
+      if (error !== undefined) throw AcmeError.from(error, resource.identifier?.value);
+      if (resource.status === "invalid") throw new AcmeError("it refused the order and gave no reason", "");
+      const waitMs = Math.max(pauseMs, response.retryAfterMs);
+      if (this.#deadline < performance.now() + waitMs)
+        throw new AcmeError(`it has not decided within ${orderTimeoutMs / 1000} s`, hintFor("connection"));
+      await pause(waitMs, undefined, { signal: this.#signal });
     }
   }
 
   /** `payload`: null to read a resource. */
-  async #post(url: string, payload: object | null, tries = 1): Promise<Answer> {
+  async #post(url: string, payload: object | null, tries = 1): Promise<AcmeResponse> {
     if (this.#nonce === "") await this.#send("HEAD", this.#newNonce);
-    const who = this.#account === "" ? { jwk: publicJwk(this.#wish.account) } : { kid: this.#account };
-    const head = encoded({ alg: "ES256", nonce: this.#nonce, url, ...who });
+    const keyHeader =
+      this.#accountUrl === "" ? { jwk: publicJwk(this.#options.account) } : { kid: this.#accountUrl };
+    const head = encoded({ alg: "ES256", nonce: this.#nonce, url, ...keyHeader });
     this.#nonce = "";
     const body = payload === null ? "" : encoded(payload);
     const signature = sign("sha256", Buffer.from(`${head}.${body}`), {
@@ -187,40 +193,40 @@ class Conversation {
     try {
       return await this.#send("POST", url, JSON.stringify({ protected: head, payload: body, signature }));
     } catch (error) {
-      if (!(error instanceof Refusal && error.type === "badNonce" && tries < triesMax)) throw error;
+      if (!(error instanceof AcmeError && error.type === "badNonce" && tries < triesMax)) throw error;
       return this.#post(url, payload, tries + 1);
     }
   }
 
-  async #send(method: "GET" | "HEAD" | "POST", url: string, body?: string): Promise<Answer> {
-    if (!URL.canParse(url) || new URL(url).origin !== new URL(this.#wish.directory).origin)
-      throw new Refusal(`it points to another host than that of its directory: ${JSON.stringify(url)}`, "");
-    const answer = await request(url, {
+  async #send(method: "GET" | "HEAD" | "POST", url: string, body?: string): Promise<AcmeResponse> {
+    if (!URL.canParse(url) || new URL(url).origin !== new URL(this.#options.directory).origin)
+      throw new AcmeError(`it points to another host than that of its directory: ${JSON.stringify(url)}`, "");
+    const response = await request(url, {
       method,
       headers: {
         "user-agent": `holdfast/${version}`,
-        ...this.#way.headers,
+        ...this.#outbound.headers,
         ...(body !== undefined && { "content-type": "application/jose+json" }),
       },
       ...(body !== undefined && { body }),
-      dispatcher: this.#way.dispatcher,
-      signal: AbortSignal.any([this.#ending, AbortSignal.timeout(answersWithinMs)]),
+      dispatcher: this.#outbound.dispatcher,
+      signal: AbortSignal.any([this.#signal, AbortSignal.timeout(responseTimeoutMs)]),
     }).catch((error: Error) => {
-      const mend = isOfUnknownAuthority(error)
+      const hint = isOfUnknownAuthority(error)
         ? "; for a private authority, name its root certificate with authorityFile"
         : "";
       const because =
-        mend && this.#wish.root !== undefined
+        hint && this.#options.root !== undefined
           ? "its certificate lacks its chain, or is not from the root certificate in authorityFile"
-          : `${sayWhyOfService(error, answersWithinMs)}${mend}`;
-      throw new Error(`it was not reached${this.#way.by}: ${because}`, { cause: error });
+          : `${sayWhyOfService(error, responseTimeoutMs)}${hint}`;
+      throw new Error(`it was not reached${this.#outbound.by}: ${because}`, { cause: error });
     });
-    const field = (name: string) => String(answer.headers[name] ?? "");
-    const text = await answer.body.text();
+    const field = (name: string) => String(response.headers[name] ?? "");
+    const text = await response.body.text();
     this.#nonce = field("replay-nonce");
     const retryAfterMs = retryAfterMsIn(field("retry-after"), Date.now());
-    if (answer.statusCode < 200 || 299 < answer.statusCode)
-      throw Refusal.from(problemIn(text, answer.statusCode), undefined, retryAfterMs);
+    if (response.statusCode < 200 || 299 < response.statusCode)
+      throw AcmeError.from(problemIn(text, response.statusCode), undefined, retryAfterMs);
     return { location: field("location"), retryAfterMs, text };
   }
 }
@@ -229,11 +235,11 @@ function encoded(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString("base64url");
 }
 
-function parsed<T>({ text }: Answer): T {
+function parsed<T>({ text }: AcmeResponse): T {
   try {
     return JSON.parse(text) as T;
   } catch {
-    throw new Refusal("its answer is no JSON: the directory may be that of another service", "");
+    throw new AcmeError("its answer is no JSON: the directory may be that of another service", "");
   }
 }
 

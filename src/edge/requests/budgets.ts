@@ -6,7 +6,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 
 /** Concurrent retries that are always allowed, regardless of the ratio. Envoy uses the same minimum. */
-const repeatsAtLeast = 3;
+const retriesMin = 3;
 
 /** Time until the service's deadline; infinite without one. */
 export function timeLeftMs({ rules: { deadlineMs } }: ServicePlan, arrivedAt: InstantMs): SpanMs {
@@ -20,8 +20,8 @@ export function holdLeftMs(plan: ServicePlan, arrivedAt: InstantMs, since = arri
 }
 
 /** `isResend`: an earlier try may have sent a part of the request. */
-export function mayRepeatNow(plan: ServicePlan, isResend: boolean): boolean {
-  return mayRepeat(budgetOf(plan), plan.active, plan.repeating) && (!isResend || mayResendNow(plan));
+export function mayRetryNow(plan: ServicePlan, isResend: boolean): boolean {
+  return mayRepeat(budgetOf(plan), plan.active, plan.retrying) && (!isResend || mayResendNow(plan));
 }
 
 export function mayResendNow(plan: ServicePlan): boolean {
@@ -29,5 +29,5 @@ export function mayResendNow(plan: ServicePlan): boolean {
 }
 
 function budgetOf({ route }: ServicePlan): RetryBudget {
-  return { ratio: route.rules.retryBudget, atLeast: repeatsAtLeast };
+  return { ratio: route.rules.retryBudget, atLeast: retriesMin };
 }

@@ -1,22 +1,25 @@
 /** Validates the JSON of a signed table. What passes has the shape that the types promise. */
 import { z } from "zod";
 import type { ServiceRoute, SignedTable } from "../../core/model/routing.ts";
-import { degradationShape } from "./degradation-shape.ts";
-import { trafficRules } from "./traffic-shape.ts";
-import { word } from "./word.ts";
+import { degradationFields } from "./degradation-schema.ts";
+import { openEnum } from "./open-enum.ts";
+import { trafficRules } from "./traffic-schema.ts";
 
-const whole = z.number().int().nonnegative();
+const nonNegativeInt = z.number().int().nonnegative();
 const spanMs = z.number().nonnegative();
 const address = z.object({ host: z.string().min(1), port: z.number().int().min(1).max(65535) });
 
 const storeRoute = z.object({
-  epoch: whole,
+  epoch: nonNegativeInt,
   writer: z.object({ member: z.string(), region: z.string(), gate: address }).nullable(),
   changing: z.boolean(),
   holdMs: spanMs.optional(),
   replayAfterLocks: z.boolean().optional(),
   history: z
-    .object({ intactSince: whole, fork: z.object({ timeline: whole, parent: whole, at: whole }).optional() })
+    .object({
+      intactSince: nonNegativeInt,
+      fork: z.object({ timeline: nonNegativeInt, parent: nonNegativeInt, at: nonNegativeInt }).optional(),
+    })
     .optional(),
 });
 
@@ -27,7 +30,7 @@ const instance = z.object({
 });
 
 const instanceSource = instance.extend({
-  discover: word(["addresses", "srv", "unknown"], "unknown").optional(),
+  discover: openEnum(["addresses", "srv", "unknown"], "unknown").optional(),
   nameservers: z.array(z.string()).optional(),
 });
 
@@ -35,7 +38,7 @@ const target = instance.extend({
   region: z.string(),
   instances: z.array(instanceSource).optional(),
   relays: z.array(address).optional(),
-  protocol: word(["http2", "grpc", "unknown"], "unknown").optional(),
+  protocol: openEnum(["http2", "grpc", "unknown"], "unknown").optional(),
   healthService: z.string().max(127).optional(),
   keeps: z.number().positive().max(1).optional(),
   version: z.string().optional(),
@@ -45,7 +48,7 @@ const target = instance.extend({
 const serviceRoute = z.object({
   traffic: trafficRules.optional(),
   // An unknown mode becomes `ro`, so that the edge lets no write through by mistake.
-  mode: word(["rw", "ro", "static", "off"], "ro"),
+  mode: openEnum(["rw", "ro", "static", "off"], "ro"),
   dataStores: z.array(z.string()),
   targets: z.array(target),
   prefer: z.object({ regions: z.array(z.string()), writesOnly: z.boolean().optional() }).optional(),
@@ -55,14 +58,14 @@ const serviceRoute = z.object({
   allow: z.array(z.string()),
   rules: z.object({
     holdMaxMs: spanMs,
-    holdMaxCount: whole,
+    holdMaxCount: nonNegativeInt,
     tryTimeoutMs: z.number().positive(),
     answerTimeoutMs: z.number().positive().optional(),
     retryBudget: z.number().min(0).max(1),
     staleMaxMs: spanMs,
     ttlMs: spanMs,
   }),
-  ...degradationShape,
+  ...degradationFields,
 });
 
 // Loose, because the signature also covers fields that a newer agent has added.
@@ -72,8 +75,8 @@ const signedTable = z.object({
   table: z.looseObject({
     schema: z.literal(1),
     topology: z.string(),
-    epoch: whole,
-    generation: whole,
+    epoch: nonNegativeInt,
+    generation: nonNegativeInt,
     digest: z.string(),
     digestBefore: z.string(),
     issuedAt: z.number(),
@@ -97,12 +100,12 @@ const signedTable = z.object({
   }),
 });
 
-export type ShapeOutcome =
+export type ParseOutcome =
   /** Valid except for its services, which are not validated yet. */
   | { readonly kind: "fits"; readonly signed: SignedTable }
   | { readonly kind: "misfit"; readonly because: string };
 
-export function readSignedTable(text: string): ShapeOutcome {
+export function readSignedTable(text: string): ParseOutcome {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -112,7 +115,7 @@ export function readSignedTable(text: string): ShapeOutcome {
   const parsed = signedTable.safeParse(value);
   // The parsed value and not zod's copy: inner objects are not loose, and the signature covers what was sent.
   if (parsed.success) return { kind: "fits", signed: value as SignedTable };
-  return { kind: "misfit", because: tell(parsed.error, "") };
+  return { kind: "misfit", because: formatIssue(parsed.error, "") };
 }
 
 export type RouteOutcome =
@@ -124,11 +127,11 @@ export function readRoute(name: string, route: unknown): RouteOutcome {
   const parsed = looseRoute.safeParse(route);
   return parsed.success
     ? { kind: "fits", route: parsed.data as ServiceRoute }
-    : { kind: "misfit", because: tell(parsed.error, `table.services.${name}.`) };
+    : { kind: "misfit", because: formatIssue(parsed.error, `table.services.${name}.`) };
 }
 
 const looseRoute = serviceRoute.loose();
 
-function tell({ issues: [first] }: z.ZodError, above: string): string {
-  return `${above}${first?.path.join(".") || "table"}: ${first?.message}`;
+function formatIssue({ issues: [first] }: z.ZodError, pathPrefix: string): string {
+  return `${pathPrefix}${first?.path.join(".") || "table"}: ${first?.message}`;
 }

@@ -3,7 +3,7 @@
  * a separate connection, at most one at a time.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Waited } from "../../core/traffic/patience.ts";
+import type { WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { healthRequestOf } from "./health-request.ts";
 import { Http2Pool } from "./http2-pool.ts";
@@ -11,26 +11,30 @@ import { type ConnectionOwner, type ResponseReceiver, UpstreamConnection } from 
 import type { UpstreamAddress } from "./upstream-pool.ts";
 
 /** Grace period: a service that resumes after a stall responds to its health check first, and to queued requests shortly after. */
-const momentMs: SpanMs = 250;
+const graceMs: SpanMs = 250;
 
 /** Minimum interval between probes. A thousand waiting requests would otherwise trigger one every millisecond. */
-const askEveryMs: SpanMs = 100;
+const probeEveryMs: SpanMs = 100;
 
-const nobody: ConnectionOwner = { idle: () => undefined, heard: () => undefined, closed: () => undefined };
+const noopOwner: ConnectionOwner = {
+  idle: () => undefined,
+  onResponse: () => undefined,
+  closed: () => undefined,
+};
 
-export class Pulse {
+export class Liveness {
   readonly #address: UpstreamAddress;
   readonly #path: string;
   /** When the upstream last responded, and when it last accepted a connection. */
-  #heardAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #reachedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #connectedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When it last completed an HTTP/2 handshake, which needs no free worker. */
-  #greetedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** The times of two recent responses, at least `momentMs` apart. */
-  #notedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #notedBefore: InstantMs = Number.NEGATIVE_INFINITY;
-  #askedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #asked: Pick<UpstreamConnection, "abandon"> | null = null;
+  #handshakeAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** The times of two recent responses, at least `graceMs` apart. */
+  #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #probedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #runningProbe: Pick<UpstreamConnection, "abandon"> | null = null;
   /** The delay before the next probe, or the timeout of the running one. */
   #timer: NodeJS.Timeout | null = null;
 
@@ -39,84 +43,86 @@ export class Pulse {
     this.#path = path;
   }
 
-  heard(): void {
-    this.#heardAt = monotonicNow();
-    if (this.#heardAt < this.#notedAt + momentMs) return;
-    this.#notedBefore = this.#notedAt;
-    this.#notedAt = this.#heardAt;
+  recordResponse(): void {
+    this.#respondedAt = monotonicNow();
+    if (this.#respondedAt < this.#sampleAt + graceMs) return;
+    this.#previousSampleAt = this.#sampleAt;
+    this.#sampleAt = this.#respondedAt;
   }
 
-  /** Whether the upstream has responded since `then`, and has had `momentMs` after that to respond to other requests. */
-  hasLived(then: InstantMs): boolean {
-    return then <= this.#notedBefore || (then <= this.#notedAt && this.#notedAt + momentMs <= monotonicNow());
+  /** Whether the upstream has responded since `then`, and has had `graceMs` after that to respond to other requests. */
+  isResponsiveSince(then: InstantMs): boolean {
+    return (
+      then <= this.#previousSampleAt || (then <= this.#sampleAt && this.#sampleAt + graceMs <= monotonicNow())
+    );
   }
 
   /** Whether its process has run since `then`. A frozen one still accepts connections. */
   hasRunSince(then: InstantMs): boolean {
-    return then <= Math.max(this.#heardAt, this.#greetedAt);
+    return then <= Math.max(this.#respondedAt, this.#handshakeAt);
   }
 
-  since(then: InstantMs): Waited["target"] {
-    if (then <= this.#heardAt) return "answers";
-    return then <= this.#reachedAt ? "accepts" : "silent";
+  since(then: InstantMs): WaitFacts["target"] {
+    if (then <= this.#respondedAt) return "answers";
+    return then <= this.#connectedAt ? "accepts" : "silent";
   }
 
   /** Sends a liveness probe with the timeout `withinMs`. Any response counts, including an error. */
-  ask(withinMs: SpanMs): void {
+  probe(withinMs: SpanMs): void {
     if (this.#timer !== null) return;
-    const waitMs = this.#askedAt + Math.min(askEveryMs, withinMs / 4) - monotonicNow();
-    if (waitMs <= 0) this.#ask(withinMs);
-    else this.#timer = setTimeout(() => this.#ask(withinMs - waitMs), waitMs);
+    const waitMs = this.#probedAt + Math.min(probeEveryMs, withinMs / 4) - monotonicNow();
+    if (waitMs <= 0) this.#sendProbe(withinMs);
+    else this.#timer = setTimeout(() => this.#sendProbe(withinMs - waitMs), waitMs);
   }
 
-  #ask(withinMs: SpanMs): void {
-    this.#askedAt = monotonicNow();
+  #sendProbe(withinMs: SpanMs): void {
+    this.#probedAt = monotonicNow();
     const address = this.#address;
     const request = healthRequestOf(address, this.#path);
-    const reached = () => {
-      this.#reachedAt = monotonicNow();
+    const onConnected = () => {
+      this.#connectedAt = monotonicNow();
     };
     const receiver: ResponseReceiver = {
       request: address.protocol
         ? request
         : { ...request, headers: [...request.headers, "connection", "close"] },
-      connected: reached,
+      connected: onConnected,
       sent: () => {
-        reached();
-        if (address.protocol) this.#greetedAt = this.#reachedAt;
+        onConnected();
+        if (address.protocol) this.#handshakeAt = this.#connectedAt;
       },
       head: () => {
-        this.heard();
+        this.recordResponse();
         this.close();
       },
       chunk: () => true,
       end: () => undefined,
       switched: (_head, { socket }) => socket.destroy(),
       failed: (unreadable) => {
-        if (unreadable !== undefined) this.heard();
+        if (unreadable !== undefined) this.recordResponse();
         this.close();
       },
     };
     this.#timer = setTimeout(() => this.close(), withinMs);
     if (!address.protocol) {
-      this.#asked = new UpstreamConnection(address, 0, nobody, receiver);
+      this.#runningProbe = new UpstreamConnection(address, 0, noopOwner, receiver);
       return;
     }
-    const pool = new Http2Pool(address, { ...nobody, bounds: { connections: 1, pending: 0 } });
+    const pool = new Http2Pool(address, { ...noopOwner, bounds: { connections: 1, pending: 0 } });
     const abandon = () => {
       // The failure of this probe must not cancel the next one.
       receiver.failed = () => undefined;
       pool.cut();
     };
-    this.#asked = { abandon };
+    this.#runningProbe = { abandon };
     pool.send(receiver);
   }
 
   close(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    const asked = this.#asked;
-    this.#asked = null;
-    asked?.abandon();
+    const probe = this.#runningProbe;
+    this.#runningProbe = null;
+    probe?.abandon();
   }
 }

@@ -42,4 +42,4 @@ export interface ZoneState {
 }
 
 /** The `because` of a healthy zone that is only waiting for its first routing table. */
-export const withoutTable = "no routing table yet";
+export const noTableReason = "no routing table yet";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
-import { readRoute } from "../../../src/edge/table/table-shape.ts";
+import { readRoute } from "../../../src/edge/table/table-schema.ts";
 import { topologyArb } from "../../core/config/arbitrary.ts";
 
 test("the table of any topology passes the edge's schema", () => {

@@ -1,7 +1,7 @@
 /** ACME errors: the CA's reason for issuing no certificate, and how an operator can fix it. */
 
 /** Suggested fixes for the error types of RFC 8555, 6.7. */
-const mends: Readonly<Record<string, string>> = {
+const hints: Readonly<Record<string, string>> = {
   caa: "allow this authority in the CAA records of the name",
   connection:
     "route port 80 of the name to the plain listener of edges of this topology, in each region, and open it in firewalls",
@@ -15,41 +15,41 @@ const mends: Readonly<Record<string, string>> = {
   unsupported: "use an ACME client that confirms names by DNS, and name its files under certificates",
 };
 /** Error types with the same fix: the server that responded was not an edge of this topology. */
-const alike: Readonly<Record<string, string>> = {
+const equivalentTypes: Readonly<Record<string, string>> = {
   incorrectResponse: "connection",
   unauthorized: "connection",
 };
 
-export function mendFor(type: string): string {
-  return mends[alike[type] ?? type] ?? "";
+export function hintFor(type: string): string {
+  return hints[equivalentTypes[type] ?? type] ?? "";
 }
 
-export class Refusal extends Error {
+export class AcmeError extends Error {
   /** The suggested fix; empty if none is known. */
-  readonly mend: string;
+  readonly hint: string;
   /** The last part of the problem's type, such as `rateLimited`. */
   readonly type: string;
   /** The CA's Retry-After. */
   readonly retryAfterMs: number;
 
-  constructor(because: string, mend: string, type = "", retryAfterMs = 0) {
+  constructor(because: string, hint: string, type = "", retryAfterMs = 0) {
     super(because);
-    this.mend = mend;
+    this.hint = hint;
     this.type = type;
     this.retryAfterMs = retryAfterMs;
   }
 
   /** `problem`: the CA's problem details (RFC 9457), possibly with one subproblem per name. */
-  static from(problem: unknown, name?: string, retryAfterMs = 0): Refusal {
+  static from(problem: unknown, name?: string, retryAfterMs = 0): AcmeError {
     const { type, detail, subproblems, identifier } = (problem ?? {}) as Readonly<Record<string, unknown>>;
     const [first] = Array.isArray(subproblems) ? subproblems : [];
-    if (first) return Refusal.from(first, undefined, retryAfterMs);
+    if (first) return AcmeError.from(first, undefined, retryAfterMs);
     const kind = textOf(type).replace(/^.*:/, "");
-    const whose = name ?? (identifier as { value?: string } | undefined)?.value;
-    const said = printable(textOf(detail) || kind || "it gave no reason");
-    return new Refusal(
-      whose === undefined ? said : `${printable(whose)}: ${said}`,
-      mendFor(kind),
+    const domain = name ?? (identifier as { value?: string } | undefined)?.value;
+    const message = printable(textOf(detail) || kind || "it gave no reason");
+    return new AcmeError(
+      domain === undefined ? message : `${printable(domain)}: ${message}`,
+      hintFor(kind),
       kind,
       retryAfterMs,
     );

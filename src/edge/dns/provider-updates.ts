@@ -5,14 +5,14 @@ import { converse } from "../../host/network/dns-provider.ts";
 import type { ZoneConfig } from "./dns-config.ts";
 import type { UpdateTarget } from "./updater.ts";
 
-export function namesAtProvider(
+export function providerUpdateTarget(
   provider: ZoneConfig["providers"][number],
   names: readonly WireName[],
 ): UpdateTarget {
   const api = providerApi(provider.kind, provider.zoneId);
   return {
     server: api.title,
-    bring: async (from, mark) => {
+    sync: async (from, mark) => {
       const because = await converse(provider, bringNames(api, { names, from }, mark));
       if (because !== "") throw new Error(`${api.title}: ${because}`);
     },

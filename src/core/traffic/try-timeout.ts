@@ -9,9 +9,9 @@ import type { SpanMs } from "../model/time.ts";
 import { answerWithinMs, type ServiceRules } from "../model/traffic/rules.ts";
 
 /** Long polls are recognized at the first look, and should not keep others waiting until then. */
-const lookEveryMaxMs: SpanMs = 1000;
+const checkEveryMaxMs: SpanMs = 1000;
 
-export interface Waited {
+export interface WaitFacts {
   /** Since the request was sent, or its body or answer last moved. */
   readonly quietMs: SpanMs;
   /** What the target did since the last look. `answers`: any request; `accepts`: it took a connection, but may hang. */
@@ -19,26 +19,26 @@ export interface Waited {
   /** How long the target has been `silent` without a break. A single look can miss a sign of life, if either host is busy. */
   readonly silentMs: SpanMs;
   /** Whether the request may be sent again. */
-  readonly mayRepeat: boolean;
+  readonly mayRetry: boolean;
   /** Whether another healthy target has room for it. */
-  readonly isElsewhere: boolean;
+  readonly hasOtherTarget: boolean;
   /** The primary that the service needs does not answer. */
-  readonly isWriterGone: boolean;
+  readonly isPrimaryLost: boolean;
   /**
-   * Present while the service's SQL sessions wait for the next primary. `isBesidePrimary`: the target is in the lost primary's region,
+   * Present while the service's SQL sessions wait for the next primary. `isInPrimaryRegion`: the target is in the lost primary's region,
    * where a frozen host still accepts connections.
    */
-  readonly failover?: { readonly isBesidePrimary: boolean } | undefined;
+  readonly failover?: { readonly isInPrimaryRegion: boolean } | undefined;
   /** The target fails others too. */
   readonly isEjected: boolean;
 }
 
-export type Patience =
+export type WaitDecision =
   | { readonly kind: "wait"; readonly forMs: SpanMs }
   /** The target shows no life, but the answer can come from nowhere else. */
   | { readonly kind: "doubt"; readonly forMs: SpanMs }
-  /** The try is over, and the request may go elsewhere. `isTargets`: the target is to blame. */
-  | { readonly kind: "leave"; readonly isTargets: boolean }
+  /** The try is over, and the request may go elsewhere. `isTargetFault`: the target is to blame. */
+  | { readonly kind: "leave"; readonly isTargetFault: boolean }
   | { readonly kind: "too-slow"; readonly afterMs: SpanMs };
 
 /** Timers may end a little early. A look that came for that would leave no time for a sign of life. */
@@ -49,25 +49,26 @@ export function isOverdue({ tryTimeoutMs }: Pick<ServiceRules, "tryTimeoutMs">, 
   return tryTimeoutMs <= waitedMs + earlyMs;
 }
 
-export function lookEveryMs({ tryTimeoutMs }: ServiceRules): SpanMs {
-  return Math.min(lookEveryMaxMs, tryTimeoutMs / 2);
+export function progressCheckEveryMs({ tryTimeoutMs }: ServiceRules): SpanMs {
+  return Math.min(checkEveryMaxMs, tryTimeoutMs / 2);
 }
 
-export function afterLook(rules: ServiceRules, waited: Waited): Patience {
-  const { quietMs, target, mayRepeat, failover } = waited;
-  const everyMs = lookEveryMs(rules);
+export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision {
+  const { quietMs, target, mayRetry, failover } = facts;
+  const everyMs = progressCheckEveryMs(rules);
   if (!isOverdue(rules, quietMs))
     return { kind: "wait", forMs: Math.min(everyMs, rules.tryTimeoutMs - quietMs) };
   const mostMs = answerWithinMs(rules);
   if (mostMs <= quietMs) return { kind: "too-slow", afterMs: mostMs };
   const forMs = Math.min(everyMs, mostMs - quietMs);
   // An abandoned try would complete too: it occupies a worker, and may consume a one-time message.
-  if (failover && (target === "answers" || (target === "accepts" && !failover.isBesidePrimary)))
+  if (failover && (target === "answers" || (target === "accepts" && !failover.isInPrimaryRegion)))
     return { kind: "wait", forMs };
-  if (mayRepeat && waited.isWriterGone) return { kind: "leave", isTargets: target !== "answers" };
+  if (mayRetry && facts.isPrimaryLost) return { kind: "leave", isTargetFault: target !== "answers" };
   if (target === "answers") return { kind: "wait", forMs };
-  if (mayRepeat && (waited.isElsewhere || target === "silent")) return { kind: "leave", isTargets: true };
+  if (mayRetry && (facts.hasOtherTarget || target === "silent"))
+    return { kind: "leave", isTargetFault: true };
   // Nobody takes a connection there: it is waited for as long as a request is held, in case only the network was away.
-  const isGone = (waited.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= waited.silentMs;
-  return target === "silent" && isGone ? { kind: "leave", isTargets: true } : { kind: "doubt", forMs };
+  const isGone = (facts.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= facts.silentMs;
+  return target === "silent" && isGone ? { kind: "leave", isTargetFault: true } : { kind: "doubt", forMs };
 }

@@ -2,7 +2,7 @@
 
 import type { InstantMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
-import type { StaleStore } from "../cache/stale-store.ts";
+import type { ResponseCache } from "../cache/response-cache.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { Paths } from "../links/paths.ts";
 import type { WriterWatch } from "../sql/writer-watch.ts";
@@ -33,21 +33,21 @@ export interface ExchangeRequest {
   readonly span: RequestSpan | null;
 }
 
-export interface ExchangeWorld {
+export interface ExchangeContext {
   readonly edge: string;
   readonly holdQueue: HoldQueue;
   readonly writers: WriterWatch;
   readonly paths: Paths;
   readonly outages: PrimaryOutages;
   readonly counters: TrafficCounters;
-  readonly stale: StaleStore;
+  readonly cache: ResponseCache;
   readonly levels: EdgeLevels;
   readonly webSockets: WebSockets;
 }
 
 /** The context that the parts of one exchange share. */
 export interface ExchangeScope {
-  readonly world: ExchangeWorld;
+  readonly context: ExchangeContext;
   readonly plan: ServicePlan;
   readonly request: ExchangeRequest;
   readonly class: TrafficClass;

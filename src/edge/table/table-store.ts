@@ -4,45 +4,45 @@ import { join } from "node:path";
 import type { RoutingTable } from "../../core/model/routing.ts";
 
 /** Several, because the newest may be the bad one, as in the Azure Front Door outage of October 2025. */
-const keptMax = 5;
-export type TableMark = Pick<RoutingTable, "epoch" | "generation">;
+const storedMax = 5;
+export type TableVersion = Pick<RoutingTable, "epoch" | "generation">;
 const pattern = /^table-\d{12}-\d{12}\.json$/;
 const stagedPattern = /^\d+-\d+\.tmp$/;
 
-export class KeptTables {
-  readonly #folder: string;
+export class TableStore {
+  readonly #directory: string;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
-  /** Starts to write a signed table while it is still being verified. It counts only after `keep`. */
+  /** Starts to write a signed table while it is still being verified. It counts only after `save`. */
   stage(bytes: Uint8Array): StagedFile {
-    return new StagedFile(this.#folder, bytes);
+    return new StagedFile(this.#directory, bytes);
   }
 
   /** Resolves when the table survives a power cut. */
-  async keep(staged: StagedFile, { epoch, generation }: TableMark): Promise<void> {
+  async save(staged: StagedFile, { epoch, generation }: TableVersion): Promise<void> {
     const name = fileName(epoch, generation);
     // Deletes the oldest table while the disk writes the newest, so that the caller waits only for the slower of the two.
-    await Promise.all([staged.keepAs(name), this.#makeRoomFor(name)]);
+    await Promise.all([staged.commitAs(name), this.#pruneOlder(name)]);
   }
 
-  async #makeRoomFor(newest: string): Promise<void> {
+  async #pruneOlder(newest: string): Promise<void> {
     const others = (await this.#names()).filter((name) => name !== newest);
-    await Promise.all(others.slice(0, 1 - keptMax).map((name) => unlink(join(this.#folder, name))));
+    await Promise.all(others.slice(0, 1 - storedMax).map((name) => unlink(join(this.#directory, name))));
   }
 
   /** The stored tables, byte for byte, newest first. Unreadable ones are left out. */
   async newestFirst(): Promise<readonly Uint8Array[]> {
     const names = [...(await this.#names())].reverse();
-    const tables = await Promise.all(names.map((name) => readIfThere(join(this.#folder, name))));
+    const tables = await Promise.all(names.map((name) => readIfExists(join(this.#directory, name))));
     return tables.filter((bytes) => bytes !== null);
   }
 
   /** Ordered by (epoch, generation). */
   async #names(): Promise<readonly string[]> {
-    const names = await readdir(this.#folder).catch((error: NodeJS.ErrnoException) => {
+    const names = await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOENT") return [];
       throw error;
     });
@@ -55,20 +55,20 @@ function fileName(epoch: number, generation: number): string {
 }
 
 /** Writes a file atomically (temporary file, fsync, rename, directory fsync): a crash leaves the old file or the new one. */
-export async function writeWhole(folder: string, name: string, bytes: Uint8Array): Promise<void> {
-  const staged = new StagedFile(folder, bytes);
+export async function writeAtomically(directory: string, name: string, bytes: Uint8Array): Promise<void> {
+  const staged = new StagedFile(directory, bytes);
   try {
-    await staged.keepAs(name);
+    await staged.commitAs(name);
   } finally {
-    await staged.end();
+    await staged.cleanUp();
   }
 }
 
-/** Deletes the temporary files that a killed process left in `folder`. */
-export async function sweepStaged(folder: string): Promise<void> {
-  const names = await readdir(folder).catch(() => []);
+/** Deletes the temporary files that a killed process left in `directory`. */
+export async function removeStagedFiles(directory: string): Promise<void> {
+  const names = await readdir(directory).catch(() => []);
   const staged = names.filter((name) => stagedPattern.test(name));
-  await Promise.all(staged.map((name) => rm(join(folder, name), { force: true })));
+  await Promise.all(staged.map((name) => rm(join(directory, name), { force: true })));
 }
 
 let stagedFiles = 0;
@@ -80,35 +80,35 @@ let stagedFiles = 0;
  * then for the event loop. So independent steps run in parallel, and files are closed in the background.
  */
 export class StagedFile {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #temporary: string;
   readonly #written: Promise<void>;
-  #isKept = false;
+  #isCommitted = false;
 
-  constructor(folder: string, bytes: Uint8Array) {
-    this.#folder = folder;
-    this.#temporary = join(folder, `${process.pid}-${stagedFiles++}.tmp`);
+  constructor(directory: string, bytes: Uint8Array) {
+    this.#directory = directory;
+    this.#temporary = join(directory, `${process.pid}-${stagedFiles++}.tmp`);
     this.#written = this.#write(bytes);
-    // `keepAs` reports the error. A refused table needs no disk.
+    // `commitAs` reports the error. A refused table needs no disk.
     this.#written.catch(() => undefined);
   }
 
   /** Gives the file its final name. Rejects if the disk fails. */
-  async keepAs(name: string): Promise<void> {
+  async commitAs(name: string): Promise<void> {
     await this.#written;
-    const folder = open(this.#folder, "r");
+    const directory = open(this.#directory, "r");
     try {
-      await Promise.all([folder, rename(this.#temporary, join(this.#folder, name))]);
-      this.#isKept = true;
-      await (await folder).sync();
+      await Promise.all([directory, rename(this.#temporary, join(this.#directory, name))]);
+      this.#isCommitted = true;
+      await (await directory).sync();
     } finally {
-      letGo(folder);
+      closeInBackground(directory);
     }
   }
 
-  /** Deletes the temporary file, unless `keepAs` has renamed it. */
-  async end(): Promise<void> {
-    if (this.#isKept) return;
+  /** Deletes the temporary file, unless `commitAs` has renamed it. */
+  async cleanUp(): Promise<void> {
+    if (this.#isCommitted) return;
     await this.#written.catch(() => undefined);
     await rm(this.#temporary, { force: true });
   }
@@ -120,7 +120,7 @@ export class StagedFile {
       await file.writeFile(bytes);
       await file.sync();
     } finally {
-      letGo(opened);
+      closeInBackground(opened);
     }
   }
 
@@ -129,18 +129,18 @@ export class StagedFile {
     try {
       return await create();
     } catch {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       return create();
     }
   }
 }
 
 /** Closes a file in the background. Errors no longer matter, because its work is done or was given up. */
-function letGo(opened: Promise<FileHandle>): void {
+function closeInBackground(opened: Promise<FileHandle>): void {
   void opened.then((file) => file.close()).catch(() => undefined);
 }
 
-export async function readIfThere(path: string): Promise<Uint8Array | null> {
+export async function readIfExists(path: string): Promise<Uint8Array | null> {
   try {
     return await readFile(path);
   } catch {

@@ -16,30 +16,30 @@ const marginMs: SpanMs = 500;
 /** Most long polls without news last longer. Few clients wait in a queue for as long. */
 const longMs: SpanMs = 10_000;
 /** Of each new answer in the shares. Higher: the newest answers decide; lower: a new habit is noticed late. */
-const newest = 0.1;
+const newestWeight = 0.1;
 /** Requests of one kind. Fewer take up little of the 64 places that an upstream has at first, and say little. */
-const crowd = 8;
+const concurrentMin = 8;
 /** Answers after which a habit is known, and the largest share of others in it. */
-const habitAfter = 100;
-const exceptions = 0.1;
+const samplesMin = 100;
+const slowShareMax = 0.1;
 
-export interface Paced {
+export interface TrackedResponse {
   /** When the upstream had the whole request, and when it answered. */
   readonly since: InstantMs;
   readonly now: InstantMs;
   /** It took longer than until the first look. */
   readonly isSlow: boolean;
   /** It took no place at the end. */
-  readonly isAside: boolean;
+  readonly isPassive: boolean;
 }
 
 /** What is known of one kind of request, or of all, at one upstream. It is changed in place, since every answer counts. */
-export class Pace {
+export class ResponseTracker {
   /** Requests without an answer. */
-  underWay = 0;
-  #answers = 0;
+  inFlight = 0;
+  #responses = 0;
   /** When one was last answered, and when the latest of those that were answered had come. */
-  #answeredAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #latestSince: InstantMs = Number.NEGATIVE_INFINITY;
   /** The last pause between answers: when it began and ended. */
   #quietFrom: InstantMs = Number.NEGATIVE_INFINITY;
@@ -49,37 +49,37 @@ export class Pace {
   #waiting = 0;
   #hangs = false;
 
-  answered({ since, now, isSlow, isAside }: Paced): void {
-    if (this.#answeredAt + marginMs < now) {
-      this.#quietFrom = this.#answeredAt;
+  record({ since, now, isSlow, isPassive }: TrackedResponse): void {
+    if (this.#respondedAt + marginMs < now) {
+      this.#quietFrom = this.#respondedAt;
       this.#quietUntil = now;
     }
     // One event may answer all that came since the last one (PACE-4).
     const isEvent = this.#quietFrom < since && now <= this.#quietUntil + marginMs;
     const isInQueue = !isEvent && now - since < longMs && !this.isOvertaken(since);
     this.#hangs = false;
-    this.#answeredAt = now;
+    this.#respondedAt = now;
     if (this.#latestSince < since) this.#latestSince = since;
-    this.#answers++;
-    this.#slow += ((isSlow ? 1 : 0) - this.#slow) * newest;
-    this.#waiting += ((isSlow && isAside && !isInQueue ? 1 : 0) - this.#waiting) * newest;
+    this.#responses++;
+    this.#slow += ((isSlow ? 1 : 0) - this.#slow) * newestWeight;
+    this.#waiting += ((isSlow && isPassive && !isInQueue ? 1 : 0) - this.#waiting) * newestWeight;
   }
 
   /**
-   * Asked of a request of this kind that came at `since` and has waited for long (PACE-1). `all`: requests of every kind; `lives`: the
+   * Asked of a request of this kind that came at `since` and has waited for long (PACE-1). `all`: requests of every kind; `isAlive`: the
    * upstream has answered something else meanwhile.
    */
-  isOnPurpose(since: InstantMs, all: Pace, lives: boolean): boolean {
+  detectLongPoll(since: InstantMs, all: ResponseTracker, isAlive: boolean): boolean {
     if (this.isOvertaken(since)) return true;
     // Some services have a path for each of their pages, so a few requests of a kind may wait in a queue of others.
-    if (this.underWay < crowd) return all.isOvertaken(since);
-    if (!lives || since <= this.#answeredAt || this.#isQuick || all.#hangs) return false;
+    if (this.inFlight < concurrentMin) return all.isOvertaken(since);
+    if (!isAlive || since <= this.#respondedAt || this.#isQuick || all.#hangs) return false;
     this.#waiting = 1;
     return true;
   }
 
   /** PACE-2. */
-  get isLeisurely(): boolean {
+  get isLongPoll(): boolean {
     return 0.5 <= this.#waiting;
   }
 
@@ -88,12 +88,12 @@ export class Pace {
    * so, the next answer ends it.
    */
   isStuck(then: InstantMs, working: number): boolean {
-    this.#hangs ||= this.#isQuick && crowd <= working && this.#answeredAt < then;
+    this.#hangs ||= this.#isQuick && concurrentMin <= working && this.#respondedAt < then;
     return this.#hangs;
   }
 
   get #isQuick(): boolean {
-    return habitAfter <= this.#answers && this.#slow <= exceptions;
+    return samplesMin <= this.#responses && this.#slow <= slowShareMax;
   }
 
   /** Whether a much later one was answered. */
@@ -103,7 +103,7 @@ export class Pace {
 }
 
 /** Method and path, without what differs from one request to the next: the query, and segments with a digit. */
-export function kindOf(method: string, path: string): string {
+export function requestKindOf(method: string, path: string): string {
   if (!varies.test(path)) return `${method} ${path}`;
   const end = path.indexOf("?");
   return `${method} ${(end < 0 ? path : path.slice(0, end)).replaceAll(varying, "*")}`;

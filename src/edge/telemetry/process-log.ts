@@ -4,7 +4,7 @@ import { linesTo, type Send, toStderr, toStdout } from "../../host/telemetry/log
 import { type LogResource, logResource } from "../../host/telemetry/log-resource.ts";
 
 let events = linesTo(toStdout);
-let complaints = linesTo(toStderr);
+let errors = linesTo(toStderr);
 let resource: LogResource = {};
 let isJson = false;
 
@@ -15,23 +15,23 @@ export function setUpLog(region: string, format: "text" | "json"): void {
 }
 
 /** Redirects the log away from standard output and standard error. */
-export function writeLogTo(forEvents: Send, forComplaints: Send): void {
+export function writeLogTo(forEvents: Send, forErrors: Send): void {
   events = linesTo(forEvents);
-  complaints = linesTo(forComplaints);
+  errors = linesTo(forErrors);
 }
 
-export function announce(event: { readonly event: string } & Readonly<Record<string, unknown>>): void {
+export function logEvent(event: { readonly event: string } & Readonly<Record<string, unknown>>): void {
   events.say(() => JSON.stringify({ ...event, at: new Date().toISOString(), ...resource }));
 }
 
-export function complain(text: string): void {
-  complaints.say(() =>
+export function logError(text: string): void {
+  errors.say(() =>
     isJson ? JSON.stringify({ at: new Date().toISOString(), level: "error", text, ...resource }) : text,
   );
 }
 
 /** Flushes the log, and exits the process. */
 export async function exitAfterLog(code: number): Promise<never> {
-  await Promise.all([events.flush(500), complaints.flush(500)]);
+  await Promise.all([events.flush(500), errors.flush(500)]);
   process.exit(code);
 }

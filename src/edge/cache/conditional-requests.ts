@@ -2,7 +2,7 @@
 import { parseHttpDate } from "../../core/traffic/freshness.ts";
 import { valuesOf, without } from "../clients/fields.ts";
 
-export interface KeptAnswer {
+export interface CacheHit {
   readonly status: number;
   readonly headers: string[];
   readonly body: Buffer | null;
@@ -10,17 +10,17 @@ export interface KeptAnswer {
 }
 
 /** The header fields of conditional and range requests. */
-const conditional = ["if-none-match", "if-modified-since", "if-match", "if-unmodified-since", "range"];
+const conditionalFields = ["if-none-match", "if-modified-since", "if-match", "if-unmodified-since", "range"];
 /** RFC 9111 section 3.2 and RFC 9110 section 8: these fields describe the cached body, so a 304 does not update them. */
-const ofTheBody = ["content-length", "content-encoding", "content-range", "content-md5", "etag"];
+const bodyFields = ["content-length", "content-encoding", "content-range", "content-md5", "etag"];
 /** The fields of a 304 (RFC 9110 section 15.4.5). */
-const of304 = new Set([
+const notModifiedFields = new Set([
   ...["age", "cache-control", "cache-status", "content-location", "date", "etag", "expires", "vary"],
   ...["last-modified", "x-holdfast-epoch"],
 ]);
 
 export function isConditional(request: readonly string[]): boolean {
-  return conditional.some((name) => valuesOf(request, name).length > 0);
+  return conditionalFields.some((name) => valuesOf(request, name).length > 0);
 }
 
 /** The conditions with which a service can confirm that a cached response is still valid. */
@@ -34,39 +34,35 @@ export function validatorsOf(headers: readonly string[]): readonly string[] {
 }
 
 /** Updates cached header fields from a 304 (RFC 9111 section 3.2). */
-export function updateFields(kept: readonly string[], news: readonly string[]): readonly string[] {
-  const told = without(news, ...ofTheBody);
-  const names = told.filter((_text, at) => at % 2 === 0).map((name) => name.toLowerCase());
-  return [...without(kept, ...names), ...told];
+export function updateFields(cached: readonly string[], received: readonly string[]): readonly string[] {
+  const updated = without(received, ...bodyFields);
+  const names = updated.filter((_text, at) => at % 2 === 0).map((name) => name.toLowerCase());
+  return [...without(cached, ...names), ...updated];
 }
 
 /** Returns null if the request must go to the service. */
-export function fitToRequest(
-  answer: KeptAnswer,
-  request: readonly string[],
-  method: string,
-): KeptAnswer | null {
+export function applyConditions(hit: CacheHit, request: readonly string[], method: string): CacheHit | null {
   if (valuesOf(request, "if-match").length > 0 || valuesOf(request, "if-unmodified-since").length > 0)
     return null;
-  if (isAlreadyThere(answer.headers, request)) {
+  if (isNotModified(hit.headers, request)) {
     const headers: string[] = [];
-    for (let at = 0; at < answer.headers.length; at += 2)
-      if (of304.has((answer.headers[at] as string).toLowerCase()))
-        headers.push(answer.headers[at] as string, answer.headers[at + 1] as string);
-    return { ...answer, status: 304, headers, body: null };
+    for (let at = 0; at < hit.headers.length; at += 2)
+      if (notModifiedFields.has((hit.headers[at] as string).toLowerCase()))
+        headers.push(hit.headers[at] as string, hit.headers[at + 1] as string);
+    return { ...hit, status: 304, headers, body: null };
   }
   // RFC 9110 section 14.2: only GET has ranges.
   const [range] = method === "GET" ? valuesOf(request, "range") : [];
-  return range === undefined ? answer : partOf(answer, range, request);
+  return range === undefined ? hit : byteRangeOf(hit, range, request);
 }
 
 /** `If-None-Match` comes before `If-Modified-Since` (RFC 9110 section 13.2.2). */
-function isAlreadyThere(headers: readonly string[], request: readonly string[]): boolean {
+function isNotModified(headers: readonly string[], request: readonly string[]): boolean {
   const wanted = valuesOf(request, "if-none-match");
   if (wanted.length > 0) {
     const tag = valuesOf(headers, "etag")[0];
-    const tags = wanted.flatMap((value) => value.split(",").map((each) => weak(each.trim())));
-    return tags.includes("*") || (tag !== undefined && tags.includes(weak(tag)));
+    const tags = wanted.flatMap((value) => value.split(",").map((each) => stripWeakPrefix(each.trim())));
+    return tags.includes("*") || (tag !== undefined && tags.includes(stripWeakPrefix(tag)));
   }
   const [since] = valuesOf(request, "if-modified-since");
   const [modified = ""] = valuesOf(headers, "last-modified");
@@ -74,27 +70,26 @@ function isAlreadyThere(headers: readonly string[], request: readonly string[]):
   return sinceMs !== null && modifiedMs !== null && modifiedMs <= sinceMs;
 }
 
-function weak(tag: string): string {
+function stripWeakPrefix(tag: string): string {
   return tag.startsWith("W/") ? tag.slice(2) : tag;
 }
 
 /** Serves a single byte range. For anything else it returns null, and the request goes to the service. */
-function partOf(answer: KeptAnswer, range: string, request: readonly string[]): KeptAnswer | null {
+function byteRangeOf(hit: CacheHit, range: string, request: readonly string[]): CacheHit | null {
   const match = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(range);
-  const { body } = answer;
-  if (!match || body === null || answer.status !== 200 || valuesOf(request, "if-range").length > 0)
-    return null;
+  const { body } = hit;
+  if (!match || body === null || hit.status !== 200 || valuesOf(request, "if-range").length > 0) return null;
   const [, first = "", last = ""] = match;
   if (first === "" && last === "") return null;
   const from = first === "" ? Math.max(0, body.length - Number(last)) : Number(first);
   const to = first === "" || last === "" ? body.length - 1 : Math.min(Number(last), body.length - 1);
   if (to < from) return null;
-  const headers = without(answer.headers, "content-length");
+  const headers = without(hit.headers, "content-length");
   headers.push(
     "content-length",
     String(to - from + 1),
     "content-range",
     `bytes ${from}-${to}/${body.length}`,
   );
-  return { ...answer, status: 206, headers, body: body.subarray(from, to + 1) };
+  return { ...hit, status: 206, headers, body: body.subarray(from, to + 1) };
 }

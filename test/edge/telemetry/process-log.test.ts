@@ -2,16 +2,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { version } from "../../../src/core/model/version.ts";
-import { announce, complain, setUpLog } from "../../../src/edge/telemetry/own-log.ts";
+import { logError, logEvent, setUpLog } from "../../../src/edge/telemetry/process-log.ts";
 import { hearLog } from "../parts/hear-log.ts";
 
 test("errors are logged as text unless JSON is configured, and every JSON line names its process", () => {
   const { events, complaints } = hearLog();
   setUpLog("west", "text");
-  complain("the disk is full");
+  logError("the disk is full");
   setUpLog("west", "json");
-  complain('the "disk" is full');
-  announce({ event: "session-ends", member: "pg-west" });
+  logError('the "disk" is full');
+  logEvent({ event: "session-ends", member: "pg-west" });
   const resource = { "service.name": "holdfast-edge", "service.version": version, "holdfast.region": "west" };
   const [plain, json] = complaints;
   assert.equal(plain, "the disk is full");

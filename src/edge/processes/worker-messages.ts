@@ -9,12 +9,12 @@ import type { GateOrders } from "../sql/gate/gate.ts";
 import type { GateConfig, GateNews } from "../sql/gate/gate-control.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
-import type { Reading } from "../telemetry/metrics-sum.ts";
+import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
-import type { ServingAddresses } from "./front.ts";
+import type { ServingAddresses } from "./frontend.ts";
 import type { ServingState } from "./serving-state.ts";
 
-export interface OrderedTable {
+export interface SequencedTable {
   /** The signed table as it arrived. */
   readonly bytes: Uint8Array;
   /** Sequence number, starting at 1. A newer table has a higher number. */
@@ -28,9 +28,9 @@ export type ToWorker =
       readonly kind: "begin";
       readonly config: Omit<EdgeConfig, "adminToken">;
       readonly part: Part;
-      readonly table: OrderedTable | null;
+      readonly table: SequencedTable | null;
     }
-  | ({ readonly kind: "table" } & OrderedTable)
+  | ({ readonly kind: "table" } & SequencedTable)
   | { readonly kind: "tell"; readonly id: number }
   | { readonly kind: "reload"; readonly id: number }
   /** Service -> requests per second that the other workers are offered. */
@@ -76,7 +76,7 @@ export type ToGates =
   | ({ readonly kind: "gate-call"; readonly id: number | null } & GateCall);
 
 /** A worker handles these at once too: a table would release the statement that is to be cancelled. */
-export type AboutCancel =
+export type CancelMessage =
   | { readonly kind: "cancel"; readonly id: number; readonly request: Buffer }
   /** The response to `find-session`. */
   | { readonly kind: "found"; readonly id: number; readonly value: unknown };
@@ -93,8 +93,8 @@ export type ToSiblings =
     };
 
 /** A worker's report. */
-export interface Told {
-  readonly metrics: Reading;
+export interface WorkerReport {
+  readonly metrics: MetricsSnapshot;
   readonly state: ServingState;
 }
 
@@ -108,7 +108,7 @@ export type FromWorker =
   | { readonly kind: "failed"; readonly error: WorkerFailure }
   | { readonly kind: "goes-by"; readonly order: number }
   /** `id` identifies the request for this report; null for a periodic report. */
-  | { readonly kind: "told"; readonly id: number | null; readonly told: Told }
+  | { readonly kind: "told"; readonly id: number | null; readonly told: WorkerReport }
   | { readonly kind: "reloaded"; readonly id: number }
   | { readonly kind: "offered"; readonly offered: Readonly<Record<string, number>> }
   | { readonly kind: "changed"; readonly keys: readonly string[] }

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { RoutingTable, ServiceRoute } from "../../../src/core/model/routing.ts";
 import { digestOf } from "../../../src/core/traffic/accept.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
-import { type Reading, TableReading } from "../../../src/edge/table/table-reading.ts";
+import { type LoadedTable, TableLoader } from "../../../src/edge/table/table-loader.ts";
 import { keys, service, signed, table, target } from "../parts/tables.ts";
 
 const names = [
@@ -22,7 +22,7 @@ function thousand(change: Readonly<Record<string, Partial<ServiceRoute>>> = {}):
   );
 }
 
-async function read(reading: TableReading, text: string): Promise<Reading> {
+async function read(reading: TableLoader, text: string): Promise<LoadedTable> {
   const outcome = await reading.read(Buffer.from(text));
   assert.ok(outcome.kind === "fits", outcome.kind === "misfit" ? outcome.because : "");
   return outcome;
@@ -36,8 +36,8 @@ function assertKeepsFields(route: ServiceRoute, before: ServiceRoute | undefined
 }
 
 /** It has gone by a big table, and its thread is there. */
-async function withThread(): Promise<TableReading> {
-  const reading = new TableReading(keys);
+async function withThread(): Promise<TableLoader> {
+  const reading = new TableLoader(keys);
   (
     await read(reading, JSON.stringify(signed(table(1, { services: thousand({ "10": { mode: "off" } }) }))))
   ).adopt();
@@ -49,7 +49,7 @@ test("the reading thread and the main thread give the same result, whichever tab
   timeout: 60_000,
 }, async () => {
   const there = await withThread();
-  const here = new TableReading(keys);
+  const here = new TableLoader(keys);
   let before: RoutingTable["services"] = {};
   let generation = 1;
   await fc.assert(
@@ -67,7 +67,7 @@ test("the reading thread and the main thread give the same result, whichever tab
         generation++;
         const services = thousand(Object.fromEntries(changed.map((name) => [name, change])));
         const text = JSON.stringify(signed(table(generation, { services })));
-        const [one, other] = [await read(there, text), await here.readHere(Buffer.from(text))];
+        const [one, other] = [await read(there, text), await here.readInline(Buffer.from(text))];
         assert.ok(other.kind === "fits");
         assert.deepEqual(one.signed, other.signed);
         assert.deepEqual([one.invalid, one.digest], [other.invalid, other.digest]);

@@ -1,0 +1,340 @@
+/**
+ * The response cache. The edge serves stale responses when no service responds (TABLE-5: stale content is better than an
+ * error), and fresh ones to save a request, if `cache` is on.
+ *
+ * The cache is limited in bytes and evicts the least recently used entry first. The core decides what may be stored and
+ * served (`core/traffic/stale`, `core/traffic/freshness`).
+ */
+import { type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshness.ts";
+import { hashOf } from "../../core/traffic/rendezvous.ts";
+import {
+  type Directives,
+  type Keeping,
+  mayKeep,
+  mayServe,
+  parseCacheControl,
+} from "../../core/traffic/stale.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { copyStrings, listOf, valuesOf, without } from "../clients/fields.ts";
+import {
+  applyConditions,
+  type CacheHit,
+  isConditional,
+  updateFields,
+  validatorsOf,
+} from "./conditional-requests.ts";
+
+/** 64 MiB: a thousand responses of the largest size that arrives in one piece. */
+export const cacheBytesMax = 64 * 1024 * 1024;
+/** Memory overhead of one entry beyond its strings, such as its map slot and objects. */
+const entryBytes = 512;
+/** Responses per path that vary by request headers. A response with more variants varies by too many values to be worth caching. */
+const variantsMax = 16;
+/** Hash slots for invalidation numbers. A collision only causes one response not to be stored. */
+const invalidationSlots = 16_384;
+/** Statuses that never replace a cached response: range responses, failed preconditions, and 304. */
+const partialStatuses: ReadonlySet<number> = new Set([206, 304, 412, 416]);
+
+/** RFC 9111 section 3.5: directives that let a shared cache store the response to a request with `Authorization`. */
+const sharedDirectives = ["public", "s-maxage", "must-revalidate"];
+
+export interface CacheEntry {
+  readonly status: number;
+  /** Without the `Age` field. */
+  readonly headers: readonly string[];
+  readonly body: Buffer | null;
+  readonly region: string;
+  /** How long the response may replace an error; null: never. */
+  readonly stalePolicy: Keeping | null;
+  /** How long the response counts as fresh; null: never. */
+  readonly freshness: Freshness | null;
+  readonly storedAt: number;
+  /** Whether requests with `Authorization` get it too. By default they do not, because their response may differ. */
+  readonly isShared: boolean;
+  /** The request headers that the response varies by, with their values. */
+  readonly vary: readonly (readonly [name: string, value: string])[];
+  readonly bytes: number;
+}
+
+export interface CacheRequest {
+  readonly service: string;
+  readonly method: string;
+  readonly path: string;
+  readonly headers: readonly string[];
+  /** The cache's invalidation count (`invalidations`) before the request was sent. */
+  readonly since: number;
+}
+
+interface UpstreamResponse {
+  readonly status: number;
+  readonly headers: readonly string[];
+  readonly body: Buffer | null;
+}
+
+export type CacheLookup =
+  | {
+      readonly kind: "answer";
+      readonly region: string;
+      readonly response: CacheHit;
+      /** Not null: refresh the response in the background with these conditions. */
+      readonly refresh: Revalidation | null;
+    }
+  /** Send the request with these conditions added, to revalidate the cached response. */
+  | ({ readonly kind: "validate"; readonly region: string } & Revalidation);
+
+export interface Revalidation {
+  readonly entry: CacheEntry;
+  readonly conditions: readonly string[];
+}
+
+export class ResponseCache {
+  readonly #edge: string;
+  /** Whether the cache also serves responses while the service is healthy. */
+  readonly #servesFresh: boolean;
+  readonly #bytesMax: number;
+  readonly #entries = new Map<string, readonly CacheEntry[]>();
+  readonly #refreshing = new Set<CacheEntry>();
+  /** The number of the last invalidation, indexed by the hash of the key. */
+  readonly #invalidatedAt = new Float64Array(invalidationSlots);
+  #invalidations = 0;
+  #bytes = 0;
+  /** Called with the keys that a write made invalid, because other processes may have cached them too. */
+  onChange: (keys: readonly string[]) => void = () => undefined;
+
+  constructor(edge: string, servesFresh: boolean, bytesMax = cacheBytesMax) {
+    this.#edge = edge;
+    this.#servesFresh = servesFresh;
+    this.#bytesMax = bytesMax;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The number of invalidations so far. */
+  get invalidations(): number {
+    return this.#invalidations;
+  }
+
+  /** Stores the complete response to a GET, if the rules permit it. */
+  store(request: CacheRequest, response: UpstreamResponse, region: string, staleMaxMs: number): void {
+    if (500 <= response.status || partialStatuses.has(response.status)) return;
+    // RFC 9111 section 5.2.1.5.
+    if (directivesOf(request.headers).has("no-store")) return;
+    const key = keyOf(request);
+    // The response may be older than a write that was made meanwhile.
+    if (request.since < (this.#invalidatedAt[slotOf(key)] as number)) return;
+    const others = (this.#entries.get(key) ?? []).filter((entry) => !matchesVary(entry, request));
+    const entry = this.#createEntry(key, request, response, region, staleMaxMs);
+    // A response to an authorized request says nothing about the response for others.
+    if (entry === null && hasAuthorization(request)) return;
+    this.#put(key, entry === null ? others : [entry, ...others.slice(0, variantsMax - 1)]);
+  }
+
+  #createEntry(
+    key: string,
+    request: CacheRequest,
+    response: UpstreamResponse,
+    region: string,
+    staleMaxMs: number,
+  ): CacheEntry | null {
+    const { status, headers } = response;
+    const vary = listOf(valuesOf(headers, "vary"));
+    const facts = {
+      status,
+      cacheControl: directivesOf(headers),
+      setsCookie: valuesOf(headers, "set-cookie").length > 0,
+      authorized: hasAuthorization(request),
+      vary,
+      expires: valuesOf(headers, "expires"),
+      date: valuesOf(headers, "date"),
+      lastModified: valuesOf(headers, "last-modified"),
+      age: valuesOf(headers, "age"),
+    };
+    const stalePolicy = mayKeep(facts, staleMaxMs);
+    const freshness = this.#servesFresh ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
+    if (stalePolicy === null && freshness === null) return null;
+    const storedHeaders = copyStrings(without(headers, "age"));
+    // A service may redirect http to https. Served to an https client, that response would cause a redirect loop.
+    const names = [...vary, "x-forwarded-proto"];
+    const values = copyStrings(names.map((name) => varyValue(request, name)));
+    const textBytes = [key, ...storedHeaders, ...names, ...values].reduce(
+      (sum, text) => sum + text.length,
+      0,
+    );
+    return {
+      status,
+      headers: storedHeaders,
+      // Copied, because a small body is a slice of a 64 KB buffer and would keep all of it in memory.
+      body: response.body === null ? null : Buffer.from(response.body),
+      region,
+      stalePolicy,
+      freshness,
+      storedAt: monotonicNow(),
+      isShared: sharedDirectives.some((each) => facts.cacheControl.has(each)),
+      vary: names.map((name, at) => [name, values[at] ?? ""]),
+      bytes: entryBytes + textBytes + (response.body?.length ?? 0),
+    };
+  }
+
+  /** Finds a response that may replace an error; null: there is none, or it may not be served. */
+  findStale(request: CacheRequest, staleMaxMs: number, because: string): CacheHit | null {
+    const entry = this.#lookUp(request);
+    if (!entry?.stalePolicy) return null;
+    const directives = directivesOf(request.headers);
+    const verdict = mayServe(entry.stalePolicy, entry.storedAt, monotonicNow(), directives, staleMaxMs);
+    if (verdict.kind === "refuse") return null;
+    return this.#toHit(entry, verdict, "hit", `; detail="${because.replaceAll('"', "'")}"`);
+  }
+
+  /** Finds a response to use while the service is healthy; null: send the request as usual. */
+  reuse(request: CacheRequest): CacheLookup | null {
+    const entry = this.#servesFresh ? this.#lookUp(request) : null;
+    if (!entry?.freshness) return null;
+    const reuse = mayReuse(
+      entry.freshness,
+      entry.storedAt,
+      monotonicNow(),
+      requestDirectives(request.headers),
+    );
+    if (reuse.kind === "ask") return null;
+    const conditions = validatorsOf(entry.headers);
+    if (reuse.kind === "use") {
+      const response = applyConditions(this.#toHit(entry, reuse, "hit"), request.headers, request.method);
+      if (response === null) return null;
+      const refreshes = reuse.refresh && request.method === "GET" && !isConditional(request.headers);
+      return {
+        kind: "answer",
+        region: entry.region,
+        response,
+        refresh: refreshes ? { entry, conditions } : null,
+      };
+    }
+    // Conditional and range requests go to the service unchanged.
+    if (conditions.length === 0 || request.method !== "GET" || isConditional(request.headers)) return null;
+    return { kind: "validate", region: entry.region, entry, conditions };
+  }
+
+  /** A 304 of the service makes the cached response fresh again. */
+  validated(
+    entry: CacheEntry,
+    request: CacheRequest,
+    headers: readonly string[],
+    staleMaxMs: number,
+  ): CacheHit {
+    const { status, body, region } = entry;
+    const updated = updateFields(entry.headers, headers);
+    this.store(request, { status, headers: updated, body }, region, staleMaxMs);
+    const timing = { ageMs: 0, ttlMs: entry.freshness?.freshForMs ?? 0 };
+    return this.#toHit({ ...entry, headers: without(updated, "age") }, timing, "fwd=stale; fwd-status=304");
+  }
+
+  /** False: a refresh of this response is already running. */
+  beginRefresh(entry: CacheEntry): boolean {
+    if (this.#refreshing.has(entry)) return false;
+    this.#refreshing.add(entry);
+    return true;
+  }
+
+  endRefresh(entry: CacheEntry): void {
+    this.#refreshing.delete(entry);
+  }
+
+  /**
+   * Drops the responses for a URL after a write (RFC 9111 section 4.4), and those for the URLs in its `Location` and
+   * `Content-Location` on the same host.
+   */
+  invalidate(request: CacheRequest, headers: readonly string[], staleMaxMs: number): void {
+    const keys = [keyOf(request)];
+    const host = valuesOf(request.headers, "host")[0] ?? "";
+    for (const to of [...valuesOf(headers, "location"), ...valuesOf(headers, "content-location")]) {
+      const url = URL.parse(to, `http://${host}${request.path}`);
+      if (url?.host === host) keys.push(keyOf({ ...request, path: url.pathname + url.search }));
+    }
+    this.evict(keys);
+    // Otherwise no process caches responses of this service.
+    if (staleMaxMs > 0) this.onChange(keys);
+  }
+
+  /** Drops the responses for `keys`. Responses to requests that are already in flight will not be stored either. */
+  evict(keys: readonly string[]): void {
+    this.#invalidations++;
+    for (const key of keys) {
+      this.#invalidatedAt[slotOf(key)] = this.#invalidations;
+      this.#put(key, []);
+    }
+  }
+
+  #lookUp(request: CacheRequest): CacheEntry | null {
+    if (request.method !== "GET" && request.method !== "HEAD") return null;
+    const key = keyOf(request);
+    const all = this.#entries.get(key);
+    const entry = all?.find(
+      (each) => matchesVary(each, request) && (each.isShared || !hasAuthorization(request)),
+    );
+    if (!all || !entry) return null;
+    // Moves the entry to the end, as the most recently used.
+    this.#entries.delete(key);
+    this.#entries.set(key, all);
+    return entry;
+  }
+
+  /** `how` and `more` are parts of `Cache-Status` (RFC 9211). */
+  #toHit(
+    entry: CacheEntry,
+    { ageMs, ttlMs }: { ageMs: number; ttlMs: number },
+    how: string,
+    more = "",
+  ): CacheHit {
+    const { status, body, region } = entry;
+    const cacheStatus = `${this.#edge}; ${how}; ttl=${Math.round(ttlMs / 1000)}${more}`;
+    const headers = [...entry.headers, "age", String(Math.floor(ageMs / 1000)), "cache-status", cacheStatus];
+    return { status, headers, body, region };
+  }
+
+  #put(key: string, all: readonly CacheEntry[]): void {
+    for (const { bytes } of this.#entries.get(key) ?? []) this.#bytes -= bytes;
+    this.#entries.delete(key);
+    if (all.length === 0) return;
+    this.#entries.set(key, all);
+    for (const { bytes } of all) this.#bytes += bytes;
+    for (const oldest of this.#entries.keys()) {
+      if (this.#bytes <= this.#bytesMax) break;
+      this.#put(oldest, []);
+    }
+  }
+}
+
+function matchesVary(entry: CacheEntry, request: CacheRequest): boolean {
+  return entry.vary.every(([name, value]) => varyValue(request, name) === value);
+}
+
+/** RFC 9111 section 4.1: several fields of one name form one list, in which white space has no meaning. */
+function varyValue({ headers }: CacheRequest, name: string): string {
+  return valuesOf(headers, name)
+    .join(",")
+    .replaceAll(/[ \t]*,[ \t]*/g, ",");
+}
+
+function hasAuthorization({ headers }: CacheRequest): boolean {
+  return valuesOf(headers, "authorization").length > 0;
+}
+
+function keyOf({ service, path, headers }: CacheRequest): string {
+  return `${service} ${valuesOf(headers, "host")[0] ?? ""} ${path}`;
+}
+
+function slotOf(key: string): number {
+  return hashOf(key) % invalidationSlots;
+}
+
+function directivesOf(headers: readonly string[]): Directives {
+  return parseCacheControl(valuesOf(headers, "cache-control").join(", "));
+}
+
+/** RFC 9111 section 5.4: `Pragma: no-cache` counts if there is no `Cache-Control`. */
+function requestDirectives(headers: readonly string[]): Directives {
+  const directives = directivesOf(headers);
+  if (directives.size > 0 || !valuesOf(headers, "pragma").includes("no-cache")) return directives;
+  return new Map([["no-cache", ""]]);
+}

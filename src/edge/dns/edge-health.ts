@@ -1,0 +1,68 @@
+/**
+ * Checks whether the edges of other regions accept clients, because a service may be healthy behind dead edges, and agents do
+ * not check those.
+ * Each edge decides independently, and only ranks a region with dead edges last: DNS still returns it if no other region is
+ * left. Secondaries get zones that depend on the routing table alone.
+ */
+import { connect } from "node:net";
+import type { RegionName } from "../../core/model/id.ts";
+import { observe, unseen, type Window } from "../../core/observe/window.ts";
+import { get } from "../../host/network/http.ts";
+import type { DnsConfig } from "./dns-config.ts";
+
+type EdgeAddress = DnsConfig["entrances"][string][number];
+
+const everyMs = 1000;
+const withinMs = 900;
+
+export class EdgeHealth {
+  /** Region -> its edges, with the results of the checks. */
+  readonly #regions: ReadonlyMap<RegionName, { readonly at: EdgeAddress; window: Window }[]>;
+  readonly #onChange: (downRegions: ReadonlySet<RegionName>) => void;
+  #lastReported = "";
+
+  /** `onChange`: called with the regions whose edges are all down, whenever they change. */
+  constructor(edges: DnsConfig["entrances"], onChange: (downRegions: ReadonlySet<RegionName>) => void) {
+    this.#regions = new Map(
+      Object.entries(edges).map(([region, all]) => [region, all.map((at) => ({ at, window: unseen }))]),
+    );
+    this.#onChange = onChange;
+  }
+
+  start(): void {
+    if (this.#regions.size > 0) setInterval(() => void this.#checkAll(), everyMs);
+  }
+
+  async #checkAll(): Promise<void> {
+    await Promise.all(
+      [...this.#regions.values()].flat().map(async (edge) => {
+        edge.window = observe(edge.window, await acceptsClients(edge.at));
+      }),
+    );
+    const downRegions = [...this.#regions]
+      .filter(([, all]) => all.every(({ window }) => window.sight === "down"))
+      .map(([region]) => region);
+    if (downRegions.join() === this.#lastReported) return;
+    this.#lastReported = downRegions.join();
+    this.#onChange(new Set(downRegions));
+  }
+}
+
+/** Requires a response if the edge speaks HTTP, because the kernel accepts connections even for a frozen process. */
+function acceptsClients({ host, port, isPlain }: EdgeAddress): Promise<boolean> {
+  return new Promise((resolve) => {
+    const probe = isPlain
+      ? get({ host, port, path: "/.holdfast/livez", agent: false }, (response) => {
+          response.resume();
+          finish(response.statusCode === 200);
+        })
+      : connect({ host, port }, () => finish(true));
+    const timer = setTimeout(() => finish(false), withinMs);
+    const finish = (isUp: boolean): void => {
+      clearTimeout(timer);
+      probe.destroy();
+      resolve(isUp);
+    };
+    probe.on("error", () => finish(false));
+  });
+}

@@ -1,0 +1,149 @@
+/** How long an answer is waited for: by what the target does, and by what else could be done. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ServiceRules } from "../../../src/core/model/traffic/rules.ts";
+import {
+  ResponseTracker,
+  requestKindOf,
+  type TrackedResponse,
+} from "../../../src/core/traffic/response-tracker.ts";
+import { decideWait, type WaitFacts } from "../../../src/core/traffic/try-timeout.ts";
+
+const rules: ServiceRules = {
+  holdMaxMs: 10_000,
+  holdMaxCount: 1000,
+  tryTimeoutMs: 2000,
+  retryBudget: 0.2,
+  staleMaxMs: 0,
+  ttlMs: 5000,
+};
+const waited: WaitFacts = {
+  quietMs: 2000,
+  silentMs: 2000,
+  target: "answers",
+  mayRetry: true,
+  hasOtherTarget: true,
+  isPrimaryLost: false,
+  isEjected: false,
+};
+
+test("a silent target is left after tryTimeout, a slow answer is waited for up to a minute", () => {
+  const cases: readonly (readonly [Partial<WaitFacts>, string])[] = [
+    [{ quietMs: 1980, target: "silent" }, "wait"],
+    [{ target: "silent" }, "leave"],
+    [{ target: "accepts" }, "leave"],
+    [{}, "wait"],
+    [{ quietMs: 59_999 }, "wait"],
+    [{ quietMs: 60_000 }, "too-slow"],
+    // The write may be lost with the primary, and has to reach the next one.
+    [{ isPrimaryLost: true }, "leave"],
+    [{ isPrimaryLost: true, mayRetry: false }, "wait"],
+    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: true } }, "wait"],
+    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: true }, target: "accepts" }, "leave"],
+    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "accepts" }, "wait"],
+    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "silent" }, "leave"],
+    // Who has one worker answers nobody else meanwhile.
+    [{ target: "accepts", hasOtherTarget: false }, "doubt"],
+    [{ target: "accepts", mayRetry: false, quietMs: 59_999 }, "doubt"],
+    [{ target: "silent", hasOtherTarget: false }, "leave"],
+    // EXCHANGE-5: nobody else could answer, and perhaps the network was away for a moment.
+    [{ target: "silent", mayRetry: false }, "doubt"],
+    [{ target: "silent", mayRetry: false, quietMs: 10_000, silentMs: 10_000 }, "leave"],
+    [{ target: "silent", mayRetry: false, isEjected: true, quietMs: 12_000, silentMs: 1000 }, "doubt"],
+    [{ target: "silent", mayRetry: false, isEjected: true, quietMs: 3999, silentMs: 3999 }, "doubt"],
+    [{ target: "silent", mayRetry: false, isEjected: true, quietMs: 4000, silentMs: 4000 }, "leave"],
+  ];
+  for (const [facts, kind] of cases)
+    assert.equal(decideWait(rules, { ...waited, ...facts }).kind, kind, JSON.stringify(facts));
+  const blamed = (target: WaitFacts["target"]) =>
+    decideWait(rules, { ...waited, isPrimaryLost: true, target });
+  assert.deepEqual(blamed("answers"), { kind: "leave", isTargetFault: false });
+  assert.deepEqual(blamed("silent"), { kind: "leave", isTargetFault: true });
+  assert.deepEqual(decideWait({ ...rules, answerTimeoutMs: 2000 }, waited), {
+    kind: "too-slow",
+    afterMs: 2000,
+  });
+  assert.equal(decideWait({ ...rules, tryTimeoutMs: 90_000 }, { ...waited, quietMs: 89_999 }).kind, "wait");
+});
+
+test("a look that comes a little early leaves the target time for a sign of life", () => {
+  for (let quietMs = 1000; quietMs <= 2000; quietMs += 0.25) {
+    const patience = decideWait(rules, { ...waited, quietMs, target: "answers" });
+    assert.ok(patience.kind === "wait" && 10 < patience.forMs, `${quietMs}: ${JSON.stringify(patience)}`);
+  }
+});
+
+const inTurn = (since: number, now: number, isPassive = false): TrackedResponse => ({
+  since,
+  now,
+  isSlow: 1000 <= now - since,
+  isPassive,
+});
+
+test("PACE-1: who waits in a queue that moves does not wait on purpose", () => {
+  const all = new ResponseTracker();
+  const orders = new ResponseTracker();
+  orders.inFlight = all.inFlight = 100;
+  // Each is answered 5 s after it came, in order.
+  for (let now = 5000; now < 10_000; now += 50)
+    for (const pace of [orders, all]) pace.record(inTurn(now - 5000, now));
+  assert.equal(orders.detectLongPoll(9000, all, true), false);
+  assert.equal(orders.isLongPoll, false);
+});
+
+test("PACE-1, PACE-2: who is overtaken, or waits in a crowd of which nobody is answered, waits on purpose", () => {
+  const all = new ResponseTracker();
+  const news = new ResponseTracker();
+  news.inFlight = 7;
+  assert.equal(news.detectLongPoll(1000, all, true), false, "seven may stand in a queue of others");
+  all.record(inTurn(1600, 1601));
+  assert.equal(news.detectLongPoll(1000, all, true), true, "a page that came later was answered");
+  assert.equal(news.isLongPoll, false, "one says nothing of the next");
+  news.inFlight = 8;
+  assert.equal(news.detectLongPoll(1200, all, false), false, "the service may be gone, or just starting");
+  assert.equal(news.detectLongPoll(1200, all, true), true);
+  assert.equal(news.isLongPoll, true);
+  for (let now = 2000; now < 2010; now++) news.record(inTurn(now, now + 1));
+  assert.equal(news.isLongPoll, false, "now they are answered at once");
+});
+
+test("PACE-3: a service that always answered at once and now answers nobody hangs, until its next answer", () => {
+  const all = new ResponseTracker();
+  for (let now = 0; now < 100; now++) all.record(inTurn(now, now + 1));
+  assert.equal(all.isStuck(100, 8), false, "one was answered since");
+  const pages = new ResponseTracker();
+  pages.inFlight = 8;
+  assert.equal(all.isStuck(101, 7), false, "others may wait on purpose");
+  assert.equal(all.isStuck(101, 8), true);
+  assert.equal(pages.detectLongPoll(101, all, true), false);
+  assert.equal(all.isStuck(500, 1), true, "the last of them too");
+  all.record(inTurn(500, 501));
+  assert.equal(all.isStuck(502, 7), false);
+});
+
+test("PACE-3: a service whose answers have always taken their time does not hang", () => {
+  const all = new ResponseTracker();
+  for (let now = 3000; now < 303_000; now += 3000) all.record(inTurn(now - 3000, now));
+  assert.equal(all.isStuck(303_000, 8), false);
+});
+
+test("PACE-4: a crowd that waited for a service to start takes places again, one that waits for news does not", () => {
+  const answer = (step: number) => {
+    const pace = new ResponseTracker();
+    pace.inFlight = 1000;
+    assert.equal(pace.detectLongPoll(0, new ResponseTracker(), true), true);
+    // A thousand that came within a second are answered from the third one on.
+    for (let one = 0; one < 1000; one++) pace.record(inTurn(one, 3000 + one * step, true));
+    return pace.isLongPoll;
+  };
+  assert.equal(answer(2), false, "one after the other");
+  assert.equal(answer(0.1), true, "all at once");
+  assert.equal(answer(30), true, "after half a minute, as clients without news");
+});
+
+test("requests that differ in a number or in their query alone are of one kind", () => {
+  for (const path of ["/users/17/events", "/users/4?since=5", "/users/a3f/x"])
+    assert.match(requestKindOf("GET", path), /^GET \/users\/\*/);
+  assert.equal(requestKindOf("GET", "/users/1/events?a=1"), requestKindOf("GET", "/users/22/events"));
+  assert.notEqual(requestKindOf("POST", "/users"), requestKindOf("GET", "/users"));
+});
