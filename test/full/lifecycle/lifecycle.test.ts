@@ -14,7 +14,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { version } from "../../../src/core/model/version.ts";
 import { runInNamespaces } from "../isolation.ts";
-import { applyPriorities } from "./priorities.ts";
 
 const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-hosts/image.sh");
 const skip = !isReady && "hosts with systemd need root, and scripts/install-test-parts.sh --lifecycle";
@@ -32,9 +31,7 @@ test("an installation stays protected from its first boot to its removal", { ski
   if (released) copyFileSync(released, join(share, "released.deb"));
 
   const scenario = [process.execPath, beside("scenario.ts"), ...(steps?.split(",") ?? [])];
-  const timer = setInterval(applyPriorities, 3000, process.pid).unref();
   const code = await runInNamespaces(beside("network.sh"), [directory, ...scenario]);
-  clearInterval(timer);
   // After a failure, the runner saves the logs.
   for (const name of readdirSync(directory))
     if (!name.endsWith(".log")) rmSync(join(directory, name), { recursive: true });
