@@ -77,8 +77,14 @@ export async function copyBack(
     );
   const target = named ?? first.database;
   const request = { server, tables, as: as ?? null, into: await waysTo(target, first) };
-  for (const { table, rows, remarks } of await copyTables(request, signal))
+  const copied = await copyTables(request, signal);
+  for (const { table, rows, remarks } of copied)
     print(`${table} is there, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
+  if (copied.some(({ isPartial }) => isPartial))
+    complain(
+      "the rows are restored, but the statements above failed: fix their causes, and run them",
+      exit.objectivesNotMet,
+    );
 }
 
 type Owners = Pick<FoundTable, "owner" | "databaseOwner">;

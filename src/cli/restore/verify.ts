@@ -19,6 +19,11 @@ export async function verify(store: DataStore, options: ArchiveOptions, signal: 
     }
     const place = openHere(one, store, options);
     const { backups, bytes, segments, damages, keyless } = await verifyArchive(place, say, signal);
+    if (backups + damages.length + keyless.length === 0) {
+      process.stdout.write(`${one.name}: NO BASE BACKUP, so nothing can be restored from it\n`);
+      exitWith(exit.damaged);
+      continue;
+    }
     const what = `${one.name}: ${backups} base backups (${describeSize(bytes)}) and ${segments} segments of WAL`;
     const verdict =
       damages.length > 0

@@ -8,7 +8,7 @@ import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
-import { hostNamed, hostsOf } from "../../core/model/hosts.ts";
+import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { Address, PolicyMode, Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
@@ -63,7 +63,7 @@ export interface GivenInit extends GivenHost {
   readonly start: boolean;
 }
 
-/** For the agent, the control store and the port for invited hosts together. */
+/** For the agent, the control store, the edge and the port for invited hosts together. */
 const answeredWithinMs = 60_000;
 
 type InitOptions = GivenInit & HostOptions;
@@ -218,7 +218,11 @@ async function inviteOthers(
   for (const region of others)
     invitations.push({ region, ...(await invite(topology, region, own, options)) });
   const [first] = invitations;
-  if (first === undefined) return;
+  const untilEdgesUp = async () => {
+    for (const edge of topology.edges)
+      if (options.start && hostOf(edge) === own) await untilAnswered(edge.name, edge.admin, awaitPart);
+  };
+  if (first === undefined) return untilEdgesUp();
   for (const { name, port, isEmpty } of clusters)
     say(
       "found",
@@ -238,6 +242,8 @@ async function inviteOthers(
       until: first.until,
     }),
   );
+  // After the invitations: an edge that fails to start must not delay a recovery.
+  await untilEdgesUp();
   if (!options.start || !canAsk()) return;
   process.stdout.write("Ctrl-C ends only this view of their progress.\n\n");
   const end = await follow(topology, own, token, first.forMs, isProtected, (text) => say("waiting", text));

@@ -172,7 +172,7 @@ async function handOver(
   const led = primariesIn(view, hostScope(view, region));
   const connection =
     led.length === 0 ? null : await orComplain(() => connect({ topology: file, tokenFile: token }));
-  if (connection === null) return needs;
+  if (connection === null) return led.map(({ name }) => `no switchover of ${name} could be requested`);
   for (const { name } of led) {
     const wish = { kind: "switchover", dataStore: name, toRegion: null } as const;
     // PEOPLE-4
@@ -233,8 +233,9 @@ function end(units: readonly string[]): void {
 function removeAll({ made, folders }: Belongings): void {
   for (const path of made) {
     // Not what somebody has mounted below it.
-    spawnSync("rm", ["-rf", "--one-file-system", "--", path]);
-    say(existsSync(path) ? "kept" : "removed", path);
+    const { stderr } = spawnSync("rm", ["-rf", "--one-file-system", "--", path], { encoding: "utf8" });
+    if (existsSync(path)) complain(`could not remove ${path}: ${stderr.trim()}`, exit.failed);
+    else say("removed", path);
   }
   for (const folder of folders)
     try {

@@ -42,7 +42,8 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
   writeFileSync(topologyFile, topologyText.replace(/archive:.*(\n {4}.*)*/, both));
   const { code, stdout, stderr } = await holdfast(["restore", "--verify", "--topology", topologyFile]);
   assert.match(stderr, /^not read: the place far is the folder/);
-  assert.deepEqual([code, stdout.split(":")[0]], [0, "own"]);
+  // The destination of this host is empty.
+  assert.deepEqual([code, stdout.split(":")[0]], [8, "own"]);
 });
 
 test("a folder of another region is not taken for mounted where this host has a place of its own at that path", () => {

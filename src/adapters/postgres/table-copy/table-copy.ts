@@ -31,6 +31,8 @@ export interface CopiedTable {
   readonly rows: number;
   /** How it differs from what it was, and what was made beside it: a sentence each. */
   readonly remarks: readonly string[];
+  /** A part of it, such as a foreign key, a policy or a grant, could not be restored. */
+  readonly isPartial?: true;
 }
 
 /** One copy under way. */
@@ -49,6 +51,7 @@ interface Work {
   readonly unchecked: string[];
   readonly remarks: string[];
   rows: number;
+  isPartial?: true;
 }
 
 /** Writes to a table wait behind a foreign key that waits for it. */
@@ -86,12 +89,17 @@ export async function copyTables(
       }
     isCommitting = true;
     await target.query("commit");
-    for (const { unchecked, path, remarks } of copies)
-      for (const text of [...unchecked, `analyze ${path}`])
+    for (const work of copies)
+      for (const text of [...work.unchecked, `analyze ${work.path}`])
         await target
           .query(text)
-          .catch((error: unknown) => remarks.push(`Not done: ${text} (${reasonOf(error)})`));
-    return copies.map(({ path, rows, remarks }) => ({ table: path, rows, remarks }));
+          .catch((error: unknown) => reportFailed(work, `Not done: ${text} (${reasonOf(error)})`));
+    return copies.map(({ path, rows, remarks, isPartial }) => ({
+      table: path,
+      rows,
+      remarks,
+      ...(isPartial && { isPartial }),
+    }));
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof HoldfastError) throw error;
@@ -198,9 +206,14 @@ async function attempt(target: Client, text: string): Promise<DatabaseError | nu
   }
 }
 
-async function attemptOrTell({ target, remarks }: Work, text: string): Promise<void> {
-  const refusal = await attempt(target, text);
-  if (refusal !== null) remarks.push(`Not done: ${text} (${reasonOf(refusal)})`);
+function reportFailed(work: Work, remark: string): void {
+  work.remarks.push(remark);
+  work.isPartial = true;
+}
+
+async function attemptOrTell(work: Work, text: string): Promise<void> {
+  const refusal = await attempt(work.target, text);
+  if (refusal !== null) reportFailed(work, `Not done: ${text} (${reasonOf(refusal)})`);
 }
 
 async function isMissing(target: Client, { address }: Need | Belonging): Promise<boolean> {
@@ -291,14 +304,14 @@ async function makeBelonging(
   work: Work,
   { title, create, unnamed, validate, comment }: Belonging,
 ): Promise<void> {
-  const { target, isOwnName, remarks } = work;
+  const { target, isOwnName } = work;
   const text = (isOwnName ? create : unnamed) ?? "";
   const refusal = await attempt(target, text);
   if (refusal === null && isOwnName && comment !== null) await attemptOrTell(work, comment);
   if (refusal === null && validate !== null) work.unchecked.push(validate);
   // A table that was renamed has kept the names of its indexes.
   if (refusal?.code === "42P07" && unnamed !== null) await attemptOrTell(work, unnamed);
-  else if (refusal !== null) remarks.push(`It lacks ${title} (${reasonOf(refusal)}): ${text}`);
+  else if (refusal !== null) reportFailed(work, `It lacks ${title} (${reasonOf(refusal)}): ${text}`);
 }
 
 async function giveAway(work: Work): Promise<void> {

@@ -212,8 +212,8 @@ test("rows whose parents are gone since come back, and are named", async () => {
     from,
     "insert into buyers values (7); create table visits (buyer int references buyers); insert into visits values (7)",
   );
-  const { rows, remark } = await copy("visits");
-  assert.equal(rows, 1);
+  const { rows, remark, isPartial } = await copy("visits");
+  assert.deepEqual({ rows, isPartial }, { rows: 1, isPartial: true });
   assert.match(remark, /^Not done: alter table public.visits validate .*Key \(buyer\)=\(7\) is not present/);
 });
 
