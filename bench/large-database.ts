@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- large-database`: an absent standby, a clone and a switchover, with much data, steady writes and slow disks.
+ * `npm run bench -- large-database`: an absent standby, a clone, a trial restore and a switchover, with much data, steady writes and slow disks.
  *
- *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --json FILE
+ *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --only absent,clone,trial,switchover --json FILE
  *
  * Needs Linux, root, what `holdfast lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
  * run with an archive that both members can read. Each member's disk writes `--disk-rate` MB/s (blkio of cgroup v1; 0: no limit).
@@ -9,6 +9,7 @@
  *
  * - absent: the standby's agent and PostgreSQL are down while WAL of a fifth of the data's size is written.
  * - clone: the standby's data is deleted, and cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
+ * - trial: a new base backup, and updates of a fifth of the data, are restored and checked on the primary's disk.
  * - switchover: with a fifth of the data in dirty buffers, and pg_recvlogical on a logical slot.
  *
  * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
@@ -24,6 +25,7 @@ import { parseAllDocuments } from "yaml";
 import { treePlace } from "../src/adapters/postgres/server/process/postmaster.ts";
 import { endTree } from "../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../src/adapters/postgres/until.ts";
+import { archiveTasks } from "../src/agent/process/archive-task.ts";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import type { Member } from "../src/core/model/topology.ts";
 import { regionNames } from "../src/lab/layout.ts";
@@ -38,14 +40,19 @@ const values = benchFlags(import.meta.url, {
   megabytes: { type: "string", default: "10240" },
   "disk-rate": { type: "string", default: "125" },
   profile: { type: "string", default: "fitted" },
+  only: { type: "string", default: "absent,clone,trial,switchover" },
   json: { type: "string" },
 });
 const dataMb = numberFlag("megabytes", values.megabytes, 500);
 const diskRate = numberFlag("disk-rate", values["disk-rate"], 0);
 if (diskRate > 0 && !canThrottle) refuse("this system has no blkio controller: pass --disk-rate 0");
+const chosen = values.only.split(",");
+const phases = [absent, clone, trial, switchover].filter(({ name }) => chosen.includes(name));
+if (phases.length !== chosen.length) refuse("--only takes absent, clone, trial and switchover");
 const fifthMb = Math.ceil(dataMb / 5);
 const pagesPerMb = 128;
 const dataStore = "orders-db";
+const archived = "(select restart_lsn from pg_replication_slots where slot_name = 'holdfast__archive')";
 const stepWithinMs = 1_800_000;
 
 function configure(written: string, file: string): string {
@@ -119,7 +126,6 @@ async function writeWal(megabytes: number): Promise<number> {
   const from = await sql("select pg_current_wal_lsn()");
   const since = async (position: string) =>
     Number(await sql(`select pg_current_wal_lsn() - ${position}`)) / 2 ** 20;
-  const archived = "(select restart_lsn from pg_replication_slots where slot_name = 'holdfast__archive')";
   while ((await since(`'${from}'::pg_lsn`)) < megabytes) {
     await sql("truncate bulk; insert into bulk select repeat('x', 1900) from generate_series(1, 8000)");
     await waitFor(async () => (await since(archived)) < dataMb / 30);
@@ -163,7 +169,7 @@ async function absent() {
   startAgain();
   await untilReplayed();
   const usedArchive = agentLog(standby).includes("catching up from");
-  return { walMb, seconds: secondsSince(from), usedArchive, isExpected: incarnation() === before };
+  return { from, walMb, usedArchive, isExpected: incarnation() === before };
 }
 
 async function clone() {
@@ -184,10 +190,38 @@ async function clone() {
   return {
     limitMb,
     walMb,
-    seconds: secondsSince(from),
+    from,
     usedArchive,
     isExpected: usedArchive && !logged("rejoin of"),
   };
+}
+
+async function updatePages(megabytes: number): Promise<void> {
+  for (let page = 0; page < megabytes * pagesPerMb; page += 8192)
+    await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
+}
+
+/** Runs the agent's tasks, which its schedule would start only once a day. */
+async function trial() {
+  const [store] = lab.topology.dataStores;
+  const [place] = store?.archive?.places ?? [];
+  if (!store || !place) throw new Error("the lab has no archive");
+  const run = archiveTasks({ secretsDir: world.layout.secretsDir, pgBin: undefined, pgUser: undefined });
+  const order = { topology: lab.topology.name, region: primary.region, store, place };
+  const since = Date.now();
+  await run({ ...order, kind: "back-up", keepMs: 86_400_000, dueAfter: since, walFrom: 0 }, signal);
+  await updatePages(fifthMb);
+  const commit = () => sql("insert into bulk values ('') returning pg_current_xact_id()");
+  const before = await commit();
+  const to = Date.now() + 1;
+  await sql("checkpoint");
+  const xids = { before, after: await commit() };
+  const position = await sql("select pg_current_wal_lsn()");
+  await waitFor(async () => (await sql(`select ${archived} >= '${position}'`)) === "true");
+  const from = performance.now();
+  const folder = `${primary.dataDir}.holdfast/proof-bench`;
+  const { proof } = await run({ ...order, kind: "prove", to, xids, since, folder }, signal);
+  return { from, problem: proof?.problem, isExpected: proof?.problem === "" };
 }
 
 async function switchover() {
@@ -215,8 +249,7 @@ async function switchover() {
     await waitFor(async () => (await hasSlot("active", primary)) && hasSlot("not temporary", standby));
     await sql("checkpoint");
     // The background writer cleans some of them.
-    for (let page = 0; page < 1.15 * fifthMb * pagesPerMb; page += 8192)
-      await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
+    await updatePages(1.15 * fifthMb);
     await untilReplayed();
     const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
     const from = performance.now();
@@ -225,7 +258,7 @@ async function switchover() {
     const steps = /stopped for the handover: ([^"\n]*)/.exec(agentLog(primary))?.[1];
     if (isDone) await waitFor(() => hasSlot("active", standby));
     await untilRedundant(observer, lab.topology, stepWithinMs, signal);
-    return { dirtyMb, seconds, steps, isExpected: isDone && steps !== undefined };
+    return { from, dirtyMb, seconds, steps, isExpected: isDone && steps !== undefined };
   } finally {
     consumer.kill();
   }
@@ -253,14 +286,16 @@ try {
   throttle(diskRate);
   const writers = new Writers(Object.fromEntries(members.map((member) => [member.name, edgeUrl(member)])));
   const results = [];
-  for (const phase of [absent, clone, switchover]) {
-    const from = performance.now();
-    const result = await phase();
-    const pauseMs = Math.max(...members.map(({ name }) => writers.longestGapMs(name, from)));
+  for (const phase of phases) {
+    const preparedFrom = performance.now();
+    const { from, ...result } = await phase();
+    const pauseSince = (at: number) => Math.max(...members.map(({ name }) => writers.longestGapMs(name, at)));
     results.push({
       phase: phase.name,
+      seconds: secondsSince(from),
       ...result,
-      pauseMs,
+      pauseMs: pauseSince(from),
+      pauseWithPreparationMs: pauseSince(preparedFrom),
       failures: writers.failures.splice(0),
       load: loadavg()[0],
     });

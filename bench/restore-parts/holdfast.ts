@@ -54,7 +54,7 @@ export class HoldfastArchiver implements Archiver {
     const begin = performance.now();
     const plan = await planRestore(place, to, hour);
     const { server, ...took } = await restoreFromArchive(
-      { place, plan, folder, binDir, runAs: undefined, clock, onProgress: () => undefined },
+      { place, plan, folder, binDir, runAs: undefined, clock, isAlone: true, onProgress: () => undefined },
       hour,
     );
     const ms = performance.now() - begin;

@@ -29,6 +29,8 @@ interface Chosen {
   readonly plan: RestorePlan;
   /** Of the last trial restore, if an agent tells them. */
   readonly rates: RestoreRates;
+  /** No member runs on this host. */
+  readonly isAlone: boolean;
 }
 
 /** The first place that can, unless one is named. */
@@ -36,10 +38,13 @@ export async function choose(job: RestoreJob) {
   const { store, options, signal } = job;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => name === (options.from ?? name));
+  const isAlone = !job.topology.dataStores.some(({ members }) =>
+    members.some(({ dataDir }) => existsSync(join(dataDir, "postmaster.pid"))),
+  );
   const failures: string[] = [];
   for (const one of wanted) {
     try {
-      return await provenPlan(job, one);
+      return { ...(await provenPlan(job, one)), isAlone };
     } catch (error) {
       signal.throwIfAborted();
       failures.push(error instanceof Error ? error.message : String(error));

@@ -25,6 +25,7 @@ import { treePlace } from "../server/process/postmaster.ts";
 import { endTree } from "../server/process/process-tree.ts";
 import { makePrivateFolder, writeDurable, writeUnsynced } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
+import { unpacedBytes } from "../server/storage/write-pacer.ts";
 import { fetchBase } from "./fetch-base.ts";
 import type { RestorePlan } from "./plan-restore.ts";
 import { WalFeed } from "./wal-feed.ts";
@@ -39,6 +40,8 @@ export interface RestoreRequest {
   readonly clock: ClockReadings;
   /** Of the last trial restore. Absent: none is known. */
   readonly rates?: RestoreRates | undefined;
+  /** No member runs on this host, so the restore may saturate the disk. */
+  readonly isAlone?: boolean;
   /** At each tenth of the copy, and of the recovery. */
   readonly onProgress: (progress: RestoreProgress) => void;
 }
@@ -61,11 +64,14 @@ interface Journal {
   readonly file: number;
   readonly bytes: number;
   readonly isCopied: boolean;
-  /** Life of this host: the recovery syncs nothing, and goes on only where no power cut was. */
+  /** Life of this host: the recovery is not durable, and goes on only where no power cut was. */
   readonly boot: string;
 }
 
 const journalName = "restore.json";
+
+/** Does for the recovery what `WritePacer` does for the copy. PostgreSQL starts no writeback without `fsync`. */
+const pacedRecovery = { fsync: "on", backend_flush_after: "512kB" };
 
 export async function restoreFromArchive(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
   const { place, plan, folder, clock } = request;
@@ -108,6 +114,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
       // It is a copy: after a power cut it is restored again.
       ...{ fsync: "off", full_page_writes: "off", shared_buffers: "256MB", checkpoint_timeout: "1h" },
       max_wal_size: "4GB",
+      ...(!request.isAlone && unpacedBytes < neededBytes(plan) && pacedRecovery),
     },
   );
   const walBytes = left.segments.length * segmentBytes;
@@ -211,7 +218,7 @@ async function copyBase(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${dataDir} is there already, and no restore of this version has made it: name another folder`,
     );
-  // Neither the copy nor the recovery syncs anything.
+  // Neither the copy nor the recovery is durable.
   const isSameLife = isSame && before.boot === fresh.boot && fresh.boot !== "";
   const isRecovering = isSameLife && before.isCopied && parseLsn(before.stop) <= stop.lsn;
   // The end of an archive, `--to latest`, is further on each time.
@@ -228,7 +235,10 @@ async function copyBase(
   };
   await write(journal);
   requireRoom(folder, neededBytes(plan) - (isAgain ? journal.bytes : 0));
-  const sink = new FolderSink(dataDir, join(dataDir, "pg_tblspc"), account, true, isAgain);
+  const sink = new FolderSink(dataDir, join(dataDir, "pg_tblspc"), account, true, {
+    isAgain,
+    isPaced: !request.isAlone,
+  });
   try {
     await sink.begin();
     const report = reporter(request, "copy");

@@ -1,11 +1,12 @@
 /** Reads the files of a base backup once, compares them with their manifest, and copies them at the same time. */
 import { statfsSync } from "node:fs";
-import { chown, type FileHandle, lstat, mkdir, open, readdir } from "node:fs/promises";
+import { chown, lstat, mkdir, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { ChecksumAlgorithm, Damage, ListedFile } from "../../../core/model/database/backup.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
+import { WritePacer } from "../server/storage/write-pacer.ts";
 import { FileSum } from "./manifest.ts";
 
 const chunkBytes = 1024 * 1024;
@@ -56,6 +57,7 @@ export async function copyChecked(request: {
     if (damages.length < damagesMax) damages.push({ file, because });
   };
   let bytes = 0;
+  const pacer = new WritePacer();
   const { folders, files } = await treeOf(from);
   for (const folder of folders) {
     await mkdir(join(to, folder), { mode: 0o700 });
@@ -67,7 +69,7 @@ export async function copyChecked(request: {
     if (request.known.includes(path)) continue;
     if (!file) damaged(path, "it is not in the backup's manifest");
     else {
-      const because = await copyFile(join(from, path), join(to, path), file, account, signal);
+      const because = await copyFile(join(from, path), join(to, path), file, account, pacer, signal);
       if (because !== "") damaged(path, because);
       bytes += file.bytes;
       request.onProgress(bytes);
@@ -83,6 +85,7 @@ async function copyFile(
   to: string,
   file: ListedFile,
   account: OsUser,
+  pacer: WritePacer,
   signal: AbortSignal,
 ): Promise<string> {
   const found = await lstat(from);
@@ -91,7 +94,12 @@ async function copyFile(
   const copy = await open(to, "wx", 0o600);
   try {
     if (account.switches) await copy.chown(account.uid, account.gid);
-    const { checksum } = await readWhole(from, file.algorithm, copy, signal);
+    const write = async (chunk: Buffer) => {
+      await copy.writeFile(chunk);
+      await pacer.afterWrite(copy, chunk.length);
+    };
+    const { checksum } = await readWhole(from, file.algorithm, write, signal);
+    await pacer.beforeClose(copy);
     return checksum === file.checksum ? "" : `its content has changed (${file.algorithm})`;
   } catch (error) {
     // The disk can no longer read the file.
@@ -112,7 +120,7 @@ export function isForbidden(error: unknown): boolean {
 async function readWhole(
   path: string,
   algorithm: ChecksumAlgorithm,
-  copy: FileHandle | null,
+  onChunk: ((chunk: Buffer) => Promise<void>) | null,
   signal: AbortSignal,
 ): Promise<{ readonly bytes: number; readonly checksum: string }> {
   const sum = new FileSum(algorithm);
@@ -129,8 +137,7 @@ async function readWhole(
       const chunk = buffer.subarray(0, bytesRead);
       sum.update(chunk);
       bytes += bytesRead;
-      for (let done = 0; copy !== null && done < bytesRead; )
-        done += (await copy.write(chunk, done)).bytesWritten;
+      await onChunk?.(chunk);
     }
   } finally {
     await file.close();

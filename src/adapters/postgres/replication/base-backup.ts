@@ -7,6 +7,7 @@ import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { syncFolder, syncTree } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
+import { WritePacer } from "../server/storage/write-pacer.ts";
 import { ReplicationConnection, type ReplicationTarget } from "./replication.ts";
 import { type TarEntry, TarReader } from "./tar-reader.ts";
 
@@ -164,8 +165,16 @@ export class FolderSink implements BackupSink {
   #sawControl = false;
   /** True when resuming an interrupted run: existing entries are overwritten. */
   readonly #isAgain: boolean;
+  readonly #pacer: WritePacer | null;
 
-  constructor(root: string, tablespaces: string, account: OsUser, withManifest: boolean, isAgain = false) {
+  constructor(
+    root: string,
+    tablespaces: string,
+    account: OsUser,
+    withManifest: boolean,
+    { isAgain = false, isPaced = true } = {},
+  ) {
+    this.#pacer = isPaced ? new WritePacer() : null;
     this.#isAgain = isAgain;
     this.#sawControl = isAgain;
     this.#root = root;
@@ -216,7 +225,9 @@ export class FolderSink implements BackupSink {
     if (this.#inManifest) return writeAll(this.#file as FileHandle, bytes);
     for (const event of this.#tar.read(bytes)) {
       if (event.kind === "content") {
-        if (!this.#skipping) await writeAll(this.#file as FileHandle, event.bytes);
+        if (this.#skipping) continue;
+        await writeAll(this.#file as FileHandle, event.bytes);
+        await this.#pacer?.afterWrite(this.#file as FileHandle, event.bytes.length);
         continue;
       }
       if (event.kind === "end") {
@@ -250,6 +261,7 @@ export class FolderSink implements BackupSink {
 
   async #closeFile(): Promise<void> {
     const file = this.#file;
+    if (file) await this.#pacer?.beforeClose(file);
     this.#file = null;
     await file?.close();
   }
