@@ -22,8 +22,8 @@ import { loadavg } from "node:os";
 import { dirname, join } from "node:path";
 import { Client } from "pg";
 import { parseAllDocuments } from "yaml";
-import { treePlace } from "../src/adapters/postgres/server/process/postmaster.ts";
-import { endTree } from "../src/adapters/postgres/server/process/process-tree.ts";
+import { treePathsOf } from "../src/adapters/postgres/server/process/postmaster.ts";
+import { killTree } from "../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../src/adapters/postgres/until.ts";
 import { archiveTasks } from "../src/agent/process/archive-task.ts";
 import type { ProfileName } from "../src/core/model/profile.ts";
@@ -157,7 +157,7 @@ const secondsSince = (at: number) => Math.round((performance.now() - at) / 1000)
 
 async function stopStandby() {
   const startAgain = world.one(standby.region, "agent").stop();
-  await endTree(treePlace(standby.dataDir), signal);
+  await killTree(treePathsOf(standby.dataDir), signal);
   return startAgain;
 }
 

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
 import { writeDelays } from "../../src/agent/history/kept-delays.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
@@ -65,7 +65,7 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
       await once(child, "exit");
     }
     for (const dataDir of dataDirs)
-      await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+      await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
   };
   try {
     // One process makes the secrets, all others find them.

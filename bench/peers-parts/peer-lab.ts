@@ -3,7 +3,7 @@ import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSyn
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
-import { endForGood } from "../../src/adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 import { regionNames } from "../../src/lab/layout.ts";
 import {
   describeNetwork,
@@ -140,7 +140,7 @@ export class PeerLab {
     // Who would start PostgreSQL again goes first.
     for (const one of this.#processes) one.kill("SIGKILL");
     await Promise.all(this.#processes.map((one) => one.gone()));
-    await Promise.all(this.#dataDirs.map((dataDir) => endForGood(dataDir)));
+    await Promise.all(this.#dataDirs.map((dataDir) => terminateServer(dataDir)));
     removeNetwork(this.network.record);
     rmSync(this.root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
     this.#reaper.dismiss();

@@ -3,8 +3,8 @@ import { execFile } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { endTree, loadOrMakeSecrets, openStore } from "../../src/adapters/adapters.ts";
-import { endForGood } from "../../src/adapters/postgres/server/process/terminate.ts";
+import { killTree, loadOrMakeSecrets, openStore } from "../../src/adapters/adapters.ts";
+import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 import { timing } from "../../src/core/machine/timing.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import { programFile } from "../../src/host/program-file.ts";
@@ -194,7 +194,9 @@ export class MixedSystem {
     const end = (...roles: readonly Role[]) =>
       Promise.all(all.filter(({ spec }) => roles.includes(spec.role)).map((one) => one.end(3000)));
     await end("service", "agent");
-    await Promise.all(this.layout.regions.map(async ({ member }) => member && endForGood(member.dataDir)));
+    await Promise.all(
+      this.layout.regions.map(async ({ member }) => member && terminateServer(member.dataDir)),
+    );
     await end("edge", "fencer", "etcd");
     this.#reaper?.dismiss();
   }
@@ -289,6 +291,6 @@ export class MixedSystem {
   async #endPostgres({ member }: RegionLayout): Promise<void> {
     if (!member) return;
     const { dataDir } = member;
-    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
   }
 }

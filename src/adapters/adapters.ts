@@ -84,8 +84,8 @@ export {
   majorOf,
   packageAdvice,
 } from "./postgres/server/process/binaries.ts";
-export { endTree, findTree } from "./postgres/server/process/process-tree.ts";
-export { endForGood } from "./postgres/server/process/terminate.ts";
+export { findTree, killTree } from "./postgres/server/process/process-tree.ts";
+export { terminateServer } from "./postgres/server/process/terminate.ts";
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";

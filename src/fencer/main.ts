@@ -9,7 +9,7 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { endTree } from "../adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../adapters/postgres/server/process/process-tree.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { version } from "../core/model/version.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -89,7 +89,7 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
         // Singletons are stopped first: they have no gate, and the search for PostgreSQL reads a disk that may hang.
         const [singletons, tree] = await Promise.all([
           hasSingletons ? killSingletons(config.dataDir, signal) : 0,
-          endTree(config, signal),
+          killTree(config, signal),
         ]);
         return tree.ended + singletons;
       },

@@ -7,7 +7,7 @@
  */
 
 import { rmSync } from "node:fs";
-import { endForGood } from "../adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../adapters/postgres/server/process/terminate.ts";
 import { jsonIn } from "../host/files/best-effort.ts";
 import { signalProcess } from "../host/singleton-processes.ts";
 import { markedWith } from "./marked-processes.ts";
@@ -34,7 +34,7 @@ async function reap(): Promise<void> {
   // Fencers last, because they guard their members until the end.
   for (const { pid, mark } of state.processes)
     for (const each of mark === undefined ? [pid] : markedWith(mark)) signalProcess(each, "SIGKILL");
-  for (const { dataDir } of state.members) await endForGood(dataDir).catch(() => undefined);
+  for (const { dataDir } of state.members) await terminateServer(dataDir).catch(() => undefined);
   let isNetworkGone = true;
   try {
     if (state.network) removeNetwork(state.network);

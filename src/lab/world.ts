@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endForGood, endTree, fencerArguments, findTree } from "../adapters/adapters.ts";
+import { fencerArguments, findTree, killTree, terminateServer } from "../adapters/adapters.ts";
 import { writeDelays } from "../agent/history/kept-delays.ts";
 import { membersIn, writeEdgeConfig, writeFencerConfig } from "../agent/units.ts";
 import { messageOf } from "../core/model/error-code.ts";
@@ -138,7 +138,7 @@ export class World {
 
   async endPostgres(name: string): Promise<void> {
     const { member } = this.region(name);
-    if (member) await endTree(treeOf(member.dataDir), AbortSignal.timeout(5000));
+    if (member) await killTree(treeOf(member.dataDir), AbortSignal.timeout(5000));
   }
 
   /** Connection string of the service. */
@@ -178,7 +178,9 @@ export class World {
     const roles = (...wanted: string[]) => running.filter((one) => wanted.includes(one.spec.role));
     await Promise.all(roles("service").map((one) => one.end(2000)));
     await Promise.all(roles("agent").map((one) => one.end(3000)));
-    await Promise.all(this.layout.regions.map(async ({ member }) => member && endForGood(member.dataDir)));
+    await Promise.all(
+      this.layout.regions.map(async ({ member }) => member && terminateServer(member.dataDir)),
+    );
     await Promise.all(roles("edge", "fencer", "etcd", "door").map((one) => one.end(2000)));
     this.#reaper?.dismiss();
     this.#reaper = null;

@@ -2,7 +2,7 @@
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { endForGood } from "../../src/adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 import { endRunning, runningIn } from "../../src/cli/setup/background.ts";
 import { holdfast, type Run } from "./run.ts";
 
@@ -30,7 +30,7 @@ export class Hosts<Host extends string> {
   async end(members: readonly string[]): Promise<void> {
     const running = this.#names.map((host) => runningIn(this.stateDir(host)));
     await Promise.all(running.flatMap((pid) => (pid === null ? [] : [endRunning(pid)])));
-    for (const member of members) await endForGood(join(this.stateDir(this.#names[0] as Host), member));
+    for (const member of members) await terminateServer(join(this.stateDir(this.#names[0] as Host), member));
   }
 
   async remove(members: readonly string[]): Promise<void> {

@@ -153,7 +153,7 @@ const exceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "src/host/network/external-fetch.ts": {
     undici: "fetch; loaded only by what speaks to services of others",
   },
-  "src/adapters/postgres/server/settings/given-settings.ts": {
+  "src/adapters/postgres/server/settings/user-settings.ts": {
     "src/core/config/decoding/similar-word.ts": "one measure of what a misspelt word was meant to be",
   },
   "src/sdk/framework-types.ts": {

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { endForGood } from "../../src/adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 
 const binaries =
   process.env.HOLDFAST_TEST_PG_BIN ??
@@ -128,7 +128,7 @@ export async function startPostgres(): Promise<TestPostgres> {
       await self.sql("INSERT INTO holdfast.epoch VALUES ($1, $2)", [epoch, member]);
     },
     async [Symbol.asyncDispose]() {
-      await endForGood(data);
+      await terminateServer(data);
       rmSync(folder, { recursive: true, force: true });
     },
   };

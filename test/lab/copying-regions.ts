@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { endTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
 import { holdfast, type Run } from "../cli/run.ts";
 
@@ -148,7 +148,7 @@ export class CopyingRegions implements AsyncDisposable {
     for (const region of this.#running.keys()) this.killRegion(region);
     for (const region of regions) {
       const dataDir = join(this.#cwd, `pg-${region}`, "data");
-      await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
+      await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
     }
     rmSync(this.#cwd, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
   }

@@ -8,41 +8,41 @@ import type { Remark } from "../../core/model/remark.ts";
 import { copiesIn } from "../../core/model/topology.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import { restoredBeside } from "./archive/restored.ts";
-import { KeptTails } from "./changes/kept-tails.ts";
-import { KeptWal } from "./replication/kept-wal.ts";
-import { LeftWal } from "./replication/left-wal.ts";
+import { RetainedData } from "./changes/retained-data.ts";
 import { LocalTimeline } from "./replication/local-timeline.ts";
-import { ReplayWatch, whatToRaise } from "./replication/replay.ts";
+import { ReplayWatch, settingsToRaise } from "./replication/replay.ts";
 import { Slots } from "./replication/slots.ts";
+import { UnarchivedWal } from "./replication/unarchived-wal.ts";
 import { lastRecordEnd, RecordEnds } from "./replication/wal-files.ts";
+import { WalRetention } from "./replication/wal-retention.ts";
 import { CommitProbe } from "./server/checks/commit-probe.ts";
 import { ConnectionsWatch } from "./server/checks/connections.ts";
 import { ReplacedPrograms } from "./server/checks/replaced-programs.ts";
 import { SettingsWatch } from "./server/checks/settings-watch.ts";
 import { UnfencedRoles } from "./server/checks/unfenced-roles.ts";
-import { UnloggedTables, unloggedRemark } from "./server/checks/unlogged-tables.ts";
+import { UnloggedTables, unloggedDiagnostic } from "./server/checks/unlogged-tables.ts";
 import { readControlFile } from "./server/coupled-settings.ts";
 import { comparePasswords, isRefusedLogin } from "./server/passwords.ts";
-import { boundLog, PostmasterWatch } from "./server/process/postmaster.ts";
+import {
+  exitsSoon,
+  isConnectionLost,
+  isDataDirectoryDenied,
+  isNotListening,
+  isRejectedByServer,
+  isStarting,
+  messageOf,
+} from "./server/process/connection-errors.ts";
+import { PostmasterWatch, rotateLogIfLarge } from "./server/process/postmaster.ts";
 import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";
-import {
-  hungUp,
-  isGoneSoon,
-  isShutOut,
-  isStarting,
-  isTurnedAway,
-  isUnlistening,
-  messageOf,
-} from "./server/process/unanswered.ts";
 import type { Server } from "./server/server.ts";
 import type { Prepared } from "./server/session.ts";
 import { frozenNames, standbyName } from "./server/settings/settings.ts";
 import { isPending, readAdoption } from "./server/storage/adoption.ts";
-import { DamageWatch } from "./server/storage/damage.ts";
-import { DiskSpace } from "./server/storage/disk-trouble.ts";
+import { CorruptionWatch } from "./server/storage/corruption.ts";
+import { retainedDirectoryIn } from "./server/storage/directory-checks.ts";
+import { DiskSpace } from "./server/storage/disk-health.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
-import { asideIn } from "./server/storage/occupied.ts";
 import { StorageProbe } from "./server/storage/storage-probe.ts";
 
 interface Row {
@@ -68,7 +68,7 @@ interface Row {
 const isHeard = `(select last_msg_send_time <> last_msg_receipt_time or last_msg_receipt_time < clock_timestamp() - interval '2 s'
   from pg_stat_wal_receiver)`;
 
-// CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isShutOut`).
+// CASE is evaluated lazily: half of these functions fail in the other role. `pg_stat_file` is there to fail (`isDataDirectoryDenied`).
 const look: Prepared = {
   name: "inspect",
   text: `
@@ -108,12 +108,12 @@ export class Inspector {
   readonly #server: Server;
   readonly #file: MemberFile;
   readonly #timeline: LocalTimeline;
-  readonly #damage: DamageWatch;
+  readonly #damage: CorruptionWatch;
   readonly #programs: ReplacedPrograms;
   #replaced: Remark | null = null;
   readonly slots: Slots;
-  readonly keptWal: KeptWal;
-  readonly #leftWal: LeftWal;
+  readonly keptWal: WalRetention;
+  readonly #leftWal: UnarchivedWal;
   readonly settings: SettingsWatch;
   readonly #connections: ConnectionsWatch;
   readonly #unfenced: UnfencedRoles;
@@ -123,7 +123,7 @@ export class Inspector {
   readonly #space: DiskSpace;
   readonly #storage: StorageProbe;
   readonly #commits: CommitProbe;
-  readonly tails: KeptTails;
+  readonly tails: RetainedData;
   readonly #ends = new RecordEnds();
   #lastPosition: Lsn = 0;
   /** In which state the last look found it without a stream; empty: it had one. Its next receiver counts only once it has heard something. */
@@ -139,11 +139,11 @@ export class Inspector {
   constructor(server: Server, file: MemberFile, clock: ClockReadings) {
     this.#server = server;
     this.#file = file;
-    this.#damage = new DamageWatch(file, () => clock.wall());
+    this.#damage = new CorruptionWatch(file, () => clock.wall());
     this.#programs = new ReplacedPrograms(server, () => clock.now());
     this.slots = new Slots(server);
-    this.keptWal = new KeptWal(server, () => clock.now());
-    this.#leftWal = new LeftWal(server);
+    this.keptWal = new WalRetention(server, () => clock.now());
+    this.#leftWal = new UnarchivedWal(server);
     this.settings = new SettingsWatch(server);
     this.#connections = new ConnectionsWatch(server);
     this.#unfenced = new UnfencedRoles(server);
@@ -153,9 +153,9 @@ export class Inspector {
     this.#space = new DiskSpace(server.dataDir);
     this.#storage = new StorageProbe(server.dataDir);
     this.#commits = new CommitProbe(server);
-    this.tails = new KeptTails(asideIn(server.place.stateDir), server.dataDir);
+    this.tails = new RetainedData(retainedDirectoryIn(server.context.stateDir), server.dataDir);
     this.#timeline = new LocalTimeline(server.dataDir);
-    const turn = server.place.conf.store.members.findIndex(({ name }) => name === file.memory.member);
+    const turn = server.context.conf.store.members.findIndex(({ name }) => name === file.state.member);
     this.#askSettingsAt = performance.now() + settingsApartMs * (turn + 1);
   }
 
@@ -163,10 +163,10 @@ export class Inspector {
   async inspect(timeoutMs: number, activity: string): Promise<MemberInspection> {
     try {
       this.#looks += 1;
-      if (this.#looks % looksPerDiskLook === 1) this.#space.look();
-      this.tails.look();
+      if (this.#looks % looksPerDiskLook === 1) this.#space.refresh();
+      this.tails.refresh();
       // About once a minute.
-      if (this.#looks % 256 === 0) boundLog(this.#server.logFile);
+      if (this.#looks % 256 === 0) rotateLogIfLarge(this.#server.logFile);
       return this.#withStorage(await this.#look(timeoutMs, activity));
     } catch (error) {
       return {
@@ -197,12 +197,13 @@ export class Inspector {
     if (!storage) return seen;
     // A primary that refuses its agent shows no position, so its progress is not known.
     const isPending =
-      seen.waitsFor !== null && this.#commits.look({ flushed, inserted }, syncOverdueMs <= storage.waitingMs);
+      seen.waitsFor !== null &&
+      this.#commits.check({ flushed, inserted }, syncOverdueMs <= storage.waitingMs);
     return { ...seen, storage: isPending ? { ...storage, isCommitPending: true } : storage };
   }
 
   async #look(timeoutMs: number, activity: string, isSecond = false): Promise<MemberInspection> {
-    const { memory } = this.#file;
+    const { state } = this.#file;
     // ADOPT-2: Holdfast sends no query to a cluster that is not its own.
     const adoption = readAdoption(this.#file.stateDir);
     if (adoption !== null && adoption.phase !== "adopted")
@@ -213,11 +214,11 @@ export class Inspector {
         ...(isPending(adoption) && { adoptable: true }),
         problem: isPending(adoption) ? adoption.problem : "its cluster was given back",
       };
-    if (!this.#server.hasData() || memory.unfinished !== "") {
+    if (!this.#server.hasData() || state.unfinished !== "") {
       const problem =
-        memory.unfinished === ""
+        state.unfinished === ""
           ? activity
-          : activity || `its data is incomplete (${memory.unfinished}): the primary must be copied again`;
+          : activity || `its data is incomplete (${state.unfinished}): the primary must be copied again`;
       return {
         ...this.#blank(),
         incarnation: null,
@@ -226,16 +227,16 @@ export class Inspector {
       };
     }
     const postmaster = this.#postmaster.find();
-    this.#replaced = typeof postmaster === "string" ? null : this.#programs.remarkOn(postmaster.pid);
+    this.#replaced = typeof postmaster === "string" ? null : this.#programs.diagnosticFor(postmaster.pid);
     if (typeof postmaster === "string")
       return { ...this.#stopped(activity), problem: activity || postmaster };
     if (isStopped(postmaster.pid))
       return { ...this.#blank(), state: "hung", problem: "PostgreSQL is frozen (SIGSTOP or a debugger)" };
     try {
       const [row] = (await this.#server.watch<Row>(look, timeoutMs)) as [Row];
-      this.#damage.take(memory.incarnation, Number(row.checksum_failures ?? 0));
-      this.slots.refresh(memory, row.receiver_status === "streaming", timeoutMs);
-      const replay = await this.#replay.look(
+      this.#damage.update(state.incarnation, Number(row.checksum_failures ?? 0));
+      this.slots.refresh(state, row.receiver_status === "streaming", timeoutMs);
+      const replay = await this.#replay.check(
         {
           behindBytes: row.standby ? parseLsn(row.position) - parseLsn(row.replayed ?? "0/0") : 0,
           isPaused: row.paused === true,
@@ -245,55 +246,56 @@ export class Inspector {
       );
       await this.#lookForSettings(row, timeoutMs);
       if (row.inserted !== null) {
-        this.#unlogged.look(row.inserted);
+        this.#unlogged.refresh(row.inserted);
         this.#unfenced.refresh(`${row.inserted} ${row.loaded}`);
       }
-      await this.#connections.look(timeoutMs);
-      await this.settings.look(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
+      await this.#connections.refresh(timeoutMs);
+      await this.settings.refresh(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
       const passwords = await this.#lookForPasswords(timeoutMs);
       return { ...this.#running(row, activity), ...(replay && { replay }), ...passwords };
     } catch (error) {
       if (isRefusedLogin(error)) return this.#refused(error, timeoutMs, activity);
-      if (isShutOut(error)) return this.#shutOut();
-      if (isTurnedAway(error)) return this.#known(`PostgreSQL turns the agent away: ${messageOf(error)}`);
-      if (hungUp(error) && (await isGoneSoon(postmaster))) return this.#look(timeoutMs, activity);
+      if (isDataDirectoryDenied(error)) return this.#shutOut();
+      if (isRejectedByServer(error))
+        return this.#known(`PostgreSQL turns the agent away: ${messageOf(error)}`);
+      if (isConnectionLost(error) && (await exitsSoon(postmaster))) return this.#look(timeoutMs, activity);
       // It may have been starting then, and be ready now.
-      if (isUnlistening(error) && !isSecond) return this.#look(timeoutMs, activity, true);
+      if (isNotListening(error) && !isSecond) return this.#look(timeoutMs, activity, true);
       return this.#silent(error, timeoutMs, activity);
     }
   }
 
   #running(row: Row, activity: string): MemberInspection {
-    const { memory } = this.#file;
-    this.#leftWal.look();
+    const { state } = this.#file;
+    this.#leftWal.refresh();
     const walDir = join(this.#server.dataDir, "pg_wal");
     const inserted = row.inserted === null ? 0 : lastRecordEnd(walDir, parseLsn(row.inserted));
-    if (row.standby) this.#ends.forget();
+    if (row.standby) this.#ends.reset();
     else this.#ends.add(inserted);
     this.#lastPosition = row.standby ? parseLsn(row.position) : this.#ends.upTo(parseLsn(row.position));
     // PostgreSQL has no function for the timeline of a standby; the files in its data folder show it.
     this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
     const isFrozen = !row.standby && row.names === frozenNames;
     const replicas = (row.replicas ?? []).flatMap((each) => this.#replica(each));
-    const following = `${memory.incarnation} ${memory.epoch} ${memory.sealedBasis}`;
+    const following = `${state.incarnation} ${state.epoch} ${state.sealedBasis}`;
     const streaming =
       row.standby &&
       row.receiver_status === "streaming" &&
       (row.is_heard === true || this.#lostStream !== following);
     this.#lostStream = streaming || activity !== "" ? "" : following;
-    this.keptWal.look(row.standby ? null : { inserted, replicas });
+    this.keptWal.refresh(row.standby ? null : { inserted, replicas });
     return {
       ...this.#blank(),
       state: activity !== "" && row.standby ? "rejoining" : row.standby ? "standby" : "primary",
-      epoch: memory.role === (row.standby ? "standby" : "primary") ? memory.epoch : 0,
+      epoch: state.role === (row.standby ? "standby" : "primary") ? state.epoch : 0,
       streaming,
       frozen: isFrozen,
-      sealedBasis: row.standby ? memory.sealedBasis : 0,
-      sealedPosition: row.standby ? memory.sealedPosition : 0,
+      sealedBasis: row.standby ? state.sealedBasis : 0,
+      sealedPosition: row.standby ? state.sealedPosition : 0,
       replicas,
       waitsFor: row.standby ? null : this.#waitsFor(isFrozen ? null : row.names),
       ...(this.settings.pending.length > 0 && { pending: this.settings.pending }),
-      ...(!row.standby && this.settings.early.length > 0 && { early: this.settings.early }),
+      ...(!row.standby && this.settings.asyncCommits.length > 0 && { early: this.settings.asyncCommits }),
       connections: this.#connections.count,
       ...(this.settings.coupled && { coupled: this.settings.coupled }),
       ...(!row.standby &&
@@ -310,7 +312,7 @@ export class Inspector {
   async #refused(error: unknown, timeoutMs: number, activity: string): Promise<MemberInspection> {
     if (this.#letInAt + letInEveryMs < performance.now()) {
       this.#letInAt = performance.now();
-      await this.#server.files.letAgentIn();
+      await this.#server.files.rewriteAccessFiles();
       // PostgreSQL reads its files within some milliseconds.
       await new Promise((wake) => setTimeout(wake, 50));
       return this.#look(timeoutMs, activity);
@@ -326,12 +328,12 @@ export class Inspector {
 
   /** The member as its own file knows it, for a server that answers and tells nothing. */
   #known(problem: string): MemberInspection {
-    const { role, epoch } = this.#file.memory;
+    const { role, epoch } = this.#file.state;
     return { ...this.#blank(), state: role, epoch, streaming: role === "standby", problem };
   }
 
   async #lookForPasswords(timeoutMs: number): Promise<Pick<MemberInspection, "passwords" | "outdated">> {
-    const { digest: passwords } = this.#server.place.secrets;
+    const { digest: passwords } = this.#server.context.secrets;
     if (passwords === undefined) return {};
     if (performance.now() < this.#askPasswordsAt) return { passwords };
     this.#askPasswordsAt = performance.now() + passwordsEveryMs;
@@ -343,13 +345,13 @@ export class Inspector {
     this.#askSettingsAt +=
       settingsEveryMs * Math.ceil((performance.now() - this.#askSettingsAt) / settingsEveryMs || 1);
     const isSettled =
-      row.standby && row.receiver_status === "streaming" && this.#file.memory.sealedBasis === 0;
-    this.toRaise = isSettled ? await whatToRaise(this.#server, timeoutMs) : "";
+      row.standby && row.receiver_status === "streaming" && this.#file.state.sealedBasis === 0;
+    this.toRaise = isSettled ? await settingsToRaise(this.#server, timeoutMs) : "";
   }
 
   #replica(each: { name: string; state: string; flushed: string | null }): ReplicaInspection[] {
-    const member = copiesIn(this.#server.place.conf.store).find(
-      (one) => standbyName(one.name, this.#file.memory.epoch) === each.name,
+    const member = copiesIn(this.#server.context.conf.store).find(
+      (one) => standbyName(one.name, this.#file.state.epoch) === each.name,
     );
     if (member === undefined) return [];
     return [
@@ -364,30 +366,30 @@ export class Inspector {
 
   /** While writes are frozen: the quorum that a thaw restores. */
   #waitsFor(names: string | null): MemberInspection["waitsFor"] {
-    const { quorum, epoch } = this.#file.memory;
+    const { quorum, epoch } = this.#file.state;
     if (names === null) return { acknowledgements: quorum.acknowledgements, standbys: quorum.standbys };
     const match = /^ANY (\d+) \((.*)\)$/.exec(names);
     if (!match) return { acknowledgements: 0, standbys: [] };
     const bearers = new Set((match[2] as string).split(", ").map((name) => name.replaceAll('"', "")));
     return {
       acknowledgements: Number(match[1]),
-      standbys: copiesIn(this.#server.place.conf.store)
+      standbys: copiesIn(this.#server.context.conf.store)
         .map((one) => one.name)
         .filter((name) => bearers.has(standbyName(name, epoch))),
     };
   }
 
   #stopped(activity: string): MemberInspection {
-    const { memory } = this.#file;
+    const { state } = this.#file;
     const control = readControlFile(this.#server.dataDir);
     return {
       ...this.#blank(),
       state: activity === "" ? "stopped" : "rejoining",
-      epoch: memory.epoch,
+      epoch: state.epoch,
       timeline: this.#lastTimeline || (control?.timeline ?? 0),
-      position: Math.max(this.#lastPosition, memory.sealedPosition, control?.position ?? 0),
-      sealedBasis: memory.sealedBasis,
-      sealedPosition: memory.sealedPosition,
+      position: Math.max(this.#lastPosition, state.sealedPosition, control?.position ?? 0),
+      sealedBasis: state.sealedBasis,
+      sealedPosition: state.sealedPosition,
       problem: activity,
     };
   }
@@ -405,7 +407,7 @@ export class Inspector {
   }
 
   get #remarks(): readonly Remark[] {
-    const unread = this.#file.memory.role === "primary" ? this.slots.unread : null;
+    const unread = this.#file.state.role === "primary" ? this.slots.inactiveSlotDiagnostic : null;
     return [this.tails.beforeRestore, this.tails.otherVersion, unread, this.#replaced].filter(
       (remark) => remark !== null,
     );
@@ -413,28 +415,28 @@ export class Inspector {
 
   get #primaryRemarks(): readonly Remark[] {
     const { found } = this.#unlogged;
-    return [...(found.length > 0 ? [unloggedRemark(found)] : []), ...this.#unfenced.remarks];
+    return [...(found.length > 0 ? [unloggedDiagnostic(found)] : []), ...this.#unfenced.diagnostics];
   }
 
   #blank(): MemberInspection {
-    const { memory } = this.#file;
+    const { state } = this.#file;
     const complaints = [
       this.#server.refused,
-      this.settings.complaints,
+      this.settings.warnings,
       this.#leftWal.problem,
-      this.tails.former,
+      this.tails.unreadableDataMessage,
     ]
       .filter(Boolean)
       .join("; ");
     return {
       state: "unknown",
-      incarnation: memory.incarnation,
+      incarnation: state.incarnation,
       timeline: this.#lastTimeline,
       position: this.#lastPosition,
       inserted: 0,
-      epoch: memory.epoch,
-      floor: memory.floor,
-      publication: memory.publication ?? 0,
+      epoch: state.epoch,
+      floor: state.floor,
+      publication: state.publication ?? 0,
       streaming: false,
       frozen: false,
       sealedBasis: 0,
@@ -443,7 +445,7 @@ export class Inspector {
       waitsFor: null,
       ...this.#space.found,
       damaged: this.#damage.known,
-      ...(this.tails.found.length > 0 && { aside: this.tails.found }),
+      ...(this.tails.divergedWrites.length > 0 && { aside: this.tails.divergedWrites }),
       ...(complaints !== "" && { refused: complaints }),
       ...(this.#remarks.length > 0 && { remarks: this.#remarks }),
       ...restoredBeside(this.#file.stateDir),

@@ -3,7 +3,7 @@ import type { ArchivePlace, DataStore, Member } from "../../core/model/topology.
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import type { Objects } from "../../ports/objects.ts";
-import type { ReadPasswords } from "./server/declared.ts";
+import type { ReadPasswords } from "./server/declared-objects.ts";
 import type { Secrets } from "./server/settings/server-files.ts";
 import type { Settings } from "./server/settings/settings.ts";
 

@@ -11,15 +11,15 @@ import { DatabaseError } from "./database-error.ts";
 import { finishSwitch } from "./major-upgrade/directories.ts";
 import type { OpenRequest } from "./open-request.ts";
 import { PostgresMember } from "./postgres.ts";
-import { findBarrier, findOsUser } from "./server/os-user.ts";
+import { findInaccessibleParent, findOsUser } from "./server/os-user.ts";
 import { findBinaries, majorOf } from "./server/process/binaries.ts";
 import { Server } from "./server/server.ts";
-import { findRefused, givenSettings, judgeSettings } from "./server/settings/given-settings.ts";
 import { writeMemberTls } from "./server/settings/member-tls.ts";
-import { isTlsTheirs } from "./server/settings/settings.ts";
-import { sizedFor } from "./server/settings/sized-settings.ts";
-import { closeWork } from "./server/storage/data-directory.ts";
-import { isIoError } from "./server/storage/disk-trouble.ts";
+import { isTlsUserManaged } from "./server/settings/settings.ts";
+import { defaultsForMemory } from "./server/settings/sized-settings.ts";
+import { findRefused, mergeUserSettings, validateSettings } from "./server/settings/user-settings.ts";
+import { closeStaging } from "./server/storage/data-directory.ts";
+import { isIoError } from "./server/storage/disk-health.ts";
 import { MemberFile } from "./server/storage/member-file.ts";
 
 /** Whether `openMember` rejected because of the member's disk, which may answer later. */
@@ -33,7 +33,7 @@ export async function askPrograms(
 ) {
   const { member, store } = request;
   const account = findOsUser(request.runAs);
-  const barrier = findBarrier(member.dataDir, account);
+  const barrier = findInaccessibleParent(member.dataDir, account);
   if (barrier !== null)
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
@@ -43,7 +43,7 @@ export async function askPrograms(
     findBinaries({ binDir: request.binDir, account, major });
   // A running server needs no programs. If those of its version are missing, the next start reports it.
   const binaries = await findPrograms(majorOf(member.dataDir)).catch(() => findPrograms(undefined));
-  const settings = givenSettings(store, request.settings ?? {});
+  const settings = mergeUserSettings(store, request.settings ?? {});
   const found = await findRefused({ member, store, settings }, { binaries, account });
   return { account, binaries, findPrograms, settings, found };
 }
@@ -69,7 +69,10 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     );
   });
   await finishSwitch(member.dataDir, file);
-  const { overrides, refused } = await judgeSettings({ ...request, settings, found }, { binaries, account });
+  const { overrides, refused } = await validateSettings(
+    { ...request, settings, found },
+    { binaries, account },
+  );
   const conf = {
     member,
     store,
@@ -78,13 +81,17 @@ export async function openMember(request: OpenRequest, asked?: Programs): Promis
     appRole: request.appRole ?? defaultRole,
     replicationFrom: request.replicationFrom ?? peerNetworks(),
     overrides,
-    ...(request.memoryBytes !== undefined && { sized: sizedFor(request.memoryBytes) }),
+    ...(request.memoryBytes !== undefined && { sized: defaultsForMemory(request.memoryBytes) }),
   };
   const { stateDir } = file;
-  const tls = await writeMemberTls(request.trust, { stateDir, account, isTheirs: isTlsTheirs(conf) });
+  const tls = await writeMemberTls(request.trust, {
+    stateDir,
+    account,
+    isUserManaged: isTlsUserManaged(conf),
+  });
   // An agent that ended while it removed replaced data has left some of it, which may fill the disk.
-  if (file.memory.unfinished === "" && (await file.hasData()))
-    void closeWork(member.dataDir).catch(() => undefined);
+  if (file.state.unfinished === "" && (await file.hasData()))
+    void closeStaging(member.dataDir).catch(() => undefined);
   const server = new Server({
     binaries,
     findPrograms,

@@ -20,7 +20,7 @@ export class Ownership {
   /** Whether Holdfast manages the cluster. One that is not yet adopted, or was released, stays as it is. */
   isOurs(): boolean {
     const { adoption } = this;
-    return this.#file.memory.incarnation !== null && (adoption === null || adoption.phase === "adopted");
+    return this.#file.state.incarnation !== null && (adoption === null || adoption.phase === "adopted");
   }
 
   /** Whether the folder holds a cluster that Holdfast does not manage: one that is not yet adopted, or was released. */

@@ -20,14 +20,14 @@ import { beginWithRestoredBeside, returnKept } from "./archive/restored.ts";
 import { WalShipper } from "./archive/ship.ts";
 import { keepFrom } from "./archive/slot.ts";
 import { markPrimary } from "./archive/wal-bytes.ts";
-import { CopyPace } from "./changes/copy-pace.ts";
 import { followPromoted } from "./changes/follow.ts";
 import { promoteMember } from "./changes/promote.ts";
 import { followChecked, rejoinMember, type SeedingArchive } from "./changes/rejoin.ts";
 import { restartPrimary, restartStandby } from "./changes/restart.ts";
-import { leaveUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
-import { readyStop, stopInOrder } from "./changes/stop.ts";
-import { readSealed, takeWal } from "./changes/take-wal.ts";
+import { detachFromUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
+import { SeedBackoff } from "./changes/seed-backoff.ts";
+import { prepareStop, stopCleanly } from "./changes/stop.ts";
+import { readSealedWal, takeWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
 import { Inspector } from "./inspect.ts";
 import { finishSwitch, switchData } from "./major-upgrade/directories.ts";
@@ -39,13 +39,13 @@ import { Commits } from "./replication/commits.ts";
 import { WarmReplicationPool } from "./replication/warm-replication-pool.ts";
 import { MemberCheckpoints } from "./server/checkpoints.ts";
 import { readRequirements } from "./server/checks/used-extensions.ts";
-import { oneValue } from "./server/checks/user-query.ts";
-import { DeclaredObjects } from "./server/declared.ts";
+import { queryScalar } from "./server/checks/user-query.ts";
+import { DeclaredObjects } from "./server/declared-objects.ts";
 import { initializeMember } from "./server/initialize.ts";
-import { lookAtLogins, renewPasswords, roleKeysOf } from "./server/passwords.ts";
+import { inspectLogins, renewPasswords, roleKeysOf } from "./server/passwords.ts";
 import type { Server } from "./server/server.ts";
 import { isPending } from "./server/storage/adoption.ts";
-import { DiskTrouble } from "./server/storage/disk-trouble.ts";
+import { DiskErrorBackoff } from "./server/storage/disk-health.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
 import { Upkeep } from "./upkeep.ts";
 
@@ -62,10 +62,10 @@ export class PostgresMember implements Database {
   readonly #file: MemberFile;
   readonly #commits: Commits;
   readonly #inspector: Inspector;
-  readonly #forerunners: WarmReplicationPool;
+  readonly #warmConnections: WarmReplicationPool;
   readonly #request: OpenRequest;
-  readonly #disk: DiskTrouble;
-  readonly #copyPace: CopyPace;
+  readonly #disk: DiskErrorBackoff;
+  readonly #seedBackoff: SeedBackoff;
   readonly #archive: SeedingArchive;
   readonly #missingWal: ArchiveCatchUp;
   readonly #declared: DeclaredObjects;
@@ -87,7 +87,7 @@ export class PostgresMember implements Database {
     this.#request = request;
     this.#commits = new Commits(server, file);
     this.#inspector = new Inspector(server, file, request.clock);
-    this.#forerunners = new WarmReplicationPool(server);
+    this.#warmConnections = new WarmReplicationPool(server);
     this.#declared = new DeclaredObjects(server, request.rolePasswords ?? (() => ({})));
     this.#copyOfOld = new CopyOfOld(server, file);
     this.#oldPrimary = new OldPrimaryWatch(file);
@@ -104,7 +104,7 @@ export class PostgresMember implements Database {
     this.majorUpgrade = new PostgresUpgrade(server, file);
     this.kept = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
-    this.#copyPace = new CopyPace(() => request.clock.now());
+    this.#seedBackoff = new SeedBackoff(() => request.clock.now());
     const { member, store, openPlace } = request;
     const places = openPlace ? placesNear(store.archive?.places ?? [], hostOf(member), openPlace) : [];
     // Another host's directory may be a mount that this host shares.
@@ -116,21 +116,21 @@ export class PostgresMember implements Database {
       find: (source, isOnly, signal) => findArchivedCopy(places, source, isOnly, signal),
       isOutdated: false,
     };
-    this.#disk = new DiskTrouble({
+    this.#disk = new DiskErrorBackoff({
       member: request.member.name,
       stateDir: file.stateDir,
-      account: server.place.account,
+      account: server.context.account,
       now: () => request.clock.now(),
     });
     // The agent has restarted, and its standby has been streaming all the time.
-    if (file.memory.role === "standby" && file.memory.epoch > 0) this.#standBy(file.memory.epoch, "");
+    if (file.state.role === "standby" && file.state.epoch > 0) this.#standBy(file.state.epoch, "");
     const renew = () => {
       if (this.#ownership.isOurs()) this.#upkeep.renewSettings();
     };
     renew();
     request.trust?.onChange(() => {
       if (server.hasProcesses()) renew();
-      else void server.files.takeUpTls().catch((error: Error) => server.note(error.message));
+      else void server.files.writeTlsFiles().catch((error: Error) => server.log(error.message));
     });
   }
 
@@ -151,8 +151,8 @@ export class PostgresMember implements Database {
       ...(refused !== "" && { refused }),
       ...(writesAt !== "" && { oldPrimary: writesAt }),
     };
-    if (seen.state !== "primary") this.#declared.forget();
-    else if (!seen.frozen && this.#operations.isIdle) this.#declared.look();
+    if (seen.state !== "primary") this.#declared.reset();
+    else if (!seen.frozen && this.#operations.isIdle) this.#declared.refresh();
     if (this.#copyOfOld.handover?.phase === "cancelled")
       this.#operations.abort("the copy was cancelled", ["copy the old primary"]);
     if (this.#operations.isIdle) this.#upkeep.tend(seen);
@@ -170,28 +170,28 @@ export class PostgresMember implements Database {
   initialize(request: Parameters<Database["initialize"]>[0], signal: AbortSignal) {
     return this.#operations.run("initialize", signal, async (both) => {
       if (request.restores) {
-        this.#commits.forget();
+        this.#commits.reset();
         const incarnation = await beginWithRestoredBeside(this.#server, this.#file, request.epoch, both);
-        this.#inspector.tails.lookSoon();
+        this.#inspector.tails.refreshSoon();
         return { incarnation };
       }
       const { adoption } = this.#ownership;
       if (adoption !== null && isPending(adoption)) {
-        this.#commits.forget();
+        this.#commits.reset();
         const { epoch } = request;
         return { incarnation: await takeOver(this.#server, this.#file, adoption, epoch, both) };
       }
       if (this.#copyOfOld.handover !== null) {
-        this.#commits.forget();
+        this.#commits.reset();
         const { epoch } = request;
         return { incarnation: await takeWrites(this.#server, this.#file, this.#copyOfOld, epoch, both) };
       }
-      if (this.#file.memory.unfinished === "initialize") await this.#server.end(both);
+      if (this.#file.state.unfinished === "initialize") await this.#server.kill(both);
       else if (this.#server.hasData())
         throw this.#stateError("initialize it: it has data already; rejoin it");
-      this.#commits.forget();
+      this.#commits.reset();
       const incarnation = await initializeMember(this.#server, this.#file, request.epoch, both);
-      await this.#declared.make(true);
+      await this.#declared.reconcile(true);
       return { incarnation };
     });
   }
@@ -206,28 +206,28 @@ export class PostgresMember implements Database {
       this.#operations.activity = `rejoins ${request.upstream.member}`;
       try {
         const { upstream } = request;
-        this.#server.place.atLeast = upstream.coupled;
+        this.#server.context.atLeast = upstream.coupled;
         const { clock, store } = this.#request;
         const maxBytesPerSecond = (store.seedMegabytesPerSecondMax ?? 0) * 1e6;
         const deps = {
           server: this.#server,
           file: this.#file,
           wall: () => clock.wall(),
-          pace: this.#copyPace,
+          backoff: this.#seedBackoff,
           archive: this.#archive,
           missingWal: this.#missingWal,
           // A list that cannot be read keeps no member from coming back.
-          showKept: () => this.#inspector.tails.lookNow().catch(() => undefined),
+          refreshRetainedData: () => this.#inspector.tails.scan().catch(() => undefined),
         };
         const { replace = false, neighbour } = request;
-        if (this.#file.memory.unfinished === "initialize") {
-          await this.#server.end(both);
-          await returnKept(this.#request.member, this.#server.place.account);
+        if (this.#file.state.unfinished === "initialize") {
+          await this.#server.kill(both);
+          await returnKept(this.#request.member, this.#server.context.account);
         }
         const rejoined = await this.#disk.guard(() =>
           rejoinMember(deps, { upstream, neighbour, replace, maxBytesPerSecond, onProgress }, both),
         );
-        this.#inspector.tails.lookSoon();
+        this.#inspector.tails.refreshSoon();
         this.#standBy(upstream.epoch, upstream.member);
         return rejoined;
       } finally {
@@ -239,10 +239,10 @@ export class PostgresMember implements Database {
   switchData({ to }: Parameters<Database["switchData"]>[0], signal: AbortSignal) {
     this.#upkeep.forgetRole();
     return this.#operations.run("switchData", signal, async (both) => {
-      this.#forerunners.close();
-      this.#commits.forget();
+      this.#warmConnections.close();
+      this.#commits.reset();
       await switchData(this.#server, this.#file, to, both);
-      this.#inspector.tails.lookSoon();
+      this.#inspector.tails.refreshSoon();
       return {};
     });
   }
@@ -250,12 +250,12 @@ export class PostgresMember implements Database {
   startSealed(request: { readonly basis: number }, signal: AbortSignal) {
     return this.#operations.run("startSealed", signal, async (both) => {
       this.#requireData("start it");
-      this.#commits.forget();
-      if (this.#server.hasOrphans()) await this.#server.end(both);
+      this.#commits.reset();
+      if (this.#server.hasOrphans()) await this.#server.kill(both);
       const start = () => startSealedMember(this.#server, this.#file, request.basis, both);
       if (this.#server.hasProcesses()) await sealStandby(this.#server, this.#file, request.basis, both);
       else await this.#disk.guard(start);
-      return { position: this.#file.memory.sealedPosition };
+      return { position: this.#file.state.sealedPosition };
     });
   }
 
@@ -264,11 +264,12 @@ export class PostgresMember implements Database {
     return this.#operations.run("seal", signal, async (both) => {
       this.#requireRunning("seal it");
       await sealStandby(this.#server, this.#file, request.basis, both);
-      return { position: this.#file.memory.sealedPosition };
+      return { position: this.#file.state.sealedPosition };
     });
   }
 
-  readonly readSealed = (from: number, length: number) => readSealed(this.#server, this.#file, from, length);
+  readonly readSealed = (from: number, length: number) =>
+    readSealedWal(this.#server, this.#file, from, length);
 
   takeWal(request: Parameters<Database["takeWal"]>[0], signal: AbortSignal) {
     return this.#operations.run("takeWal", signal, async (both) => {
@@ -282,16 +283,16 @@ export class PostgresMember implements Database {
     return this.#operations.run("follow", signal, async (both) => {
       this.#requireRunning("let it follow");
       const { upstream, promotedAt, fork } = request;
-      const forerunner = promotedAt === null ? null : this.#forerunners.take(upstream);
+      const warmConnection = promotedAt === null ? null : this.#warmConnections.take(upstream);
       try {
         if (promotedAt === null) await followChecked(this.#server, this.#file, upstream, both);
         else {
-          const promoted = { promotedAt, fork, forerunner };
+          const promoted = { promotedAt, fork, warmConnection };
           const role = await followPromoted(this.#server, this.#file, upstream, promoted, both);
           this.#upkeep.settleRole(upstream.epoch, role);
         }
       } catch (error) {
-        forerunner?.close();
+        warmConnection?.close();
         throw error;
       }
       this.#standBy(upstream.epoch, upstream.member);
@@ -302,7 +303,7 @@ export class PostgresMember implements Database {
   promote(request: Parameters<Database["promote"]>[0], signal: AbortSignal) {
     return this.#operations.run("promote", signal, (both) => {
       this.#requireRunning("promote it");
-      this.#forerunners.close();
+      this.#warmConnections.close();
       return promoteMember(this.#server, this.#file, this.#commits, request, both);
     });
   }
@@ -310,11 +311,11 @@ export class PostgresMember implements Database {
   setQuorum(request: Parameters<Database["setQuorum"]>[0], signal: AbortSignal) {
     return this.#operations.run("setQuorum", signal, async (both) => {
       this.#requireRunning("set what its commits wait for");
-      const { memory } = this.#file;
-      if (memory.role !== "primary" || memory.epoch !== request.epoch)
+      const { state } = this.#file;
+      if (state.role !== "primary" || state.epoch !== request.epoch)
         throw new DatabaseError(
           "HOLDFAST_PG_EPOCH",
-          `cannot set what commits wait for in epoch ${request.epoch}: ${memory.member} is ${memory.role} of epoch ${memory.epoch}`,
+          `cannot set what commits wait for in epoch ${request.epoch}: ${state.member} is ${state.role} of epoch ${state.epoch}`,
         );
       const { epoch, acknowledgements, standbys } = request;
       await this.#commits.setQuorum({ epoch, acknowledgements, standbys }, both);
@@ -324,24 +325,24 @@ export class PostgresMember implements Database {
 
   expect(upstream: Upstream): void {
     // If this fails, the standby follows as one without preparation does.
-    void this.#forerunners.expect(upstream).catch(() => undefined);
+    void this.#warmConnections.prefetchFrom(upstream).catch(() => undefined);
     void this.#operations.run("expect", AbortSignal.timeout(expectWithinMs), async () => {
-      const { role, epoch, sealedBasis } = this.#file.memory;
+      const { role, epoch, sealedBasis } = this.#file.state;
       if (role === "standby" && epoch < upstream.epoch && sealedBasis === 0)
-        await leaveUpstream(this.#server);
+        await detachFromUpstream(this.#server);
       return {};
     });
   }
 
   remember({ epoch, publication }: { readonly epoch: Epoch; readonly publication: number }): Promise<void> {
-    return this.#file.remember(epoch, publication);
+    return this.#file.recordPublication(epoch, publication);
   }
 
   freeze(signal: AbortSignal) {
     this.#operations.abort("a freeze came in between", ["setQuorum", "thaw"]);
     return this.#operations.run("freeze", signal, async (both) => {
       // A stopped member has no commits to freeze, and neither has a standby.
-      if (this.#server.hasProcesses() && this.#file.memory.role === "primary")
+      if (this.#server.hasProcesses() && this.#file.state.role === "primary")
         await this.#commits.freeze(both);
       return {};
     });
@@ -350,7 +351,7 @@ export class PostgresMember implements Database {
   thaw(signal: AbortSignal) {
     return this.#operations.run("thaw", signal, async (both) => {
       this.#requireRunning("thaw it");
-      if (this.#file.memory.role === "primary") await this.#commits.thaw(both);
+      if (this.#file.state.role === "primary") await this.#commits.thaw(both);
       return {};
     });
   }
@@ -358,13 +359,13 @@ export class PostgresMember implements Database {
   renewPasswords(signal: AbortSignal) {
     return this.#operations.run("renewPasswords", signal, async () => {
       this.#requireRunning("change its passwords");
-      if (this.#file.memory.role === "primary") await renewPasswords(this.#server);
+      if (this.#file.state.role === "primary") await renewPasswords(this.#server);
       return {};
     });
   }
 
   async logins(timeoutMs: SpanMs) {
-    const seen = await lookAtLogins(this.#server, timeoutMs);
+    const seen = await inspectLogins(this.#server, timeoutMs);
     return seen.isPrimary && !this.#declared.isCurrent() ? { ...seen, isInForce: false } : seen;
   }
 
@@ -373,7 +374,7 @@ export class PostgresMember implements Database {
   }
 
   answer(question: Question, timeoutMs: number): Promise<string> {
-    return oneValue(this.#server, question, timeoutMs);
+    return queryScalar(this.#server, question, timeoutMs);
   }
 
   /** The checkpoint runs beside the queue (DATABASE-1): it changes nothing, and may take seconds. */
@@ -389,10 +390,10 @@ export class PostgresMember implements Database {
     }
     return this.#operations.run("prepareStop", signal, async () => {
       // Each session of the agent is a process that the stop would have to wait for. Sessions open again when they are needed.
-      this.#commits.rest();
-      this.#server.rest();
+      this.#commits.closeIdleSession();
+      this.#server.closeIdleSession();
       await this.#sharedTables?.rest();
-      await readyStop(this.#server);
+      await prepareStop(this.#server);
       return {};
     });
   }
@@ -404,7 +405,9 @@ export class PostgresMember implements Database {
         as === "standby"
           ? restartStandby(this.#server, this.#file, atLeast, both)
           : restartPrimary(this.#server, this.#file, this.#commits, both);
-      await this.#operations.telling("restarts", restart).finally(() => this.#inspector.settings.lookSoon());
+      await this.#operations
+        .telling("restarts", restart)
+        .finally(() => this.#inspector.settings.refreshSoon());
       return {};
     });
   }
@@ -413,19 +416,19 @@ export class PostgresMember implements Database {
     return this.#operations.run("stopInOrder", signal, async (both) => {
       this.#requireData("stop it");
       await this.#sharedTables?.rest();
-      return { position: await stopInOrder(this.#server, this.#file, both) };
+      return { position: await stopCleanly(this.#server, this.#file, both) };
     });
   }
 
   async end(signal: AbortSignal): Promise<Outcome<object>> {
     this.#operations.abort("the member is being killed");
-    this.#forerunners.close();
+    this.#warmConnections.close();
     // ADOPT-2
     if (this.#ownership.isOthers()) return { kind: "succeeded" };
     void this.#sharedTables?.rest();
     try {
-      await this.#server.end(signal);
-      this.#commits.forget();
+      await this.#server.kill(signal);
+      this.#commits.reset();
       return { kind: "succeeded" };
     } catch (error) {
       return { kind: "unknown", because: error instanceof Error ? error.message : String(error) };
@@ -438,7 +441,7 @@ export class PostgresMember implements Database {
     await this.#sharedTables?.rest();
     await this.#operations.over;
     await this.majorUpgrade.close();
-    this.#forerunners.close();
+    this.#warmConnections.close();
     this.checkpoints.close();
     this.#commits.close();
     this.#inspector.close();
@@ -447,7 +450,7 @@ export class PostgresMember implements Database {
 
   /** Each operation, when its turn has come. */
   async #begin(what: string, signal: AbortSignal): Promise<void> {
-    await this.#server.cleared;
+    await this.#server.cleanup;
     signal.throwIfAborted();
     if (what === "initialize" || what === "rejoin") await this.#copyOfOld.forgetRemoved();
     if (what === "rejoin") await finishSwitch(this.#server.dataDir, this.#file);
@@ -459,12 +462,12 @@ export class PostgresMember implements Database {
 
   /** Prepares the connections that a standby needs when another member, or it, is promoted. */
   #standBy(epoch: Epoch, upstream: MemberName): void {
-    this.#forerunners.keep(epoch, upstream);
+    this.#warmConnections.maintain(epoch, upstream);
     this.#commits.warmUpLater();
   }
 
   #requireData(what: string): void {
-    if (!this.#server.hasData() || this.#file.memory.unfinished !== "")
+    if (!this.#server.hasData() || this.#file.state.unfinished !== "")
       throw this.#stateError(`${what}: its data is incomplete; rejoin it`);
   }
 
@@ -474,6 +477,6 @@ export class PostgresMember implements Database {
   }
 
   #stateError(text: string): DatabaseError {
-    return new DatabaseError("HOLDFAST_PG_STATE", `${this.#file.memory.member}: cannot ${text}`);
+    return new DatabaseError("HOLDFAST_PG_STATE", `${this.#file.state.member}: cannot ${text}`);
   }
 }

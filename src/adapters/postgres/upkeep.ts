@@ -6,9 +6,9 @@ import type { MemberInspection } from "../../core/model/inspection.ts";
 import type { CopyOfOld } from "./adopt/copy-of-old.ts";
 import type { Inspector } from "./inspect.ts";
 import type { Operations } from "./operations.ts";
-import { letReplayGo, raiseSettings } from "./replication/replay.ts";
-import { copySlots } from "./replication/slot-copies.ts";
-import { completeCanary, repairReplicator } from "./server/canary.ts";
+import { copySlots } from "./replication/logical-slot-sync.ts";
+import { restartWithRequiredSettings, unblockReplay } from "./replication/replay.ts";
+import { ensureCanary, repairReplicator } from "./server/canary.ts";
 import type { Server } from "./server/server.ts";
 import type { RoleSettings } from "./server/settings/settings.ts";
 import { withSlot } from "./server/settings/slot-settings.ts";
@@ -54,7 +54,7 @@ export class Upkeep {
     if (this.#inspector.toRaise !== "") this.#raiseSettings();
     if (this.#inspector.settings.changed !== null) this.#restoreSettings();
     if (this.#inspector.slots.wanted !== null) this.#setSlots();
-    if (this.#inspector.keptWal.wanted !== null) this.#keepWal();
+    if (this.#inspector.keptWal.wantedKeepSizeMb !== null) this.#keepWal();
     if (this.#inspector.keptWal.isLimitOutdated) this.renewSettings();
     if (this.#inspector.slots.toCopy !== null) this.#copySlots();
     // This standby may be the next primary, and a promotion waits until it has replayed everything.
@@ -64,12 +64,12 @@ export class Upkeep {
   /** Brings the settings and certificates of now into a server that runs. */
   renewSettings(): void {
     this.#inspector.keptWal.isLimitOutdated = false;
-    if (this.#file.memory.unfinished !== "" || !this.#server.hasProcesses()) return;
+    if (this.#file.state.unfinished !== "" || !this.#server.hasProcesses()) return;
     void this.#operations.run("renew settings", AbortSignal.timeout(renewWithinMs), async () => {
       await this.#server.renewSettings();
-      const { role, epoch, member } = this.#file.memory;
-      if (role === "primary" && epoch !== 0) await completeCanary(this.#server, epoch, member);
-      this.#inspector.settings.lookSoon();
+      const { role, epoch, member } = this.#file.state;
+      if (role === "primary" && epoch !== 0) await ensureCanary(this.#server, epoch, member);
+      this.#inspector.settings.refreshSoon();
       return {};
     });
   }
@@ -90,10 +90,10 @@ export class Upkeep {
     settings.changed = null;
     if (changed === null) return;
     void this.#operations.run("restore settings", AbortSignal.timeout(renewWithinMs), async () => {
-      await this.#server.files.restore(changed.isInMain);
+      await this.#server.files.restore(changed.isInPostgresqlConf);
       const each = changed.names.map((name) => `${name} (${whyOwned(name) || "Holdfast sets it"})`);
-      this.#server.note(
-        `settings of ${this.#file.memory.member} that Holdfast owns were changed outside it, and are reset: ${each.join(", ")}`,
+      this.#server.log(
+        `settings of ${this.#file.state.member} that Holdfast owns were changed outside it, and are reset: ${each.join(", ")}`,
       );
       return {};
     });
@@ -107,8 +107,8 @@ export class Upkeep {
   settleRole(epoch: Epoch, role: RoleSettings): void {
     this.forgetRole();
     const settle = async () => {
-      const { memory } = this.#file;
-      const isSame = memory.role === "standby" && memory.epoch === epoch && this.#server.hasProcesses();
+      const { state } = this.#file;
+      const isSame = state.role === "standby" && state.epoch === epoch && this.#server.hasProcesses();
       if (isSame) await this.#server.files.setRole(role);
       return {};
     };
@@ -139,7 +139,7 @@ export class Upkeep {
     const { wanted } = slots;
     slots.wanted = null;
     void this.#operations.run("set slots", AbortSignal.timeout(setWithinMs), async () => {
-      const { epoch, sealedBasis } = this.#file.memory;
+      const { epoch, sealedBasis } = this.#file.state;
       if (wanted === null || epoch !== wanted.epoch || sealedBasis !== 0 || !this.#server.hasProcesses())
         return {};
       await this.#server.files.setRole(withSlot(this.#server.files.role(), wanted.slot, wanted.database));
@@ -149,11 +149,11 @@ export class Upkeep {
 
   #keepWal(): void {
     const { keptWal } = this.#inspector;
-    const { wanted } = keptWal;
-    keptWal.wanted = null;
+    const { wantedKeepSizeMb } = keptWal;
+    keptWal.wantedKeepSizeMb = null;
     void this.#operations.run("keep WAL", AbortSignal.timeout(setWithinMs), async () => {
-      const { role } = this.#file.memory;
-      this.#server.files.keptWalMb = role === "primary" ? (wanted ?? 0) : 0;
+      const { role } = this.#file.state;
+      this.#server.files.walKeepSizeMb = role === "primary" ? (wantedKeepSizeMb ?? 0) : 0;
       if (role === "primary" && this.#server.hasProcesses())
         await this.#server.files.setRole(this.#server.files.role());
       return {};
@@ -167,15 +167,15 @@ export class Upkeep {
     slots.toCopy = null;
     if (wanted === null) return;
     void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (both) => {
-      const { role, epoch, sealedBasis, member } = this.#file.memory;
+      const { role, epoch, sealedBasis, member } = this.#file.state;
       const { upstream, names } = wanted;
       const follows = role === "standby" && epoch === upstream.epoch && sealedBasis === 0;
       if (!follows || !this.#server.hasProcesses()) return {};
       const what = `logical replication slot${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
-      this.#server.note(`${member} restarts as a standby, with a copy of ${what}`);
+      this.#server.log(`${member} restarts as a standby, with a copy of ${what}`);
       const copy = () => copySlots(this.#server, upstream, names, both);
       await this.#operations.telling(`restarting with a copy of ${what}`, copy).catch((error: Error) => {
-        this.#server.note(`${member} runs without a copy of ${what}: ${error.message}`);
+        this.#server.log(`${member} runs without a copy of ${what}: ${error.message}`);
         throw error;
       });
       return {};
@@ -190,20 +190,20 @@ export class Upkeep {
     const what = this.#inspector.toRaise;
     this.#inspector.toRaise = "";
     void this.#operations.run("raise settings", AbortSignal.timeout(restartWithinMs), async (both) => {
-      const { role, sealedBasis, member } = this.#file.memory;
+      const { role, sealedBasis, member } = this.#file.state;
       if (role !== "standby" || sealedBasis !== 0 || !this.#server.hasProcesses()) return {};
-      this.#server.note(`${member} restarts as a standby, to raise ${what}`);
-      const raise = () => raiseSettings(this.#server, both);
+      this.#server.log(`${member} restarts as a standby, to raise ${what}`);
+      const raise = () => restartWithRequiredSettings(this.#server, both);
       await this.#operations
         .telling(`restarting to raise ${what}`, raise)
-        .finally(() => this.#inspector.settings.lookSoon());
+        .finally(() => this.#inspector.settings.refreshSoon());
       return {};
     });
   }
 
   #letReplayGo(): void {
     void this.#operations.run("let replay go on", AbortSignal.timeout(restartWithinMs), async (both) => {
-      if (this.#file.memory.sealedBasis !== 0) await letReplayGo(this.#server, both);
+      if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, both);
       return {};
     });
   }

@@ -187,7 +187,7 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
   if (majors.size > 1) majors.delete(undefined);
   const lines: Diagnostic[] = [];
   for (const major of majors) {
-    const { found, looked, advice, unsupported } = await discover({ account: nobody, major });
+    const { found, searched, advice, unsupported } = await discover({ account: nobody, major });
     lines.push(
       measurement(
         "postgres-programs",
@@ -196,7 +196,7 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
           ? `${found.version} in ${found.binDir}${found.pgRewind ? ", with pg_rewind" : ", without pg_rewind"}`
           : [
               unsupported ? `unsupported version ${unsupported.join(" and ")}` : "none",
-              ...looked.map(({ place, result }) => `${place}: ${result}`),
+              ...searched.map(({ place, result }) => `${place}: ${result}`),
             ].join("; "),
         {
           fit: !found ? "problem" : found.origin === "embedded" || !found.pgRewind ? "warning" : "ok",

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { dumpFiles, endForGood } from "../../adapters/adapters.ts";
+import { dumpFiles, terminateServer } from "../../adapters/adapters.ts";
 import { defaultDatabase } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -63,7 +63,7 @@ export function besideIn(folder: string): Beside {
 export async function endCopy(folder: string): Promise<void> {
   if (!existsSync(join(folder, "restore.json")))
     throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", `there is no restored copy in ${folder}`);
-  await endForGood(join(folder, "data"));
+  await terminateServer(join(folder, "data"));
   for (const name of ["data", "wal", "socket", ...dumpFiles, besideFile, "restore.json"])
     rmSync(join(folder, name), { recursive: true, force: true });
   // It stays if it holds more, or is a mount.

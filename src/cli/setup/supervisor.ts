@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endForGood } from "../../adapters/adapters.ts";
+import { terminateServer } from "../../adapters/adapters.ts";
 import type { Runner } from "./host.ts";
 import type { HostProcess } from "./processes.ts";
 
@@ -45,7 +45,7 @@ export async function supervise(
     await Promise.all(names.map(async (name) => runs.get(name)));
   };
   await end(["agent"]);
-  await Promise.all(dataDirs.map(endForGood));
+  await Promise.all(dataDirs.map(terminateServer));
   await end(["edge", "fencer", "etcd"]);
 }
 

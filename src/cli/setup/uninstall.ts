@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endForGood } from "../../adapters/adapters.ts";
+import { terminateServer } from "../../adapters/adapters.ts";
 import { hasOwnEtcd } from "../../agent/process/own-member.ts";
 import { isAlive, needsFor, primariesIn } from "../../core/model/needed.ts";
 import { hostScope } from "../../core/model/scope.ts";
@@ -209,7 +209,8 @@ async function endAll(
   if (because !== "") complain(because, exit.failed);
   else if (pid !== null) say("ended", "all that ran in the background");
   end(units.filter((unit) => !isGuard(unit)));
-  for (const dataDir of dataDirs) if (await endForGood(dataDir)) say("ended", `PostgreSQL in ${dataDir}`);
+  for (const dataDir of dataDirs)
+    if (await terminateServer(dataDir)) say("ended", `PostgreSQL in ${dataDir}`);
   end(units.filter(isGuard));
 }
 

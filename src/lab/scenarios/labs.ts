@@ -4,7 +4,7 @@ import { closeSync, lstatSync, mkdirSync, openSync, readdirSync, rmSync } from "
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { endForGood } from "../../adapters/adapters.ts";
+import { terminateServer } from "../../adapters/adapters.ts";
 import { commandLineOf, jsonIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
 import { regionNames } from "../layout.ts";
@@ -69,7 +69,7 @@ export async function takeDown(lab: FoundLab): Promise<void> {
   const enclosure = state?.enclosure;
   const inside = new Set(enclosure === undefined ? processesIn(lab.network) : processesOf(enclosure));
   for (const { pid } of state?.processes ?? []) if (inside.has(pid)) signalTo(pid, "SIGKILL");
-  for (const { dataDir } of state?.members ?? []) await endForGood(dataDir).catch(() => undefined);
+  for (const { dataDir } of state?.members ?? []) await terminateServer(dataDir).catch(() => undefined);
   if (enclosure !== undefined) await endEnclosure(enclosure);
   else if (isRoots) removeNetwork(lab.network);
   if (root !== null && basename(root).startsWith(folderPrefix)) {

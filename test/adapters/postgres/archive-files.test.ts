@@ -405,7 +405,7 @@ function memberWith(wal: MadeWal, others: readonly object[] = []): Server {
     );
   const member = { name: "pg-a" };
   const conf = { member, store: { name: "orders-db", members: [member, ...others] } };
-  return { dataDir, place: { conf, binaries: { major: 15 } }, files: {} } as unknown as Server;
+  return { dataDir, context: { conf, binaries: { major: 15 } }, files: {} } as unknown as Server;
 }
 
 const writer = { member: "pg-a", incarnation: "a", epoch: 1 };

@@ -8,8 +8,11 @@ import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
-import { launch, treePlace } from "../../../src/adapters/postgres/server/process/postmaster.ts";
-import { findNamedPostmaster, findTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { launch, treePathsOf } from "../../../src/adapters/postgres/server/process/postmaster.ts";
+import {
+  findPostmasterByPidFile,
+  findTree,
+} from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
 import type { Member } from "../../../src/core/model/topology.ts";
 import { within } from "../../contract/database.ts";
@@ -38,9 +41,9 @@ export function keptPlaceOf({ members, binDir }: ClusterPlace): string | null {
 /** Stops the members in order, so that none has less than another, and keeps their data. */
 export async function keepCluster(cluster: ClusterPlace, kept: string): Promise<void> {
   for (const { dataDir } of cluster.members) {
-    const postmaster = findNamedPostmaster(treePlace(dataDir));
+    const postmaster = findPostmasterByPidFile(treePathsOf(dataDir));
     if (postmaster) process.kill(postmaster.pid, "SIGINT");
-    await until(() => findTree(treePlace(dataDir)).length === 0 || undefined, 20, within(30_000));
+    await until(() => findTree(treePathsOf(dataDir)).length === 0 || undefined, 20, within(30_000));
     // What PostgreSQL says is the subject of many tests.
     rmSync(join(`${dataDir}.holdfast`, "postgresql.log"));
   }

@@ -8,7 +8,7 @@ import { openMember } from "../../../src/adapters/postgres/open.ts";
 import type { OpenRequest } from "../../../src/adapters/postgres/open-request.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { discover } from "../../../src/adapters/postgres/server/process/binaries.ts";
-import { endTree, type TreePlace } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree, type TreePaths } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { dropSharedMemory } from "../../../src/adapters/postgres/server/process/shared-memory.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { sharingRole } from "../../../src/core/model/database/postgres.ts";
@@ -199,7 +199,7 @@ export class Lab implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#open.map((each) => each.close()));
     for (const { name, dataDir } of this.store.members) {
-      await endTree(this.treePlace(name), within(5000));
+      await killTree(this.treePlace(name), within(5000));
       await dropSharedMemory(dataDir);
     }
     rmSync(this.root, { recursive: true, force: true });
@@ -223,7 +223,7 @@ export class Lab implements AsyncDisposable {
     };
   }
 
-  treePlace(name: string): TreePlace {
+  treePlace(name: string): TreePaths {
     const { dataDir } = this.member(name);
     return { dataDir, pidFile: join(dataDir, "postmaster.pid") };
   }

@@ -16,7 +16,7 @@ import type { Client } from "pg";
 import { connectToFormer } from "../../../src/adapters/postgres/adopt/former.ts";
 import { findOsUser, type OsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { type Binaries, findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 
 export class OldCluster implements AsyncDisposable {
@@ -121,7 +121,7 @@ export class OldCluster implements AsyncDisposable {
   }
 
   async #kill(): Promise<void> {
-    await endTree(
+    await killTree(
       { dataDir: this.dataDir, pidFile: join(this.dataDir, "postmaster.pid") },
       AbortSignal.timeout(5000),
     );

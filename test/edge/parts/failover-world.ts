@@ -11,7 +11,7 @@ import type { Client } from "pg";
 import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { dropSharedMemory } from "../../../src/adapters/postgres/server/process/shared-memory.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { parseLsn } from "../../../src/core/model/database/lsn.ts";
@@ -281,7 +281,7 @@ export class FailoverWorld implements AsyncDisposable {
 
   async #kill(epoch: number): Promise<void> {
     const dataDir = this.#dataOf(epoch);
-    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(patienceMs));
+    await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(patienceMs));
     await dropSharedMemory(dataDir);
   }
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client } from "pg";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
@@ -107,7 +107,7 @@ test("holdfast secrets gives a role of the topology a second login until the fir
   } finally {
     for (const child of running) child.kill("SIGKILL");
     const dataDir = join(cwd, "pg", "data");
-    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
+    await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
     rmSync(cwd, { recursive: true, force: true });
   }
 });

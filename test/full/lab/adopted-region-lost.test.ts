@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client } from "pg";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { OldCluster } from "../../adapters/postgres/old-cluster.ts";
 import { CopyingRegions, done } from "../../lab/copying-regions.ts";
 import { eventually } from "../../lab/demo-process.ts";
@@ -71,7 +71,7 @@ test("nothing is missing after the loss of the region, and the cluster is an ord
   await write(regions.port);
 
   regions.killRegion("west");
-  await endTree(
+  await killTree(
     { dataDir: old.dataDir, pidFile: join(old.dataDir, "postmaster.pid") },
     AbortSignal.timeout(5000),
   );

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
@@ -77,7 +77,7 @@ async function lose(region: Region): Promise<void> {
   running.delete(region);
   const dataDir = dataOf(region);
   if (isOfData(region))
-    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
 }
 
 const command = (...args: readonly string[]) =>

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { endTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
@@ -159,7 +159,7 @@ thoroughTest(
     const agent = demo.state.processes.find((one) => one.region === first && one.role === "agent");
     const dataDir = demo.state.members.find((member) => member.region === first)?.dataDir ?? "";
     if (agent) process.kill(agent.pid, "SIGKILL");
-    await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
     await eventually("another primary", 60_000, async () => {
       const [store] = (await status()).dataStores;
       return store !== undefined && epoch < store.epoch && store.primary !== null;

@@ -99,7 +99,11 @@ test(`after a power cut of all regions at once every standby streams again by it
     for (let cut = 1; cut <= cuts; cut++) {
       const ids = await cutPower(world);
       stranger?.kill("SIGKILL");
-      stranger = spawn(postgres, ["3600"], { cwd: "/", stdio: "ignore", ...(switches ? { uid, gid } : {}) });
+      stranger = spawn(postgres, ["3600"], {
+        cwd: "/",
+        stdio: "ignore",
+        ...(switches ? { uid, gid } : {}),
+      });
       const named = reuseIds(root, ids, stranger.pid as number);
       assert.equal(named.filter((path) => path.endsWith("postmaster.pid")).length, 3, named.join());
       assert.equal(named.filter((path) => /\.s\.PGSQL\.\d+\.lock$/.test(path)).length, 3, named.join());

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import pg from "pg";
 import { openStore } from "../../../src/adapters/adapters.ts";
-import { endTree, findTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
+import { findTree, killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { loadTopology } from "../../../src/cli/topology/topology-file.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { Observer } from "../../../src/lab/observer.ts";
@@ -180,7 +180,7 @@ for (const [index, afterMs] of offsets.entries())
       const others = demo.state.regions.map(({ name }) => name).filter((name) => name !== regionOf(holder));
       // Transition by turn the one that would take over, and the one that would vote.
       const victim = others[index % 2] as string;
-      await endTree(placeOf(dataDirOf(holder)), AbortSignal.timeout(5000));
+      await killTree(placeOf(dataDirOf(holder)), AbortSignal.timeout(5000));
       await new Promise((resolve) => setTimeout(resolve, afterMs));
       process.kill(pidOf(victim, "agent"), "SIGKILL");
       const successor = await newEpoch(epoch);

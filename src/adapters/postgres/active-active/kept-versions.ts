@@ -113,7 +113,7 @@ export class LostVersions implements KeptVersions {
   }
 
   get #store(): DataStore {
-    return this.#server.place.conf.store;
+    return this.#server.context.conf.store;
   }
 
   async #inSession<T>(work: (session: Session) => Promise<T>): Promise<T> {

@@ -48,7 +48,7 @@ export const asOwnerWrote = "security definer set search_path = public, pg_temp"
 export const hasRights = `has_schema_privilege('${sharingRole}', n.oid, 'usage') and ${needed.map((right) => `has_table_privilege('${sharingRole}', c.oid, '${right}')`).join(" and ")}`;
 
 export function wayToShared(server: Server, database: string): ClientConfig {
-  return { ...server.wayTo(database, sharingRole), password: server.files.replicatorPassword };
+  return { ...server.connectionOptions(database, sharingRole), password: server.files.replicatorPassword };
 }
 
 /**

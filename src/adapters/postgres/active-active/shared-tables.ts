@@ -52,7 +52,7 @@ export class SharedTables {
       if (this.#thread === thread) this.#view = view;
     });
     thread.on("error", (error) =>
-      this.#server.note(`the tables of ${this.#member.name} are not shared: ${error.message}`),
+      this.#server.log(`the tables of ${this.#member.name} are not shared: ${error.message}`),
     );
     thread.on("exit", () => {
       if (this.#thread === thread) this.#thread = null;
@@ -90,11 +90,11 @@ export class SharedTables {
   }
 
   get #member() {
-    return this.#server.place.conf.member;
+    return this.#server.context.conf.member;
   }
 
   #orderNow(): SharingOrder {
-    const { conf } = this.#server.place;
+    const { conf } = this.#server.context;
     const { shared, members } = conf.store;
     const all = shared?.members ?? members;
     const writers = writersOf(all);
@@ -108,7 +108,7 @@ export class SharedTables {
       place: 1 + writers.findIndex(({ name }) => name === own.name),
       tables: shared?.tables ?? {},
       own: wayToShared(this.#server, database),
-      admin: this.#server.wayTo(database),
+      admin: this.#server.connectionOptions(database),
       sources: writers
         .filter(({ name }) => name !== own.name)
         .map((writer) => ({

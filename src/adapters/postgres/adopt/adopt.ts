@@ -6,9 +6,9 @@ import type { Member } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Adoption, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
-import { forgetHandover } from "../server/storage/handover.ts";
-import { refuseLinks } from "../server/storage/occupied.ts";
+import { requireNoLinks } from "../server/storage/directory-checks.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
+import { removeHandover } from "../server/storage/handover.ts";
 import type { Obstacle } from "./cluster-obstacles.ts";
 import { checkpointFormer, findFormer } from "./former.ts";
 import { type Survey, surveyCluster } from "./survey.ts";
@@ -50,7 +50,7 @@ export async function lookAtCluster(request: AdoptRequest): Promise<LookedAt> {
     );
   });
   const account = accountOf(uid, folder, request.runAs);
-  await refuseLinks(folder, member.name);
+  await requireNoLinks(folder, member.name);
   const former = await findFormer(folder, superuser ?? account.name);
   const survey = await surveyCluster(former, member, account);
   const obstacles = [
@@ -145,8 +145,8 @@ export async function markForAdoption(member: Member, { account, adoption }: Loo
     await rmdir(member.dataDir).catch(() => undefined);
     await symlink(adoption.former.dataDir, member.dataDir);
   }
-  await makePrivateFolder(stateDir, account);
-  await forgetHandover(stateDir);
+  await makePrivateDirectory(stateDir, account);
+  await removeHandover(stateDir);
   // Removes the member file of released data.
   if (before?.phase === "released") await rm(join(stateDir, "member.json"), { force: true });
   const isLinked = adoption.isLinked || (before?.phase === "failed" && before.isLinked);

@@ -8,7 +8,12 @@ import { ownRoles } from "../../../core/model/database/postgres.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { commandLineOf, namesIn } from "../../../host/files/best-effort.ts";
-import { type EarlyRow, lookAtEarly, mendEarly, whoCommits } from "../server/checks/early-commits.ts";
+import {
+  type AsyncCommitRow,
+  asyncCommitsQuery,
+  describeScope,
+  synchronousCommitSql,
+} from "../server/checks/async-commits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
@@ -55,10 +60,14 @@ export function findObstacles(
 
 /** Finds roles, databases and subscriptions whose commits wait for no standby. They could lose commits that were confirmed. */
 export async function findUnsafe(client: Client, place: SurveyPlace): Promise<readonly Obstacle[]> {
-  const found = await rowsOf<EarlyRow>(client, lookAtEarly.text);
+  const found = await rowsOf<AsyncCommitRow>(client, asyncCommitsQuery.text);
   return found.map((row) => ({
-    what: `${whoCommits(row)} confirms commits before another region has them, and a failover would lose them (synchronous_commit)`,
-    command: commandFor(place, mendEarly(row), row.subscription === null ? undefined : (row.database ?? "")),
+    what: `${describeScope(row)} confirms commits before another region has them, and a failover would lose them (synchronous_commit)`,
+    command: commandFor(
+      place,
+      synchronousCommitSql(row),
+      row.subscription === null ? undefined : (row.database ?? ""),
+    ),
   }));
 }
 

@@ -13,19 +13,19 @@ import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { ExternalPrimary } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import { Beside } from "../beside.ts";
+import { BackgroundTask } from "../background-task.ts";
 import { seedMember } from "../changes/seed.ts";
-import { relate } from "../changes/upstream.ts";
+import { compareWithUpstream } from "../changes/upstream.ts";
 import { DatabaseError } from "../database-error.ts";
+import { endOfRecords } from "../replication/complete-records.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
-import { endOfRecords } from "../replication/whole-records.ts";
-import { lookAt } from "../server/checks/standby-status.ts";
+import { readStandbyStatus } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import {
   conninfoText,
   frozenNames,
-  noticesSilence,
+  keepaliveParameters,
   type RoleSettings,
   standbyName,
 } from "../server/settings/settings.ts";
@@ -34,13 +34,13 @@ import { adoptedDatabase, adoptedFile } from "../server/storage/adopted-settings
 import { writeDurable } from "../server/storage/durable-file.ts";
 import {
   decideOrder,
-  forgetHandover,
-  forgetOrders,
   type Handover,
-  isBefore,
+  isHandoverPending,
   type OldPrimary,
   readHandover,
   readStopFailure,
+  removeHandover,
+  removeOrders,
   writeHandover,
 } from "../server/storage/handover.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
@@ -74,7 +74,7 @@ export class CopyOfOld {
   /** When the old primary's WAL ended where, oldest first. */
   #samples: readonly { readonly at: InstantMs; readonly end: Lsn }[] = [];
   #lag: Pick<ExternalPrimary, "behindBytes" | "behindMs"> = { behindBytes: null, behindMs: null };
-  readonly #beside = new Beside();
+  readonly #beside = new BackgroundTask();
   #tendAt: InstantMs = 0;
   #streamedAt: InstantMs = performance.now();
   #problem = "";
@@ -89,7 +89,7 @@ export class CopyOfOld {
     const handover = readHandover(this.#file.stateDir);
     // When the copy is removed, the member is empty like any other.
     const isRemoved = handover?.phase === "cancelled" && !this.#server.hasData();
-    return isBefore(handover) && !isRemoved ? handover : null;
+    return isHandoverPending(handover) && !isRemoved ? handover : null;
   }
 
   async write(change: Partial<Handover>): Promise<void> {
@@ -121,14 +121,14 @@ export class CopyOfOld {
     if (handover === null) return;
     await this.write({ phase: "adopted", problem: "", from: { ...handover.from, password: "" } });
     await rm(this.#passFile, { force: true });
-    await forgetOrders(this.#file.stateDir);
+    await removeOrders(this.#file.stateDir);
   }
 
   /** To be called before the member gets other data: a copy that was cancelled and removed means nothing for that. */
   async forgetRemoved(): Promise<void> {
     const isCancelled = readHandover(this.#file.stateDir)?.phase === "cancelled";
     if (!isCancelled || this.#server.hasData()) return;
-    await forgetHandover(this.#file.stateDir);
+    await removeHandover(this.#file.stateDir);
     await rm(this.#passFile, { force: true });
   }
 
@@ -180,7 +180,7 @@ export class CopyOfOld {
   get isDue(): boolean {
     const phase = this.handover?.phase;
     if ((phase !== "following" && phase !== "ready") || performance.now() < this.#tendAt) return false;
-    if (!this.#server.hasData() || this.#file.memory.unfinished !== "") return true;
+    if (!this.#server.hasData() || this.#file.state.unfinished !== "") return true;
     return this.#streamedAt + mendAfterMs < performance.now() || !this.#server.hasProcesses();
   }
 
@@ -190,7 +190,7 @@ export class CopyOfOld {
     if (handover === null) return;
     this.#tendAt = performance.now() + retryEveryMs;
     try {
-      const isMissing = !this.#server.hasData() || this.#file.memory.unfinished !== "";
+      const isMissing = !this.#server.hasData() || this.#file.state.unfinished !== "";
       if (isMissing || (await this.#isHopeless(handover, signal)))
         await this.#make(handover, onProgress, signal);
       else {
@@ -217,13 +217,13 @@ export class CopyOfOld {
   }
 
   get #slot(): string {
-    return slotOf(this.#server.place.conf.member.name);
+    return slotOf(this.#server.context.conf.member.name);
   }
 
   /** COPY-2. A copy that does not stream is compared with the old primary. */
   async #isHopeless({ from }: Handover, signal: AbortSignal): Promise<boolean> {
     if (!this.#server.hasProcesses()) return false;
-    const end = endOfRecords(this.#server.dataDir, await lookAt(this.#server));
+    const end = endOfRecords(this.#server.dataDir, await readStandbyStatus(this.#server));
     let isKept = false;
     const address = await withWriter(from, async (client) => {
       const { rows } = await client.query(
@@ -234,7 +234,7 @@ export class CopyOfOld {
     });
     const connection = await this.#connect(from, address, signal);
     try {
-      const { kind } = await relate(this.#server, connection, end);
+      const { kind } = await compareWithUpstream(this.#server, connection, end);
       // At the end of a segment, WAL of the one before is compared, which the slot need not keep.
       return kind !== "joins" && !(kind === "too-old" && isKept);
     } finally {
@@ -250,7 +250,7 @@ export class CopyOfOld {
 
   async #make(handover: Handover, onProgress: (text: string) => void, signal: AbortSignal): Promise<void> {
     const { from, major } = handover;
-    await this.#server.files.readyPrograms(major);
+    await this.#server.files.resolveBinaries(major);
     // COPY-1
     const address = await withWriter(handover.from, (client) => keepSlot(client, this.#slot));
     const connection = await this.#connect(from, address, signal);
@@ -263,14 +263,14 @@ export class CopyOfOld {
   }
 
   get #maxBytesPerSecond(): number {
-    return (this.#server.place.conf.store.seedMegabytesPerSecondMax ?? 0) * 1e6;
+    return (this.#server.context.conf.store.seedMegabytesPerSecondMax ?? 0) * 1e6;
   }
 
   /** Starts the copy as a standby. */
   async start(signal: AbortSignal): Promise<void> {
     const { handover } = this;
     if (handover === null || handover.phase === "cancelled") return;
-    const { account } = this.#server.place;
+    const { account } = this.#server.context;
     const { dataDir } = this.#server;
     await writeDurable(join(dataDir, adoptedFile), `${JSON.stringify(handover.brings, null, 2)}\n`, account);
     await this.#writePassFile(handover.from);
@@ -285,7 +285,7 @@ export class CopyOfOld {
 
   async #writePassFile({ password }: OldPrimary): Promise<void> {
     const line = `*:*:*:*:${password.replace(/[:\\]/g, "\\$&")}\n`;
-    await writeDurable(this.#passFile, line, this.#server.place.account);
+    await writeDurable(this.#passFile, line, this.#server.context.account);
   }
 
   /** Follows the server at this address, even if it accepts no writes. */
@@ -304,9 +304,9 @@ export class CopyOfOld {
       port: addresses.map(({ port }) => port).join(","),
       user,
       ...(password !== "" && { passfile: this.#passFile }),
-      application_name: standbyName(this.#server.place.conf.member.name, 0),
+      application_name: standbyName(this.#server.context.conf.member.name, 0),
       connect_timeout: "5",
-      ...noticesSilence,
+      ...keepaliveParameters,
       ...tls,
       // After a failover there, the copy follows the new primary.
       ...(1 < addresses.length && { target_session_attrs: "read-write" }),

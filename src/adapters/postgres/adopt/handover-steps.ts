@@ -6,16 +6,16 @@ import type { Client } from "pg";
 import type { Member } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser } from "../server/os-user.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { endTree } from "../server/process/process-tree.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { killTree } from "../server/process/process-tree.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import {
   decideOrder,
-  forgetOrders,
   type Handover,
   readHandover,
+  removeOrders,
   writeHandover,
   writeStopFailure,
 } from "../server/storage/handover.ts";
@@ -50,7 +50,7 @@ export async function beginCopy(member: Member, { account, handover, keepsIn }: 
     );
   });
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
-  await makePrivateFolder(stateDir, account);
+  await makePrivateDirectory(stateDir, account);
   // The copy could not follow with the data of another cluster.
   if (keepsIn !== null)
     await rename(member.dataDir, keepsIn).catch((cause: Error) => {
@@ -94,7 +94,7 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   const stateDir = stateFolderOf(member);
   // Meanwhile the agent may have carried an earlier order out, or another person may have cancelled the copy.
   const now = handoverOf(member);
-  if (now?.phase === "following") await forgetOrders(stateDir);
+  if (now?.phase === "following") await removeOrders(stateDir);
   else if (now?.phase !== "ready" || now.stop === stop) return;
   else if ((await decideOrder(stateDir, now, "taken back")) !== "taken back") return;
   await change(member, { phase: "ready", stop, problem: "", order: `order-${randomUUID()}` });
@@ -144,7 +144,7 @@ export async function cancelCopy(member: Member): Promise<string> {
   if (handover.phase === "cancelled" && handover.watch === undefined) return "";
   await endOrder(member);
   await change(member, { phase: "cancelled", problem: "" });
-  await endTree(treePlace(member.dataDir), AbortSignal.timeout(endWithinMs));
+  await killTree(treePathsOf(member.dataDir), AbortSignal.timeout(endWithinMs));
   try {
     await withWriter(handover.from, async (client) => {
       const slot = quoteText(slotOf(member.name));

@@ -15,9 +15,9 @@ import { findBinaries } from "../server/process/binaries.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
+import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
 import { type Handover, type OldPrimary, readHandover } from "../server/storage/handover.ts";
 import { markerFile } from "../server/storage/member-file.ts";
-import { refuseOccupied } from "../server/storage/occupied.ts";
 import { findAgentUser, findHostObstacles, stateFolderOf } from "./adopt.ts";
 import { freeIn, type Obstacle } from "./cluster-obstacles.ts";
 import {
@@ -304,7 +304,7 @@ async function findLocalObstacles(
     }),
   );
   if (before === null || !(await hasCopyOf(member)))
-    await refuseOccupied(dataDir, name).catch((error: Error) =>
+    await requireNoForeignFiles(dataDir, name).catch((error: Error) =>
       found.push({ what: error.message, command: `mv ${dataDir} ${dataDir}.before` }),
     );
   const freeBytes = await freeIn(dataDir);

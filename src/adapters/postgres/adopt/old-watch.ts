@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto";
 import type { Client } from "pg";
 import type { MemberName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { Beside } from "../beside.ts";
+import { BackgroundTask } from "../background-task.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { slotOf } from "../server/settings/slot-settings.ts";
@@ -57,7 +57,7 @@ function loginOf(from: OldPrimary, member: MemberName, password: string): OldPri
 
 export class OldPrimaryWatch {
   readonly #file: MemberFile;
-  readonly #beside = new Beside();
+  readonly #beside = new BackgroundTask();
   /** Where it accepts writes again; empty: nowhere, as far as is known. */
   writesAt = "";
 
@@ -72,7 +72,7 @@ export class OldPrimaryWatch {
       const isWatched = handover?.phase === "adopted" && handover.watch;
       const seen =
         isWatched &&
-        (await lookAtOld(loginOf(handover.from, this.#file.memory.member, isWatched), lookWithinMs));
+        (await lookAtOld(loginOf(handover.from, this.#file.state.member, isWatched), lookWithinMs));
       this.writesAt = seen && seen.kind === "writes" ? textOf(seen.address) : "";
     });
   }

@@ -5,7 +5,7 @@
 import { ownRoles } from "../../../core/model/database/postgres.ts";
 import { schema } from "../active-active/shared-table.ts";
 import { canarySchema } from "../server/canary.ts";
-import { freeFromTriggers, outsideOwnSchema } from "../server/initialize.ts";
+import { disableLoginTriggersSql, publicSearchPathSql } from "../server/initialize.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
@@ -20,7 +20,7 @@ const withoutTriggers = "session_replication_role = replica";
 
 /** Connects as the cluster's own superuser, whom the socket admits without a password. */
 export async function createOwnRoles(server: Server, superuser: string): Promise<void> {
-  const { admin, replicator } = server.place.secrets;
+  const { admin, replicator } = server.context.secrets;
   const session = server.openSession("holdfast-adopt", adoptedDatabase, "", undefined, undefined, superuser);
   const roles = [
     ["holdfast", "superuser", await verifierOf(admin)],
@@ -36,8 +36,8 @@ export async function createOwnRoles(server: Server, superuser: string): Promise
       `set ${withoutTriggers};
        do ${quoteBody(`begin ${made.join("")} end`)};
        grant pg_checkpoint to replicator;
-       ${freeFromTriggers}
-       ${outsideOwnSchema}
+       ${disableLoginTriggersSql}
+       ${publicSearchPathSql}
        ${canarySchema(null)}`,
       [],
       30_000,

@@ -12,10 +12,10 @@ import type { Member } from "../../../core/model/topology.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { endTree, findTree } from "../server/process/process-tree.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { findTree, killTree } from "../server/process/process-tree.ts";
 import { type FormerCluster, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
-import { keepTablespaces } from "../server/storage/tablespaces.ts";
+import { moveTablespacesOut } from "../server/storage/tablespaces.ts";
 import { until } from "../until.ts";
 import { stateFolderOf } from "./adopt.ts";
 import { checkpointFormer, maskUnit, restoreFiles, startFormer } from "./former.ts";
@@ -53,7 +53,7 @@ export async function releaseCluster(
   }
   await awaitQuiet(former.dataDir);
   await removeOwn(former.dataDir);
-  await keepTablespaces(former.dataDir, stateDir, account);
+  await moveTablespacesOut(former.dataDir, stateDir, account);
   await restoreFiles(former, account);
   await maskUnit(former, false);
   await letLive();
@@ -66,7 +66,7 @@ export async function releaseCluster(
     );
   let left = await remove();
   await letLive();
-  if (findTree(treePlace(former.dataDir)).length === 0) await startFormer(former, account);
+  if (findTree(treePathsOf(former.dataDir)).length === 0) await startFormer(former, account);
   // The fencer may have ended the server meanwhile, or a busy host may have answered too late.
   for (let tries = 1; left !== "" && tries < removalsMax; tries++) left = await remove();
   for (const name of leftovers) await rm(join(stateDir, name), { recursive: true, force: true });
@@ -98,24 +98,24 @@ export async function readyRelease(member: Member, runAs?: string): Promise<void
 
 /** Shuts the server down in order, so that no recovery is needed. */
 async function endOurs(dataDir: string): Promise<void> {
-  const place = treePlace(dataDir);
+  const place = treePathsOf(dataDir);
   const postmaster = findTree(place).find((each) => each.isPostmaster);
   if (postmaster) {
     process.kill(postmaster.pid, "SIGINT");
     const isGone = () => (findTree(place).length === 0 ? true : undefined);
     await until(isGone, 50, AbortSignal.timeout(endWithinMs)).catch(() => undefined);
   }
-  await endTree(place, AbortSignal.timeout(endWithinMs));
+  await killTree(place, AbortSignal.timeout(endWithinMs));
 }
 
 async function awaitQuiet(dataDir: string): Promise<void> {
-  const place = treePlace(dataDir);
+  const place = treePathsOf(dataDir);
   let since = performance.now();
   const isQuiet = () => {
     if (0 < findTree(place).length) since = performance.now();
     return since + quietMs < performance.now() ? true : undefined;
   };
   // A server that the old service started before an interruption has to start again with the old files.
-  await endTree(place, AbortSignal.timeout(endWithinMs));
+  await killTree(place, AbortSignal.timeout(endWithinMs));
   await until(isQuiet, 20, AbortSignal.timeout(endWithinMs));
 }

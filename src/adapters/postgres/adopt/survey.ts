@@ -1,6 +1,6 @@
 /** Inspects a running cluster: its contents, what happens to its configuration, and what prevents its adoption. */
 import type { Member } from "../../../core/model/topology.ts";
-import { type OsUser, typedAs } from "../server/os-user.ts";
+import { type OsUser, runAsPrefix } from "../server/os-user.ts";
 import { type AdoptedSettings, adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import {
@@ -44,7 +44,7 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
   const place = {
     major,
     superuser,
-    psql: `${typedAs(account)} psql -h ${socketDir || "127.0.0.1"} -p ${port}${user} -d ${adoptedDatabase}`,
+    psql: `${runAsPrefix(account)} psql -h ${socketDir || "127.0.0.1"} -p ${port}${user} -d ${adoptedDatabase}`,
     isElsewhere: false,
     connect: (database: string) => connectToFormer(former, account, database),
   };

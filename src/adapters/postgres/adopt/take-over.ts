@@ -39,7 +39,7 @@ export async function takeOver(
   epoch: Epoch,
   signal: AbortSignal,
 ): Promise<Incarnation> {
-  const { account, stateDir } = server.place;
+  const { account, stateDir } = server.context;
   const { dataDir } = server;
   if (marked.phase === "failed") throw new DatabaseError("HOLDFAST_PG_STATE", marked.problem);
   // TAKEOVER-1. A cluster that has ended since it was marked needs no checkpoint.
@@ -54,21 +54,21 @@ export async function takeOver(
   try {
     await keepFromStarting(former, account);
     await writeDurable(join(dataDir, adoptedFile), `${JSON.stringify(adoption.brings, null, 2)}\n`, account);
-    await server.files.judgeAhead();
+    await server.files.prevalidate();
     isStopped = true;
     await server.stopFast(signal);
     await awaitUnit(former, signal);
     await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
     await server.start(signal);
     await createOwnRoles(server, former.superuser);
-    await writeCanary(server, epoch, server.place.conf.member.name);
+    await writeCanary(server, epoch, server.context.conf.member.name);
   } catch (error) {
     // An aborted takeover continues at the next call. One that failed is undone.
     if (signal.aborted) throw error;
     const because = error instanceof Error ? error : new Error(String(error));
     throw await goBack(server, adoption, isStopped, because);
   }
-  await file.mark(dataDir, incarnation);
+  await file.writeMarker(dataDir, incarnation);
   await file.update({
     incarnation,
     floor: epoch,
@@ -86,7 +86,7 @@ export async function takeOver(
 
 /** The settings may have changed in the days since the mark was written. */
 async function lookAgain(server: Server, marked: Adoption): Promise<Adoption> {
-  const { account, conf, stateDir } = server.place;
+  const { account, conf, stateDir } = server.context;
   const former = await findFormer(marked.former.dataDir, marked.former.superuser);
   const { brings, obstacles } = await surveyCluster(former, conf.member, account);
   const [first] = obstacles;
@@ -103,8 +103,8 @@ async function goBack(
   isStopped: boolean,
   because: Error,
 ): Promise<DatabaseError> {
-  const { account, stateDir } = server.place;
-  if (isStopped) await server.end(AbortSignal.timeout(5000));
+  const { account, stateDir } = server.context;
+  if (isStopped) await server.kill(AbortSignal.timeout(5000));
   await removeOwn(server.dataDir);
   await restoreFiles(adoption.former, account);
   // Before its stop, the old server has noticed nothing.
@@ -115,7 +115,7 @@ async function goBack(
   );
   const problem = `the cluster was not taken over, and runs as before: ${because.message}${left}`;
   await writeAdoption(stateDir, { ...adoption, phase: "failed", problem }, account);
-  server.note(problem);
+  server.log(problem);
   return new DatabaseError("HOLDFAST_PG_START", problem, { cause: because });
 }
 

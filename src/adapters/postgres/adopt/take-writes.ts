@@ -18,10 +18,10 @@ import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { sealStandby } from "../changes/sealed.ts";
 import { DatabaseError } from "../database-error.ts";
-import { readOwnHistory, walAlong } from "../replication/local-timeline.ts";
+import { openWalSource, readOwnHistory } from "../replication/local-timeline.ts";
 import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
 import { writeCanary } from "../server/canary.ts";
-import { lookAt as lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
+import { readStandbyStatus as lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import { frozenNames } from "../server/settings/settings.ts";
 import { isMountPoint } from "../server/storage/data-directory.ts";
@@ -47,7 +47,7 @@ export async function takeWrites(
   epoch: Epoch,
   signal: AbortSignal,
 ): Promise<Incarnation> {
-  const { incarnation, member, unfinished } = file.memory;
+  const { incarnation, member, unfinished } = file.state;
   if (incarnation === null || unfinished !== "" || !server.hasData())
     throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no copy yet that could take over`);
   const handover = orderOf(copy);
@@ -128,7 +128,7 @@ async function endOld(
     // The connection ends with the server.
     if (stop === "agent")
       await withWriter({ ...from, addresses: [fencedAt] }, (client) => runThere(client, "stop")).catch(
-        (error: Error) => server.note(`${where} was told to stop: ${error.message}`),
+        (error: Error) => server.log(`${where} was told to stop: ${error.message}`),
       );
   } else if (phase !== "fenced" && !(await isFenced(handover))) {
     // The person who stopped it may have let another server lead in its place.
@@ -276,7 +276,7 @@ const pageBytes = 8192;
 /** `end`: the end of the WAL that a standby has received. */
 export function endsWithShutdown(dataDir: string, end: Lsn): boolean {
   if (end === 0) return false;
-  const source = walAlong(join(dataDir, "pg_wal"), readOwnHistory(dataDir, end));
+  const source = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, end));
   const page = end - 1 - ((end - 1) % pageBytes);
   // The record may have begun on the page before.
   return [page, page - pageBytes].some((from) => {

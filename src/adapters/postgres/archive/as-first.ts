@@ -14,9 +14,9 @@ import { requireOwnSchema } from "../server/own-schema.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { adoptedDatabase, readAdoptedSettings } from "../server/storage/adopted-settings.ts";
 import { type FormerCluster, writeAdoption } from "../server/storage/adoption.ts";
-import { makePrivateFolder, syncTree } from "../server/storage/durable-file.ts";
-import type { MemberMemory } from "../server/storage/member-file.ts";
-import { refuseOccupied } from "../server/storage/occupied.ts";
+import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
+import { makePrivateDirectory, syncTree } from "../server/storage/durable-file.ts";
+import type { MemberFileState } from "../server/storage/member-file.ts";
 import type { Restored } from "./restore.ts";
 import { makeMemberData, moveIn } from "./restored.ts";
 
@@ -25,8 +25,8 @@ export async function requireEmpty(member: Member): Promise<void> {
   const state = stateFolderOf(member);
   const { floor = 0, incarnation = null } = JSON.parse(
     await readFile(join(state, "member.json"), "utf8").catch(() => "{}"),
-  ) as Partial<MemberMemory>;
-  const because = await refuseOccupied(member.dataDir, member.name).then(
+  ) as Partial<MemberFileState>;
+  const because = await requireNoForeignFiles(member.dataDir, member.name).then(
     () => (floor > 0 || incarnation !== null ? `it has been part of epoch ${floor}` : ""),
     (error: Error) => error.message,
   );
@@ -65,7 +65,7 @@ export async function beginWithRestored(
   await makeMemberData({ server, walEdits }, restored, stateDir, account, signal);
   await syncTree(restored, signal);
   await requireEmpty(member);
-  await makePrivateFolder(stateDir, account);
+  await makePrivateDirectory(stateDir, account);
   const brings = readAdoptedSettings(restored) ?? {
     ...{ schema: 1, database: defaultDatabase, appRole: defaultRole, superuser: "holdfast" },
     settings: {},

@@ -5,7 +5,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { manifestFile } from "../replication/base-backup.ts";
-import { parseHistory, type Stretch } from "../replication/local-timeline.ts";
+import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 
 export interface Catalogue {
   /** Id -> record; the one that was begun last comes last. */
@@ -15,7 +15,7 @@ export interface Catalogue {
 }
 
 /** A part of the WAL, and the id of the timeline that has it. */
-export interface ArchivedStretch extends Stretch {
+export interface ArchivedStretch extends TimelineRange {
   readonly id: string;
 }
 

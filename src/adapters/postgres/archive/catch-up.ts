@@ -130,7 +130,7 @@ export class ArchiveCatchUp implements MissingWal {
     await files.setRole(files.role());
     const download = async (segment: Segment) => {
       const bytes = await readArchived(place, segment, segmentBytes, signal);
-      await writeDurable(join(dataDir, "pg_wal", segment.name), bytes, this.#server.place.account);
+      await writeDurable(join(dataDir, "pg_wal", segment.name), bytes, this.#server.context.account);
       delivered.add(segment.name);
     };
     // A recovery reads its checkpoint first, and then goes back to where that checkpoint began.

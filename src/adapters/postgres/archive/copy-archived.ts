@@ -9,7 +9,7 @@ import type { ArchivePlace } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedCopy, CopyTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
-import { FolderSink } from "../replication/base-backup.ts";
+import { DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
 import { ConfinedWal } from "./confined-wal.ts";
 import { fetchBase } from "./fetch-base.ts";
@@ -65,7 +65,7 @@ async function copyArchived(
   signal: AbortSignal,
 ): Promise<void> {
   const { backup, segments, segmentBytes, histories } = plan;
-  const sink = new FolderSink(folder, tablespaces, account, false);
+  const sink = new DirectorySink(folder, tablespaces, account, false);
   try {
     await sink.begin();
     const onPiece = async (doneBytes: number) => onProgress(doneBytes, backup.bytes);

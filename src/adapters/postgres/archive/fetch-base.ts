@@ -4,7 +4,7 @@ import { plainName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { type FolderSink, manifestFile } from "../replication/base-backup.ts";
+import { type DirectorySink, manifestFile } from "../replication/base-backup.ts";
 import { pieceName } from "./take-base.ts";
 
 const atATime = 4;
@@ -12,7 +12,7 @@ const atATime = 4;
 export interface FetchRequest {
   readonly place: Objects;
   readonly backup: ArchivedBackup;
-  readonly sink: FolderSink;
+  readonly sink: DirectorySink;
   /** What an earlier call has written of it: the file at which it was, and how much of that is whole. */
   readonly done: { readonly file: number; readonly bytes: number };
   readonly withManifest: boolean;
@@ -43,7 +43,7 @@ export async function fetchBase(request: FetchRequest, signal: AbortSignal): Pro
       await sink.write(piece.subarray(skip));
       skip = 0;
       doneBytes += piece.length;
-      await onPiece(doneBytes, { file, bytes: isManifest ? 0 : from + sink.wholeBytes });
+      await onPiece(doneBytes, { file, bytes: isManifest ? 0 : from + sink.resumeOffset });
     }
   }
 }

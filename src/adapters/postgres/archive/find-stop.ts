@@ -15,7 +15,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import {
   findFirstRecord,
   isEndOfWal,
-  isOfTwoPhases,
+  isTwoPhaseRecord,
   readCommit,
   readRecords,
   type WalSource,
@@ -89,7 +89,7 @@ export async function findStop(
         lastCommitAt = commit.committedAt;
         commits = [{ lsn: record.lsn, at: Date.parse(lastCommitAt) }, ...commits.slice(0, 1)];
       }
-      if (commit || isOfTwoPhases(record)) spare = null;
+      if (commit || isTwoPhaseRecord(record)) spare = null;
       at = record.end;
       last = record.lsn;
     }

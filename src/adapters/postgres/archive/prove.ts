@@ -13,7 +13,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import { checkRestored } from "../backup/check-restored.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { findOsUser } from "../server/os-user.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import { planRestore } from "./plan-restore.ts";
 import { neededBytes, restoreFromArchive } from "./restore.ts";
 import { routineSample, verifyArchive } from "./verify.ts";
@@ -47,7 +47,7 @@ export async function proveArchive(request: ProofRequest, signal: AbortSignal): 
   const { place, to, folder } = request;
   const plan = await planRestore(place, to, signal);
   await rm(folder, { recursive: true, force: true });
-  await makePrivateFolder(folder, findOsUser(request.runAs));
+  await makePrivateDirectory(folder, findOsUser(request.runAs));
   try {
     const { bavail, bsize } = await statfs(folder);
     const needed = 2 * neededBytes(plan);

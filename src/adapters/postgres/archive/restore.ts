@@ -17,13 +17,13 @@ import type { Objects } from "../../../ports/objects.ts";
 import { requireRoom } from "../backup/files.ts";
 import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
-import { FolderSink } from "../replication/base-backup.ts";
-import { readControlFile, readNeeded } from "../server/coupled-settings.ts";
-import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
+import { DirectorySink } from "../replication/base-backup.ts";
+import { readControlFile, readRequiredSettings } from "../server/coupled-settings.ts";
+import { findInaccessibleParent, findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { endTree } from "../server/process/process-tree.ts";
-import { makePrivateFolder, writeDurable, writeUnsynced } from "../server/storage/durable-file.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { killTree } from "../server/process/process-tree.ts";
+import { makePrivateDirectory, writeDurable, writeUnsynced } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
 import { unpacedBytes } from "../server/storage/write-pacer.ts";
 import { fetchBase } from "./fetch-base.ts";
@@ -82,16 +82,16 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   const begin = clock.now();
   // PostgreSQL's user has to pass through what is made above it.
   await mkdir(dirname(folder), { recursive: true, mode: 0o711 });
-  const barrier = findBarrier(folder, account);
+  const barrier = findInaccessibleParent(folder, account);
   if (barrier !== null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `user ${account.name} cannot reach ${folder}: it may not enter ${barrier}; run "chmod o+x ${barrier}", or name another folder`,
     );
-  await makePrivateFolder(folder, account);
+  await makePrivateDirectory(folder, account);
   const dataDir = join(folder, "data");
   // One that a killed restore has left.
-  if (existsSync(dataDir)) await endTree(treePlace(dataDir), signal);
+  if (existsSync(dataDir)) await killTree(treePathsOf(dataDir), signal);
   await copyBase(request, dataDir, account, signal);
   const copied = clock.now();
   // The control file of a backup has the last checkpoint before its end, and its recovery begins with the one before its start.
@@ -141,7 +141,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   if (because !== "") {
     await server[Symbol.asyncDispose]();
     // The primary's setting was raised after the base backup. The control file has the new value now.
-    const needed = readNeeded(dataDir)?.max_prepared_transactions ?? 0;
+    const needed = readRequiredSettings(dataDir)?.max_prepared_transactions ?? 0;
     if (failure === null && server.preparedTransactionsMax < needed)
       return restoreFromArchive(request, signal);
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries);
@@ -226,17 +226,17 @@ async function copyBase(
   if (isRecovering && existsSync(join(dataDir, "recovery.signal")) && (await findLinks(dataDir)).length === 0)
     return writeDurable(journalFile, `${JSON.stringify({ ...before, stop: fresh.stop })}\n`, account);
   // Otherwise a recovery has changed it.
-  const isAgain = isSameLife && !before.isCopied;
-  if (!isAgain) await rm(dataDir, { recursive: true, force: true });
-  let journal = isAgain ? before : fresh;
+  const isResuming = isSameLife && !before.isCopied;
+  if (!isResuming) await rm(dataDir, { recursive: true, force: true });
+  let journal = isResuming ? before : fresh;
   const write = (next: Journal) => {
     journal = next;
     return writeDurable(journalFile, `${JSON.stringify(next)}\n`, account);
   };
   await write(journal);
-  requireRoom(folder, neededBytes(plan) - (isAgain ? journal.bytes : 0));
-  const sink = new FolderSink(dataDir, join(dataDir, "pg_tblspc"), account, true, {
-    isAgain,
+  requireRoom(folder, neededBytes(plan) - (isResuming ? journal.bytes : 0));
+  const sink = new DirectorySink(dataDir, join(dataDir, "pg_tblspc"), account, true, {
+    isResuming,
     isPaced: !request.isAlone,
   });
   try {

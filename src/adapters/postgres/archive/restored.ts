@@ -18,30 +18,30 @@ import type { Member } from "../../../core/model/topology.ts";
 import { stateFolderOf } from "../adopt/adopt.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { undoEditsIn } from "../backup/wal-tablespaces.ts";
-import { findKept, keptFile } from "../changes/kept-tails.ts";
+import { beforeRestoreMarker, findPreRestoreData } from "../changes/retained-data.ts";
 import { DatabaseError } from "../database-error.ts";
 import { writeCanary } from "../server/canary.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { findBinaries, majorOf } from "../server/process/binaries.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { endTree } from "../server/process/process-tree.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { killTree } from "../server/process/process-tree.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { frozenNames } from "../server/settings/settings.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import { isMountPoint, setAside } from "../server/storage/data-directory.ts";
+import { findLinkedWal, retainedDirectoryIn, retainedName } from "../server/storage/directory-checks.ts";
 import {
-  makePrivateFolder,
-  readMark,
-  syncFolder,
+  makePrivateDirectory,
+  readMarker,
+  syncDirectory,
   syncTree,
   writeDurable,
 } from "../server/storage/durable-file.ts";
+import { moveAll } from "../server/storage/managed-files.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
-import { asideIn, asideName, findLinkedWal } from "../server/storage/occupied.ts";
-import { moveAll } from "../server/storage/own-files.ts";
 import { dropRestoredTablespaces, linkRestoredTablespaces } from "../server/storage/tablespaces.ts";
 import { type Restored as Recovered, type RestoreRequest, restoreFromArchive } from "./restore.ts";
 import { WalFeed } from "./wal-feed.ts";
@@ -67,7 +67,7 @@ interface Restored {
 const markOf = (stateDir: string) => join(stateDir, "restored.json");
 
 function readRestored(stateDir: string): Restored | null {
-  return readMark(markOf(stateDir), "it says how far a restore is");
+  return readMarker(markOf(stateDir), "it says how far a restore is");
 }
 
 /** As an inspection tells it. */
@@ -91,14 +91,14 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
 }
 
 /** On the disk of the data, where neither backups nor rewinds copy it. */
-const folderOf = ({ dataDir }: Member) => join(dataDir, asideName, "pgsql_tmp.restored");
+const folderOf = ({ dataDir }: Member) => join(dataDir, retainedName, "pgsql_tmp.restored");
 
 /** Makes what is above that folder, for PostgreSQL's user. */
 export async function prepareFolder(member: Member, runAs: string | undefined): Promise<string> {
   const account = findOsUser(runAs);
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
-  for (const path of [member.dataDir, join(member.dataDir, asideName)])
-    await makePrivateFolder(path, account);
+  for (const path of [member.dataDir, join(member.dataDir, retainedName)])
+    await makePrivateDirectory(path, account);
   // An attempt that was interrupted after its recovery starts again from the base backup.
   await dropRestoredTablespaces(join(folderOf(member), "data"), stateFolderOf(member));
   return folderOf(member);
@@ -116,7 +116,7 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   const mark = (phase: Phase, data: string) => {
     const next: Restored = {
       ...{ schema: 1, request, phase, what, data },
-      kept: join(asideIn(stateDir), at),
+      kept: join(retainedDirectoryIn(stateDir), at),
     };
     return writeDurable(markOf(stateDir), `${JSON.stringify(next)}\n`, account);
   };
@@ -191,11 +191,14 @@ async function recoverKept(
   signal: AbortSignal,
 ): Promise<Pick<Recovered, "server" | "walEdits"> & { readonly data: string }> {
   const { member, binDir, restoredAt } = order;
-  const all = await findKept(asideIn(stateFolderOf(member)), join(member.dataDir, asideName));
+  const all = await findPreRestoreData(
+    retainedDirectoryIn(stateFolderOf(member)),
+    join(member.dataDir, retainedName),
+  );
   // What an earlier restore has set aside lacks everything that was written after it.
   const data = all.findLast((kept) => {
     const { epoch } =
-      readMark<{ readonly epoch?: Epoch }>(join(kept, keptFile), "it names its restore") ?? {};
+      readMarker<{ readonly epoch?: Epoch }>(join(kept, beforeRestoreMarker), "it names its restore") ?? {};
     return restoredAt === undefined || epoch === restoredAt;
   });
   const control = data === undefined ? null : readControlFile(data);
@@ -204,7 +207,7 @@ async function recoverKept(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
       `${member.name} has no data that the last restore has set aside: "holdfast incidents" names the member that carried it out, hand over to it first`,
     );
-  await endTree(treePlace(data), signal);
+  await killTree(treePathsOf(data), signal);
   const major = Number(await readFile(join(data, "PG_VERSION"), "utf8"));
   requireVersion(order, major);
   const binaries = await findBinaries({ binDir, account, major });
@@ -212,7 +215,7 @@ async function recoverKept(
   for (const walDir of [join(member.dataDir, "pg_wal"), join(data, "pg_wal")])
     for (const name of await readdir(walDir))
       if (name.endsWith(".history")) histories.set(name, await readFile(join(walDir, name), "utf8"));
-  await makePrivateFolder(folder, account);
+  await makePrivateDirectory(folder, account);
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare({ segments: [], histories });
   const server = await ScratchServer.prepare(
@@ -235,7 +238,7 @@ async function recoverKept(
 export async function dropRestored(member: Member): Promise<void> {
   const folder = folderOf(member);
   // A restore that was killed may have left its server.
-  if (existsSync(folder)) await endTree(treePlace(join(folder, "data")), AbortSignal.timeout(10_000));
+  if (existsSync(folder)) await killTree(treePathsOf(join(folder, "data")), AbortSignal.timeout(10_000));
   await dropRestoredTablespaces(join(folder, "data"), stateFolderOf(member));
   await rm(folder, { recursive: true, force: true });
   await rm(markOf(stateFolderOf(member)), { force: true });
@@ -248,10 +251,10 @@ export async function beginWithRestoredBeside(
   epoch: Epoch,
   signal: AbortSignal,
 ): Promise<Incarnation> {
-  const { account, conf, stateDir } = server.place;
+  const { account, conf, stateDir } = server.context;
   const { dataDir } = server;
   const found = readRestored(stateDir);
-  const isUnderWay = file.memory.unfinished === "initialize" && found?.phase !== "begun";
+  const isUnderWay = file.state.unfinished === "initialize" && found?.phase !== "begun";
   if (found === null || (found.phase !== "ready" && !isUnderWay))
     throw new DatabaseError("HOLDFAST_PG_STATE", `${conf.member.name} has no restored data to begin with`);
   let { phase } = found;
@@ -259,29 +262,29 @@ export async function beginWithRestoredBeside(
     phase = next;
     await writeDurable(markOf(stateDir), `${JSON.stringify({ ...found, phase })}\n`, account);
   };
-  await server.end(signal);
+  await server.kill(signal);
   if (phase === "ready") {
     await file.update({ unfinished: "initialize" });
     await enter("aside");
   }
   if (phase === "aside") {
-    await makePrivateFolder(asideIn(stateDir), account);
+    await makePrivateDirectory(retainedDirectoryIn(stateDir), account);
     const kept = await setAside(dataDir, found.kept, account);
     const isUndone = !found.data.startsWith(folderOf(conf.member));
     await writeDurable(
-      join(kept, keptFile),
+      join(kept, beforeRestoreMarker),
       `${JSON.stringify({ request: found.request, epoch, isUndone })}\n`,
       account,
     );
     await enter("in");
   }
-  await rm(join(found.data, keptFile), { force: true });
+  await rm(join(found.data, beforeRestoreMarker), { force: true });
   await moveIn(found.data, dataDir);
   await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
   await server.start(signal);
   await writeCanary(server, epoch, conf.member.name);
   const incarnation = newIncarnation();
-  await file.mark(dataDir, incarnation);
+  await file.writeMarker(dataDir, incarnation);
   await file.update({
     ...{ incarnation, epoch, floor: epoch, role: "primary", sealedBasis: 0, sealedPosition: 0 },
     quorum: { epoch, acknowledgements: 0, standbys: [] },
@@ -305,7 +308,7 @@ export async function returnKept(member: Member, account: OsUser): Promise<void>
   const isWalThere = (await findLinkedWal(member.dataDir)) !== null && existsSync(join(data, "pg_wal"));
   // A linked WAL is the first to move.
   if (!isWalThere) await setAside(member.dataDir, data, account);
-  await writeDurable(join(data, keptFile), `${JSON.stringify({ request })}\n`, account);
+  await writeDurable(join(data, beforeRestoreMarker), `${JSON.stringify({ request })}\n`, account);
   await rm(markOf(stateDir), { force: true });
 }
 
@@ -319,11 +322,11 @@ export async function moveIn(from: string, dataDir: string): Promise<void> {
   if (wal !== null && existsSync(restored)) {
     const source = await realpath(restored);
     await run("cp", ["-a", `${source}/.`, wal]);
-    await syncFolder(wal);
+    await syncDirectory(wal);
     // A link leaves first: while it is there, so is all that it leads to.
     await rm(restored, { recursive: true });
     await rm(source, { recursive: true, force: true });
   }
   await moveAll(from, dataDir);
-  await syncFolder(dataDir);
+  await syncDirectory(dataDir);
 }

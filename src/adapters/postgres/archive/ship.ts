@@ -29,7 +29,7 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { readOwnHistory, type Stretch } from "../replication/local-timeline.ts";
+import { readOwnHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
@@ -80,8 +80,8 @@ export class WalShipper {
     const history = readOwnHistory(dataDir, end);
     const last = history.at(-1);
     if (systemId === undefined || last?.timeline !== timeline)
-      throw new Error(`${this.#server.place.conf.member.name} is on its way to timeline ${timeline}`);
-    const idOf = (stretch: Stretch) => timelineId(systemId, stretch.timeline, writer.incarnation);
+      throw new Error(`${this.#server.context.conf.member.name} is on its way to timeline ${timeline}`);
+    const idOf = (stretch: TimelineRange) => timelineId(systemId, stretch.timeline, writer.incarnation);
     const startOf = (lsn: Lsn) => lsn - (lsn % segmentBytes);
     const newest = idOf(last);
     let { upTo } = request;
@@ -152,12 +152,12 @@ export class WalShipper {
   /** SHIP-1, SHIP-2. `parent`: undefined if the place should have the timeline already. */
   async #begin(
     { place, writer }: ShipRequest,
-    { timeline }: Stretch,
+    { timeline }: TimelineRange,
     parent: string | null | undefined,
     segmentBytes: number,
     signal: AbortSignal,
   ): Promise<void> {
-    const { dataDir, place: own } = this.#server;
+    const { dataDir, context: own } = this.#server;
     const systemId = readControlFile(dataDir)?.systemId ?? "";
     const id = timelineId(systemId, timeline, writer.incarnation);
     const key = `${place.title} ${id}`;

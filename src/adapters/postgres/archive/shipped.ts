@@ -13,7 +13,7 @@ import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type {} from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { parseHistory, type Stretch } from "../replication/local-timeline.ts";
+import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { readCatalogue } from "./catalogue.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
@@ -27,7 +27,7 @@ export const atATime = 2;
 export async function leave(
   place: Objects,
   upTo: ArchivedUpTo,
-  history: readonly Stretch[],
+  history: readonly TimelineRange[],
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<Shipped> {
@@ -112,7 +112,7 @@ export async function wholeUpTo(
 export async function findChild(
   place: Objects,
   parent: string,
-  { timeline, begin }: Stretch,
+  { timeline, begin }: TimelineRange,
   signal: AbortSignal,
 ): Promise<string | null> {
   const { timelines } = await readCatalogue(place, signal);

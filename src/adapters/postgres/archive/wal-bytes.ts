@@ -22,7 +22,7 @@ export async function readWal(
 ): Promise<Buffer | null> {
   const own = await readOwn(server.dataDir, timeline, lsn, length, segmentBytes);
   if (own !== null) return own;
-  const { conf } = server.place;
+  const { conf } = server.context;
   const failures: unknown[] = [];
   for (const { name, address } of conf.store.members) {
     if (name === conf.member.name) continue;
@@ -49,7 +49,7 @@ export async function readWal(
 
 /** See `MemberWal.mark`. */
 export async function markPrimary(server: Server, primary: MemberName, signal: AbortSignal): Promise<string> {
-  const { conf } = server.place;
+  const { conf } = server.context;
   const member = conf.store.members.find(({ name }) => name === primary);
   if (member === undefined) throw new Error(`there is no member ${primary}`);
   const target = {

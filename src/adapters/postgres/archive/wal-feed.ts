@@ -12,7 +12,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { Objects } from "../../../ports/objects.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { makePrivateFolder, writeUnsynced } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, writeUnsynced } from "../server/storage/durable-file.ts";
 import { ConfinedWal } from "./confined-wal.ts";
 import type { RestorePlan } from "./plan-restore.ts";
 import type { Segment } from "./segments.ts";
@@ -63,7 +63,7 @@ export class WalFeed {
 
   async prepare({ segments, histories }: Pick<RestorePlan, "segments" | "histories">): Promise<void> {
     await rm(this.folder, { recursive: true, force: true });
-    await makePrivateFolder(this.folder, this.#account);
+    await makePrivateDirectory(this.folder, this.#account);
     const last = segments.at(-1)?.name.slice(8) ?? "";
     await this.#write("fetch", script(last));
     for (const [name, text] of histories) await this.#write(name, text);

@@ -3,12 +3,12 @@ import { createHash, type Hash } from "node:crypto";
 import type { ChecksumAlgorithm, ListedFile } from "../../../core/model/database/backup.ts";
 import { parseLsn } from "../../../core/model/database/lsn.ts";
 import { crc32c } from "../replication/crc32c.ts";
-import type { Stretch } from "../replication/local-timeline.ts";
+import type { TimelineRange } from "../replication/local-timeline.ts";
 
 export interface Manifest {
   readonly files: readonly ListedFile[];
   /** The WAL that the backup needs to become consistent, oldest first. */
-  readonly wal: readonly Stretch[];
+  readonly wal: readonly TimelineRange[];
 }
 
 /** Throws a RangeError with the reason if the manifest was altered or cut short. */

@@ -2,7 +2,7 @@
 import { open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Damage } from "../../../core/model/database/backup.ts";
-import { listFolder } from "../server/storage/own-files.ts";
+import { listDirectory } from "../server/storage/managed-files.ts";
 
 const pageBytes = 8192;
 /** 1 GiB. All packages of PostgreSQL are built with this size, and with the same page size. */
@@ -78,7 +78,7 @@ async function relationFiles(dataDir: string): Promise<readonly string[]> {
   const below = async (parents: readonly string[]) => {
     const found: string[] = [];
     for (const parent of parents)
-      for (const entry of await listFolder(join(dataDir, parent)))
+      for (const entry of await listDirectory(join(dataDir, parent)))
         if (entry.isDirectory()) found.push(`${parent}/${entry.name}`);
     return found;
   };

@@ -13,12 +13,12 @@ import type { ClockReadings } from "../../../ports/clock.ts";
 import { listCommits } from "../changes/divergence.ts";
 import { DatabaseError } from "../database-error.ts";
 import { manifestFile } from "../replication/base-backup.ts";
-import { walAlong } from "../replication/local-timeline.ts";
-import { tellProgress } from "../replication/progress.ts";
-import { findBarrier, findOsUser, type OsUser } from "../server/os-user.ts";
+import { openWalSource } from "../replication/local-timeline.ts";
+import { progressReporter } from "../replication/progress.ts";
+import { findInaccessibleParent, findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
-import { refusedByMachine } from "../server/storage/damage.ts";
-import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { hostErrors } from "../server/storage/corruption.ts";
+import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { checkRestored } from "./check-restored.ts";
 import { copyChecked, damagesMax, isForbidden, requireRoom } from "./files.ts";
 import { type Manifest, readManifest } from "./manifest.ts";
@@ -88,7 +88,7 @@ async function examine(request: TestRequest, signal: AbortSignal): Promise<Findi
   }
   const account = findOsUser(request.runAs);
   const binaries = await findBinariesOf(record, request, account);
-  const barrier = findBarrier(join(scratch, "x"), account);
+  const barrier = findInaccessibleParent(join(scratch, "x"), account);
   if (barrier !== null)
     throw new DatabaseError(
       "HOLDFAST_BACKUP_UNTESTED",
@@ -98,7 +98,7 @@ async function examine(request: TestRequest, signal: AbortSignal): Promise<Findi
   requireRoom(scratch, record.bytes + recoveryBytes);
   const place = join(scratch, unfinishedName("testing"));
   await rm(place, { recursive: true, force: true });
-  await makePrivateFolder(place, account);
+  await makePrivateDirectory(place, account);
   try {
     return await restore({ request, record, manifest, account, binaries, place }, signal);
   } finally {
@@ -120,7 +120,7 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
   const { backup, clock, say } = request;
   const begin = clock.now();
   const dataDir = join(place, dataFolder);
-  const told = tellProgress(10, (text) => say(`checked and restored ${text}`));
+  const told = progressReporter(10, (text) => say(`checked and restored ${text}`));
   const { bytes, damages } = await copyChecked({
     from: join(backup.folder, dataFolder),
     to: dataDir,
@@ -135,7 +135,7 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
   const because = await server.start(signal);
   const known = { ...nothing, bytes, postgres: binaries.version };
   if (/No space left on device/.test(because)) throw new DatabaseError("HOLDFAST_BACKUP_NO_ROOM", because);
-  if (refusedByMachine.test(because))
+  if (hostErrors.test(because))
     throw new DatabaseError(
       "HOLDFAST_BACKUP_UNTESTED",
       `PostgreSQL cannot start on this machine: ${because}`,
@@ -160,7 +160,7 @@ function below({ file, because }: Damage): Damage {
 
 /** The time of the last commit in the backup's own WAL. The time of earlier commits is unknown. */
 async function newestCommit(dataDir: string, { wal }: Manifest): Promise<string | null> {
-  const source = walAlong(join(dataDir, "pg_wal"), wal);
+  const source = openWalSource(join(dataDir, "pg_wal"), wal);
   let newest: string | null = null;
   for (const { begin, end } of wal)
     newest = (await listCommits(source, begin, end)).at(-1)?.committedAt ?? newest;

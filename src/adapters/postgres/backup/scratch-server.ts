@@ -10,16 +10,16 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { readNeeded } from "../server/coupled-settings.ts";
+import { readRequiredSettings } from "../server/coupled-settings.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Binaries } from "../server/process/binaries.ts";
-import { findPostmaster, launch, readLogTail, treePlace } from "../server/process/postmaster.ts";
-import { endTree, isLeft } from "../server/process/process-tree.ts";
+import { findPostmaster, launch, readLogTail, treePathsOf } from "../server/process/postmaster.ts";
+import { isAlive, killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import { Session } from "../server/session.ts";
 import { quoteSetting } from "../server/settings/settings.ts";
-import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.ts";
-import { listFolder } from "../server/storage/own-files.ts";
+import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import { listDirectory } from "../server/storage/managed-files.ts";
 import { until } from "../until.ts";
 import { loginTo, type readerRole } from "./reader.ts";
 import { confineWalIn } from "./wal-tablespaces.ts";
@@ -70,10 +70,10 @@ export class ScratchServer implements AsyncDisposable {
       place.place.length < 70
         ? join(place.place, "socket")
         : await mkdtemp(join(tmpdir(), "holdfast-restore-"));
-    await makePrivateFolder(socketDir, account);
+    await makePrivateDirectory(socketDir, account);
     if (!place.isOwnData) await confine(dataDir);
     // Recovery needs a slot for each prepared transaction.
-    const prepared = readNeeded(dataDir)?.max_prepared_transactions ?? 0;
+    const prepared = readRequiredSettings(dataDir)?.max_prepared_transactions ?? 0;
     const settings = {
       listen_addresses: "",
       port: String(port),
@@ -158,12 +158,12 @@ export class ScratchServer implements AsyncDisposable {
     const postmaster = findPostmaster(this.#place.dataDir);
     if (postmaster === null) return;
     process.kill(postmaster.pid, "SIGINT");
-    await until(() => (isLeft(postmaster) ? undefined : true), 10, signal);
+    await until(() => (isAlive(postmaster) ? undefined : true), 10, signal);
   }
 
   /** Removes everything except the data. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await endTree(treePlace(this.#place.dataDir), AbortSignal.timeout(10_000));
+    await killTree(treePathsOf(this.#place.dataDir), AbortSignal.timeout(10_000));
     await dropSharedMemory(this.#place.dataDir);
     await rm(this.socketDir, { recursive: true, force: true });
   }
@@ -171,7 +171,7 @@ export class ScratchServer implements AsyncDisposable {
 
 /** Symbolic links through which PostgreSQL would write outside a data directory. */
 export async function findLinks(dataDir: string): Promise<readonly string[]> {
-  const entries = [...(await listFolder(dataDir)), ...(await listFolder(join(dataDir, "pg_tblspc")))];
+  const entries = [...(await listDirectory(dataDir)), ...(await listDirectory(join(dataDir, "pg_tblspc")))];
   return entries
     .filter((entry) => entry.isSymbolicLink())
     .map(({ parentPath, name }) => join(parentPath, name));

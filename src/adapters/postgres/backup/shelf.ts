@@ -13,9 +13,9 @@ import { join } from "node:path";
 import type { BackupRecord, BackupTest, StoredBackup } from "../../../core/model/database/backup.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { couldHaveMade, endTree } from "../server/process/process-tree.ts";
-import { syncFolder } from "../server/storage/durable-file.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { couldHaveCreated, killTree } from "../server/process/process-tree.ts";
+import { syncDirectory } from "../server/storage/durable-file.ts";
 import { isForbidden } from "./files.ts";
 
 export const recordFile = "backup.json";
@@ -87,7 +87,7 @@ export async function removeBackup(folder: string, name: string): Promise<void> 
   }
   const leaving = join(folder, unfinishedName("removing", name));
   await rename(join(folder, name), leaving);
-  await syncFolder(folder);
+  await syncDirectory(folder);
   await rm(leaving, { recursive: true, force: true });
 }
 
@@ -95,8 +95,8 @@ export async function removeBackup(folder: string, name: string): Promise<void> 
 export async function clearUnfinished(folder: string, signal: AbortSignal): Promise<void> {
   for (const name of await readdir(folder)) {
     const pid = Number(unfinishedPattern.exec(name)?.[3] ?? 0);
-    if (pid === 0 || couldHaveMade(pid, join(folder, name))) continue;
-    await endTree(treePlace(join(folder, name, dataFolder)), signal);
+    if (pid === 0 || couldHaveCreated(pid, join(folder, name))) continue;
+    await killTree(treePathsOf(join(folder, name, dataFolder)), signal);
     await rm(join(folder, name), { recursive: true, force: true });
   }
 }

@@ -7,7 +7,7 @@ import { ReplicationConnection, type ReplicationTarget } from "../replication/re
 import { requireOwnSchema } from "../server/own-schema.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
 import { readPassFile } from "../server/settings/pass-file.ts";
-import { homes, isElsewhere } from "../server/storage/adopted-settings.ts";
+import { isWrongDatabase, loginDatabases } from "../server/storage/adopted-settings.ts";
 
 export interface Source {
   readonly member: Member;
@@ -109,7 +109,7 @@ async function ask(
   request: SourceRequest,
   member: Member,
   signal: AbortSignal,
-  [database = "", ...others]: readonly string[] = homes(request.database),
+  [database = "", ...others]: readonly string[] = loginDatabases(request.database),
 ): Promise<Source | string> {
   const { password } = request;
   const within = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
@@ -130,7 +130,7 @@ async function ask(
     return { member, target, role, epoch: Number(row?.epoch ?? 0), systemId, position };
   } catch (error) {
     const { cause = error } = error as Error;
-    const isOther = isElsewhere(cause) || isRefusedLogin(cause);
+    const isOther = isWrongDatabase(cause) || isRefusedLogin(cause);
     if (isOther && 0 < others.length) return ask(request, member, signal, others);
     if (within.aborted) return `${member.name} did not answer within ${timeoutMs / 1000} s`;
     return `${member.name}: ${error instanceof Error ? error.message : error}`;

@@ -7,9 +7,9 @@ import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import { DatabaseError } from "../database-error.ts";
 import { manifestFile, takeBaseBackup } from "../replication/base-backup.ts";
-import { tellProgress } from "../replication/progress.ts";
+import { progressReporter } from "../replication/progress.ts";
 import type { ReplicationTarget } from "../replication/replication.ts";
-import { syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { listFile, requireRoom, treeOf } from "./files.ts";
 import { readManifest } from "./manifest.ts";
 import {
@@ -94,7 +94,7 @@ export async function takeBackup(request: TakeRequest, signal: AbortSignal): Pro
     };
     await writeDurable(join(making, recordFile), `${JSON.stringify(record, null, 2)}\n`, shelfOwner);
     await rename(making, join(folder, name));
-    await syncFolder(folder);
+    await syncDirectory(folder);
   } catch (error) {
     await rm(making, { recursive: true, force: true });
     throw error;
@@ -115,7 +115,7 @@ async function copyFrom(
   folder: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const told = tellProgress(10, (text) => say(`copied ${text}`));
+  const told = progressReporter(10, (text) => say(`copied ${text}`));
   let isFirst = true;
   const onProgress = (doneBytes: number, totalBytes: number) => {
     // Checks the free space before the disk is full, since other programs may write to it too.

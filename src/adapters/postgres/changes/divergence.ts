@@ -7,7 +7,7 @@ import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
 import type { Divergence, LostTransaction } from "../../../ports/database.ts";
-import { type Stretch, walAlong } from "../replication/local-timeline.ts";
+import { openWalSource, type TimelineRange } from "../replication/local-timeline.ts";
 import {
   findFirstRecord,
   readCommit,
@@ -16,7 +16,7 @@ import {
   type WalSource,
 } from "../replication/wal-reader.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { makePrivateFolder, syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
 
 export interface LostWrites {
   readonly transactions: readonly LostTransaction[];
@@ -28,54 +28,54 @@ export interface LostWrites {
   readonly early: boolean;
 }
 
-/** Copies the diverged WAL to `folder`, which it creates. Resolves when the copy is synced to disk. */
-export async function keepTail(request: {
+/** Copies the diverged WAL to `directory`, which it creates. Resolves when the copy is synced to disk. */
+export async function saveDivergedWal(request: {
   readonly dataDir: string;
-  readonly history: readonly Stretch[];
+  readonly history: readonly TimelineRange[];
   readonly forkedAt: Lsn;
   readonly endedAt: Lsn;
-  readonly folder: string;
+  readonly directory: string;
   readonly account: OsUser;
   readonly epoch: Epoch;
   readonly lost: LostWrites;
 }): Promise<Divergence> {
-  const { history, forkedAt, endedAt, folder, account, epoch, lost } = request;
+  const { history, forkedAt, endedAt, directory, account, epoch, lost } = request;
   const walDir = join(request.dataDir, "pg_wal");
-  const source = walAlong(walDir, history);
+  const source = openWalSource(walDir, history);
   const { transactions } = lost;
-  await makePrivateFolder(dirname(folder), account);
-  await mkdir(folder, { recursive: true, mode: 0o700 });
+  await makePrivateDirectory(dirname(directory), account);
+  await mkdir(directory, { recursive: true, mode: 0o700 });
   const wanted = new Set<string>();
-  for (const stretch of history)
+  for (const range of history)
     for (
-      let at = Math.max(stretch.begin, forkedAt - (forkedAt % source.segmentBytes));
-      at < Math.min(stretch.end, endedAt);
+      let at = Math.max(range.begin, forkedAt - (forkedAt % source.segmentBytes));
+      at < Math.min(range.end, endedAt);
       at += source.segmentBytes - (at % source.segmentBytes)
     )
-      wanted.add(segmentName(stretch.timeline, at, source.segmentBytes));
+      wanted.add(segmentName(range.timeline, at, source.segmentBytes));
   for (const name of await readdir(walDir))
     if (wanted.has(name) || name.endsWith(".history"))
-      await copyDurably(join(walDir, name), join(folder, name));
-  const divergence: Divergence = { forkedAt, endedAt, keptIn: folder, transactions };
-  const told = {
+      await copyDurably(join(walDir, name), join(directory, name));
+  const divergence: Divergence = { forkedAt, endedAt, keptIn: directory, transactions };
+  const manifest = {
     ...{ ...divergence, forkedAt: formatLsn(forkedAt), endedAt: formatLsn(endedAt) },
     ...{ epoch, tables: lost.tables, rows: lost.rows, early: lost.early },
   };
-  await writeDurable(join(folder, "transactions.json"), `${JSON.stringify(told, null, 2)}\n`, account);
-  await syncFolder(folder);
-  await syncFolder(dirname(folder));
+  await writeDurable(join(directory, "transactions.json"), `${JSON.stringify(manifest, null, 2)}\n`, account);
+  await syncDirectory(directory);
+  await syncDirectory(dirname(directory));
   return divergence;
 }
 
 /** How long a search may run before it yields to other tasks of the process, such as lease renewals. */
-const atOnceMs = 10;
+const yieldEveryMs = 10;
 
-/** Lists the transactions whose commit record begins in [`from`, `to`). Calls `see` with every record in that range. */
+/** Lists the transactions whose commit record begins in [`from`, `to`). Calls `onRecord` with every record in that range. */
 export async function listCommits(
   source: WalSource,
   from: Lsn,
   to: Lsn,
-  see: (record: WalRecord) => void = () => undefined,
+  onRecord: (record: WalRecord) => void = () => undefined,
 ): Promise<readonly LostTransaction[]> {
   // Histories normally diverge at the end of a record, so another begins there. Otherwise, the page shows where the next one
   // begins.
@@ -83,15 +83,15 @@ export async function listCommits(
   if (readRecords(source, from).next().done === true) start = findFirstRecord(source, from);
   if (start === null) return [];
   const found: LostTransaction[] = [];
-  let turnAt = performance.now() + atOnceMs;
+  let yieldAt = performance.now() + yieldEveryMs;
   for (const record of readRecords(source, start)) {
     if (to <= record.lsn) break;
-    if (turnAt < performance.now()) {
+    if (yieldAt < performance.now()) {
       await setImmediate();
-      turnAt = performance.now() + atOnceMs;
+      yieldAt = performance.now() + yieldEveryMs;
     }
     if (record.lsn < from) continue;
-    see(record);
+    onRecord(record);
     const commit = readCommit(record);
     if (commit !== null) found.push(commit);
   }

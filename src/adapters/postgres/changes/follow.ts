@@ -7,18 +7,23 @@ import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
-import { forkText, readOwnHistory } from "../replication/local-timeline.ts";
-import { letReplayGo } from "../replication/replay.ts";
+import { endOfRecords } from "../replication/complete-records.ts";
+import { historyFileForFork, readOwnHistory } from "../replication/local-timeline.ts";
+import { unblockReplay } from "../replication/replay.ts";
 import type { WarmReplication } from "../replication/warm-replication.ts";
-import { endOfRecords } from "../replication/whole-records.ts";
-import { lookAt, lookAtStandby, positionOf, type StandbyRow } from "../server/checks/standby-status.ts";
+import {
+  positionOf,
+  readStandbyStatus,
+  requireStandbyStatus,
+  type StandbyRow,
+} from "../server/checks/standby-status.ts";
 import { readLog } from "../server/process/postmaster.ts";
 import { StallDetector } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
-import { foundAddresses } from "../server/settings/configuration.ts";
+import { resolveHost } from "../server/settings/configuration.ts";
 import { isLogPlain } from "../server/settings/plain-log.ts";
 import { conninfo, frozenNames, type RoleSettings, standbyName } from "../server/settings/settings.ts";
-import { writeWhole } from "../server/storage/durable-file.ts";
+import { writeAtomic } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 import { startStandby } from "./new-tablespaces.ts";
@@ -28,7 +33,7 @@ import { confirmPause } from "./sealed.ts";
  * The upstream's position when it was queried. A WAL receiver streams each older timeline first. A standby that is sealed or
  * promoted before it reaches this goal would lack WAL that other members have.
  */
-export interface Goal {
+export interface CatchUpTarget {
   /** Null: any timeline that the upstream is on. */
   readonly timeline: number | null;
   readonly position: Lsn;
@@ -39,7 +44,7 @@ export interface Goal {
  * timeline, receives the segment from its start, learns that the timeline has ended, and starts again: 0.65 s if the upstream
  * is 40 ms away. A failed attempt costs only that time, because recovery itself checks the file.
  */
-async function takeTimeline(
+async function installTimelineHistory(
   server: Server,
   fork: TimelineFork,
   row: StandbyRow,
@@ -49,35 +54,35 @@ async function takeTimeline(
   const file = join(dataDir, "pg_wal", historyFileName(fork.timeline));
   if (!row.standby || row.startup === null || row.receiver !== null || existsSync(file)) return;
   const isOnParent = readOwnHistory(dataDir, positionOf(row)).at(-1)?.timeline === fork.parent;
-  const text = forkText(dataDir, fork);
+  const text = historyFileForFork(dataDir, fork);
   if (!isOnParent || text === null || fork.at < parseLsn(row.replayed)) return;
-  const saidBefore = statSync(logFile).size;
+  const logOffset = statSync(logFile).size;
   // The file is written atomically. Without it, the WAL receiver discovers the timeline itself, which is slower.
-  await writeWhole(file, text, server.place.account);
+  await writeAtomic(file, text, server.context.account);
   // The startup process looks for new timelines when it wakes up and has nothing to read.
   process.kill(row.startup, "SIGHUP");
-  if (!isLogPlain(server.place.conf)) {
+  if (!isLogPlain(server.context.conf)) {
     // This is a few milliseconds slower than reading the log. The startup process checks for new timelines in every second
     // loop.
     for (let round = 0; round < 2; round++) await confirmPause(server, signal);
     return;
   }
   // PostgreSQL accepts the timeline, or refuses it for one of two reasons. Its log says so in English.
-  const judged = new RegExp(
+  const outcomePattern = new RegExp(
     `new (target timeline is ${fork.timeline}\\b|timeline ${fork.timeline} (is not a child|forked off))`,
   );
-  for (let look = 0; look < looksForTimeline; look++) {
+  for (let poll = 0; poll < timelinePollsMax; poll++) {
     signal.throwIfAborted();
-    if (judged.test(readLog(logFile, () => saidBefore))) return;
+    if (outcomePattern.test(readLog(logFile, () => logOffset))) return;
     await pause(2);
   }
 }
 
 /** A quarter of a second. One or two checks are usually enough, but a busy machine needs more. */
-const looksForTimeline = 125;
+const timelinePollsMax = 125;
 
 export function refuseOldEpoch(file: MemberFile, upstream: Upstream): void {
-  const { member, floor, epoch } = file.memory;
+  const { member, floor, epoch } = file.state;
   const known = Math.max(floor, epoch);
   if (known <= upstream.epoch) return;
   throw new DatabaseError(
@@ -91,7 +96,7 @@ export async function followUpstream(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: Goal,
+  goal: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
   await server.files.setRole(await attach(server, file, upstream, goal, signal));
@@ -105,48 +110,48 @@ export async function followPromoted(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  { promotedAt, fork, forerunner }: Promoted,
+  { promotedAt, fork, warmConnection }: Promoted,
   signal: AbortSignal,
 ): Promise<RoleSettings> {
   refuseOldEpoch(file, upstream);
-  const row = await lookAt(server);
+  const row = await readStandbyStatus(server);
   if (promotedAt < positionOf(row) && promotedAt < endOfRecords(server.dataDir, row))
     throw new DatabaseError(
       "HOLDFAST_PG_DIVERGED",
-      `${server.place.conf.member.name} cannot follow ${upstream.member} unseen: its own WAL ends beyond the promotion; compare the histories`,
+      `${server.context.conf.member.name} cannot follow ${upstream.member} unseen: its own WAL ends beyond the promotion; compare the histories`,
     );
-  if (fork) await takeTimeline(server, fork, row, signal);
+  if (fork) await installTimelineHistory(server, fork, row, signal);
   const goal = { timeline: fork?.timeline ?? null, position: promotedAt };
-  return attach(server, file, upstream, goal, signal, forerunner, row);
+  return attach(server, file, upstream, goal, signal, warmConnection, row);
 }
 
 export interface Promoted {
   readonly promotedAt: Lsn;
   readonly fork: TimelineFork | undefined;
   /** A warm replication connection to the new primary. */
-  readonly forerunner: WarmReplication | null;
+  readonly warmConnection: WarmReplication | null;
 }
 
 async function attach(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: Goal,
+  goal: CatchUpTarget,
   signal: AbortSignal,
-  forerunner: WarmReplication | null = null,
-  seen: StandbyRow | null = null,
+  warmConnection: WarmReplication | null = null,
+  knownStatus: StandbyRow | null = null,
 ): Promise<RoleSettings> {
-  const row = await lookAtStandby(server, "attach", seen);
+  const row = await requireStandbyStatus(server, "attach", knownStatus);
   // Both writes run in parallel. If an old seal survives on disk, it has no effect, because its basis is not that of the new
   // primary.
-  const { account, conf } = server.place;
-  const [first = null, found] = await Promise.all([
-    forerunner?.offer(conf.socketDir, account),
-    foundAddresses(upstream.address.host),
+  const { account, conf } = server.context;
+  const [preferred = null, resolved] = await Promise.all([
+    warmConnection?.listenForReceiver(conf.socketDir, account),
+    resolveHost(upstream.address.host),
   ]);
-  const info = conninfo(conf, upstream, server.files.passFile, { first, found });
+  const info = conninfo(conf, upstream, server.files.passFile, { preferred, resolved });
   await Promise.all([
-    file.update(following(file, upstream)),
+    file.update(standbyStateFor(file, upstream)),
     server.files.setRole({ conninfo: info, syncNames: frozenNames, attaches: true }, [row.startup]),
   ]);
   await awaitStreaming(server, upstream, goal, signal);
@@ -154,8 +159,8 @@ async function attach(
 }
 
 /** A member that has followed an epoch refuses all older ones, even after the control store is restored from an old backup. */
-function following(file: MemberFile, { epoch }: Upstream) {
-  const floor = Math.max(file.memory.floor, epoch);
+function standbyStateFor(file: MemberFile, { epoch }: Upstream) {
+  const floor = Math.max(file.state.floor, epoch);
   return { role: "standby", epoch, floor, sealedBasis: 0, sealedPosition: 0, ownEnd: 0 } as const;
 }
 
@@ -164,17 +169,17 @@ export async function startFollowing(
   server: Server,
   file: MemberFile,
   upstream: Upstream,
-  goal: Goal,
+  goal: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
-  await file.update(following(file, upstream));
-  const found = await foundAddresses(upstream.address.host);
-  const info = conninfo(server.place.conf, upstream, server.files.passFile, { first: null, found });
+  await file.update(standbyStateFor(file, upstream));
+  const resolved = await resolveHost(upstream.address.host);
+  const info = conninfo(server.context.conf, upstream, server.files.passFile, { preferred: null, resolved });
   const role = { conninfo: info, syncNames: frozenNames };
   await server.files.prepare({ role: "standby", ...role, attaches: true });
   await startStandby(server, signal);
   // A rewound or seeded member counts as a standby from here on: it has all the WAL that it needs to be consistent.
-  if (file.memory.unfinished !== "") await file.update({ unfinished: "" });
+  if (file.state.unfinished !== "") await file.update({ unfinished: "" });
   await awaitStreaming(server, upstream, goal, signal);
   await server.files.setRole(role);
 }
@@ -183,42 +188,44 @@ export async function startFollowing(
  * How long a standby waits for WAL before the attempt fails. Its upstream may be gone; while it waits, it can neither confirm
  * what it has nor follow another member.
  */
-const standstillMs = 10_000;
+const stallTimeoutMs = 10_000;
 
 /** Polls between checks for queries that block replay: about 200 ms. Without a recovery conflict, a standby streams by then. */
-const looksPerHolder = 20;
+const pollsPerBlockerCheck = 20;
 
 async function awaitStreaming(
   server: Server,
   upstream: Upstream,
-  goal: Goal,
+  goal: CatchUpTarget,
   signal: AbortSignal,
 ): Promise<void> {
-  const { member } = server.place.conf;
+  const { member } = server.context.conf;
   const name = standbyName(member.name, upstream.epoch);
   let position = 0;
-  let looks = 0;
-  const stream = new StallDetector(standstillMs, () => String(position));
+  let polls = 0;
+  const stall = new StallDetector(stallTimeoutMs, () => String(position));
   await until(
     async () => {
-      const row = await lookAt(server);
+      const row = await readStandbyStatus(server);
       position = positionOf(row);
-      if (stream.isOver())
+      if (stall.isStalled())
         throw new DatabaseError(
           "HOLDFAST_PG_UPSTREAM",
-          `${member.name} has received nothing from ${upstream.member} for ${standstillMs / 1000} s, although WAL is missing; it reconnects`,
+          `${member.name} has received nothing from ${upstream.member} for ${stallTimeoutMs / 1000} s, although WAL is missing; it reconnects`,
           { retryable: true },
         );
       // libpq renders the name without quotes; after a receiver has changed its timeline, the name has our quotes.
-      const isOurs = new RegExp(`application_name='?${name}'?(\\s|$)`).test(row.receiver_conninfo ?? "");
-      const isThere =
+      const hasExpectedName = new RegExp(`application_name='?${name}'?(\\s|$)`).test(
+        row.receiver_conninfo ?? "",
+      );
+      const hasCaughtUp =
         (goal.timeline === null || row.receiver_timeline === goal.timeline) && goal.position <= position;
-      const streams = isOurs && row.receiver_status === "streaming";
-      if (streams && isThere) return true;
+      const streams = hasExpectedName && row.receiver_status === "streaming";
+      if (streams && hasCaughtUp) return true;
       // A standby switches to its upstream, or to a new timeline there, only between two records that it replays. A reader that
       // conflicts with the replay would delay that.
-      looks += 1;
-      if (!streams && looks % looksPerHolder === 0) await letReplayGo(server, signal);
+      polls += 1;
+      if (!streams && polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);
       return undefined;
     },
     // The primary counts the standby as soon as it streams. Only the report waits for this check, which is costly.

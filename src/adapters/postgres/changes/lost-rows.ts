@@ -27,21 +27,21 @@ interface Column {
   readonly isKey: boolean;
 }
 
-const pagesAtOnce = 10;
-const answerWithinMs = 10_000;
+const pagesPerQuery = 10;
+const queryTimeoutMs = 10_000;
 const bytesMax = 2 ** 28;
 /** The most sequence values to skip with `nextval`, which takes a few seconds. */
 const skippedMax = 10_000_000;
 
-const describe = `
+const columnsQuery = `
   select attname as name, format_type(atttypid, atttypmod) as type, attnotnull as "notNull", coalesce(attnum = any(indkey), false) as "isKey"
   from pg_attribute left join pg_index on indrelid = attrelid and indisprimary
   where attrelid = $1::oid and attnum > 0 and not attisdropped and attgenerated = '' order by attnum`;
 
-const references = `select conrelid::int8::float8 as "from", confrelid::int8::float8 as "to" from pg_constraint where contype = 'f' and conrelid = any($1::oid[])`;
+const foreignKeysQuery = `select conrelid::int8::float8 as "from", confrelid::int8::float8 as "to" from pg_constraint where contype = 'f' and conrelid = any($1::oid[])`;
 
 /** The planner evaluates constant parts of index and statistics expressions, with the rights of the session (SQL-3). */
-const callsUserCode = `
+const userCodeQuery = `
   select from pg_depend as d
     left join pg_operator as o on d.refclassid = 'pg_operator'::regclass and o.oid = d.refobjid
     join pg_proc as p on p.oid = case when d.refclassid = 'pg_proc'::regclass then d.refobjid else o.oprcode::oid end
@@ -58,9 +58,9 @@ export async function saveLostRows(
   session: Session,
   tables: readonly ChangedTable[],
   transactions: readonly number[],
-  place: { readonly path: string; readonly account: OsUser; readonly until: number },
+  output: { readonly path: string; readonly account: OsUser; readonly until: number },
 ): Promise<number> {
-  const file = await open(place.path, "wx", 0o600);
+  const file = await open(output.path, "wx", 0o600);
   let rows = 0;
   let bytes = 0;
   const write = async (text: string) => {
@@ -68,33 +68,33 @@ export async function saveLostRows(
     await file.write(text);
   };
   try {
-    if (place.account.switches) await file.chown(place.account.uid, place.account.gid);
+    if (output.account.switches) await file.chown(output.account.uid, output.account.gid);
     await write(
       `-- Rows that this member had, and the next primary had not; not all of them need have been acknowledged.\n-- As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Nothing that is there by now changes: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
     );
-    const links = await session.query<{ from: number; to: number }>(
-      references,
+    const foreignKeys = await session.query<{ from: number; to: number }>(
+      foreignKeysQuery,
       [tables.map(({ id }) => id)],
-      answerWithinMs,
+      queryTimeoutMs,
     );
-    for (const [number, table] of parentsFirst(tables, links).entries()) {
-      const columns = await session.query<Column>(describe, [table.id], answerWithinMs);
+    for (const [number, table] of parentsFirst(tables, foreignKeys).entries()) {
+      const columns = await session.query<Column>(columnsQuery, [table.id], queryTimeoutMs);
       const names = columns.map(({ name }) => quoteIdentifier(name));
       if (names.length === 0) continue;
-      if ((await session.query(callsUserCode, [table.id], answerWithinMs)).length > 0) {
+      if ((await session.query(userCodeQuery, [table.id], queryTimeoutMs)).length > 0) {
         await write(
-          `\n${onlyInWal(table)}-- An index or statistics object of it calls a user's function, which a superuser must not run.\n`,
+          `\n${omittedRowsComment(table)}-- An index or statistics object of it calls a user's function, which a superuser must not run.\n`,
         );
         continue;
       }
-      const lost = `lost_${number + 1}`;
+      const tempTable = `lost_${number + 1}`;
       await write(
-        `\n${ifMissing(table.path, columns)}\ncreate temp table ${lost} (like ${table.path}) on commit drop;\n`,
+        `\n${createIfMissingSql(table.path, columns)}\ncreate temp table ${tempTable} (like ${table.path}) on commit drop;\n`,
       );
       const pages = [...table.pages].sort((a, b) => a - b);
-      for (let at = 0; at < pages.length; at += pagesAtOnce) {
-        if (place.until < performance.now() || bytesMax < bytes) {
-          await write(onlyInWal(table));
+      for (let at = 0; at < pages.length; at += pagesPerQuery) {
+        if (output.until < performance.now() || bytesMax < bytes) {
+          await write(omittedRowsComment(table));
           break;
         }
         // `format` uses the type's output function. A cast to text could be a user's function.
@@ -102,17 +102,18 @@ export async function saveLostRows(
           `select ${names.map((name) => `format('%L', ${name})`).join(" || ', ' || ")} as line from only ${table.path}
            where xmin = any($1::xid[]) and ctid = any(array(select format('(%s,%s)', page, place)::tid
              from unnest($2::int8[]) as page, generate_series(1, current_setting('block_size')::int / 28) as place))`,
-          [transactions, pages.slice(at, at + pagesAtOnce)],
-          answerWithinMs,
+          [transactions, pages.slice(at, at + pagesPerQuery)],
+          queryTimeoutMs,
         );
         if (found.length === 0) continue;
         rows += found.length;
         const lines = found.map(({ line }) => `  (${line})`).join(",\n");
-        await write(`insert into ${lost} (${names.join(", ")}) values\n${lines};\n`);
+        await write(`insert into ${tempTable} (${names.join(", ")}) values\n${lines};\n`);
       }
-      await write(enter(table.path, lost, names, columns));
+      await write(insertSql(table.path, tempTable, names, columns));
       for (const { name, type } of columns)
-        if (/^(smallint|integer|bigint)$/.test(type)) await write(advance(table.path, lost, name));
+        if (/^(smallint|integer|bigint)$/.test(type))
+          await write(advanceSequenceSql(table.path, tempTable, name));
     }
     await write("\ncommit;\n");
     await file.sync();
@@ -123,11 +124,11 @@ export async function saveLostRows(
 }
 
 /** A line break in the table's name would end the comment. */
-const onlyInWal = ({ path }: ChangedTable) =>
+const omittedRowsComment = ({ path }: ChangedTable) =>
   `-- ${path.replace(/[\r\n]/g, " ")} has more, which only the WAL beside this file holds.\n`;
 
 /** Creates the table if the primary lacks it, because its CREATE TABLE may have been lost too. */
-function ifMissing(path: string, columns: readonly Column[]): string {
+function createIfMissingSql(path: string, columns: readonly Column[]): string {
   const keys = columns.filter(({ isKey }) => isKey).map(({ name }) => quoteIdentifier(name));
   const parts = columns.map(
     ({ name, type, notNull }) => `${quoteIdentifier(name)} ${type}${notNull ? " not null" : ""}`,
@@ -136,21 +137,26 @@ function ifMissing(path: string, columns: readonly Column[]): string {
   return `do ${quoteBody(`begin if to_regclass(${quoteText(path)}) is null then create table ${path} (${parts.join(", ")}); end if; end`)};`;
 }
 
-function enter(path: string, lost: string, names: readonly string[], columns: readonly Column[]): string {
+function insertSql(
+  path: string,
+  tempTable: string,
+  names: readonly string[],
+  columns: readonly Column[],
+): string {
   const list = names.join(", ");
-  const insert = `insert into ${path} (${list}) overriding system value select ${list} from ${lost} on conflict do nothing;\n`;
+  const insert = `insert into ${path} (${list}) overriding system value select ${list} from ${tempTable} on conflict do nothing;\n`;
   const keys = columns.filter(({ isKey }) => isKey).map(({ name }) => quoteIdentifier(name));
   if (keys.length === 0) return insert;
-  const of = (alias: string) => names.map((name) => `${alias}.${name}`).join(", ");
-  return `${insert}select ${quoteText(path)} as "has another row for this key", l.* from ${lost} l join ${path} r on ${keys
+  const columnsOf = (alias: string) => names.map((name) => `${alias}.${name}`).join(", ");
+  return `${insert}select ${quoteText(path)} as "has another row for this key", l.* from ${tempTable} l join ${path} r on ${keys
     .map((key) => `r.${key} = l.${key}`)
-    .join(" and ")} where row(${of("r")})::text <> row(${of("l")})::text;\n`;
+    .join(" and ")} where row(${columnsOf("r")})::text <> row(${columnsOf("l")})::text;\n`;
 }
 
 /** Advances the column's sequence with `nextval`, because `setval` could move it backwards while other sessions use it. */
-function advance(path: string, lost: string, column: string): string {
+function advanceSequenceSql(path: string, tempTable: string, column: string): string {
   return `do ${quoteBody(`declare s regclass := pg_get_serial_sequence(${quoteText(path)}, ${quoteText(column)}); n numeric; begin
-  select ((select max(l.${quoteIdentifier(column)}) from ${lost} l)::numeric - nextval(s)) / seqincrement into n from pg_sequence where seqrelid = s and seqincrement > 0;
+  select ((select max(l.${quoteIdentifier(column)}) from ${tempTable} l)::numeric - nextval(s)) / seqincrement into n from pg_sequence where seqrelid = s and seqincrement > 0;
   if n > ${skippedMax} then raise program_limit_exceeded; end if;
   perform nextval(s) from generate_series(1, ceil(n));
 exception when insufficient_privilege or program_limit_exceeded or sequence_generator_limit_exceeded then
@@ -161,14 +167,14 @@ end`)};\n`;
 /** Sorts tables so that each follows the tables that its foreign keys reference. */
 function parentsFirst(
   tables: readonly ChangedTable[],
-  links: readonly { readonly from: number; readonly to: number }[],
+  foreignKeys: readonly { readonly from: number; readonly to: number }[],
 ): readonly ChangedTable[] {
   const sorted: ChangedTable[] = [];
   const seen = new Set<number>();
   const visit = (table: ChangedTable) => {
     if (seen.has(table.id)) return;
     seen.add(table.id);
-    for (const { from, to } of links)
+    for (const { from, to } of foreignKeys)
       if (from === table.id) for (const parent of tables.filter(({ id }) => id === to)) visit(parent);
     sorted.push(table);
   };
@@ -177,6 +183,6 @@ function parentsFirst(
 }
 
 /** Escapes the database name, which may contain characters that are invalid in file names. */
-export function rowsFileOf(folder: string, database: string): string {
-  return join(folder, `${encodeURIComponent(database).replaceAll("*", "%2A")}.sql`);
+export function rowsFileOf(directory: string, database: string): string {
+  return join(directory, `${encodeURIComponent(database).replaceAll("*", "%2A")}.sql`);
 }

@@ -3,16 +3,16 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
-import { type Stretch, walAlong } from "../replication/local-timeline.ts";
+import { openWalSource, type TimelineRange } from "../replication/local-timeline.ts";
 import {
   type ChangedPage,
   isOwnMessage,
   readChangedPage,
   type WalRecord,
 } from "../replication/wal-reader.ts";
-import { lookAtEarly } from "../server/checks/early-commits.ts";
+import { asyncCommitsQuery } from "../server/checks/async-commits.ts";
 import type { Server } from "../server/server.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import { type LostWrites, listCommits } from "./divergence.ts";
 import { rowsFileOf, saveLostRows } from "./lost-rows.ts";
 
@@ -31,20 +31,20 @@ interface ChangedFile extends Omit<ChangedPage, "page"> {
 }
 
 const tablesMax = 10;
-const answerWithinMs = 5000;
+const queryTimeoutMs = 5000;
 /** The longest time by which saving rows may delay the rejoin. */
 const saveWithinMs = 60_000;
 
-/** `folder`: where the rows are saved. */
+/** `directory`: where the rows are saved. */
 export async function readLostWrites(
   server: Server,
-  history: readonly Stretch[],
-  { from, to, folder }: { readonly from: Lsn; readonly to: Lsn; readonly folder: string },
+  history: readonly TimelineRange[],
+  { from, to, directory }: { readonly from: Lsn; readonly to: Lsn; readonly directory: string },
 ): Promise<LostWrites> {
   const files = new Map<string, ChangedFile>();
   /** Transaction ID -> the relation files that it changed. */
   const changed = new Map<number, Set<string>>();
-  const source = walAlong(join(server.dataDir, "pg_wal"), history);
+  const source = openWalSource(join(server.dataDir, "pg_wal"), history);
   const transactions = await listCommits(source, from, to, (record) => {
     const page = readChangedPage(record);
     if (page === null && !isOwnMessage(record)) return;
@@ -61,12 +61,12 @@ export async function readLostWrites(
   // Records with transaction ID 0 are cleanup, and write no rows.
   const writers = [...changed.keys()].filter((xid) => xid !== 0);
   // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
-  const found = await tablesOf(server, [...files.values()], writers, folder).catch(() => null);
+  const found = await tablesOf(server, [...files.values()], writers, directory).catch(() => null);
   const tables = found?.tables ?? new Map<string, Table>();
   const isOwn = ({ xid }: LostTransaction) =>
     changed.has(xid) &&
     [...(changed.get(xid) ?? [])].every((key) => key === "" || tables.get(key)?.isOwn === true);
-  const early = await server.query(lookAtEarly, [], answerWithinMs).catch(() => []);
+  const early = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
   const names = [...tables.values()].flatMap((table) => (table.isOwn ? [] : table.name));
   return {
     transactions: transactions.map((each) => (isOwn(each) ? { ...each, isOwn: true } : each)),
@@ -78,14 +78,16 @@ export async function readLostWrites(
 
 /** The file nodes of `pg_statistic`, `pg_statistic_ext_data` and their TOAST tables. */
 const statisticsFiles = [2619, 2840, 3429, 3430];
-const inPlace = 0x70;
+const heapInplaceOp = 0x70;
 
 /** Whether the record comes from ANALYZE, which autovacuum may run at any time. ANALYZE also updates `pg_class` in place. */
 function isStatistics({ resourceManager, info }: WalRecord, { file }: ChangedPage): boolean {
-  return statisticsFiles.includes(file) || (resourceManager === 10 && (info & inPlace) === inPlace);
+  return (
+    statisticsFiles.includes(file) || (resourceManager === 10 && (info & heapInplaceOp) === heapInplaceOp)
+  );
 }
 
-interface Found {
+interface ResolvedTables {
   readonly tables: ReadonlyMap<string, Table>;
   /** Paths of the SQL files with the saved rows. */
   readonly rows: readonly string[];
@@ -95,8 +97,8 @@ async function tablesOf(
   server: Server,
   files: readonly ChangedFile[],
   transactions: readonly number[],
-  folder: string,
-): Promise<Found> {
+  directory: string,
+): Promise<ResolvedTables> {
   const until = performance.now() + saveWithinMs;
   const databases = await server.query<{ id: string; name: string }>(
     "select oid::text as id, datname as name from pg_database where datallowconn",
@@ -104,8 +106,8 @@ async function tablesOf(
   const tables = new Map<string, Table>();
   const rows: string[] = [];
   for (const { id, name } of databases) {
-    const own = files.filter(({ database }) => database === Number(id));
-    if (own.length === 0) continue;
+    const inDatabase = files.filter(({ database }) => database === Number(id));
+    if (inDatabase.length === 0) continue;
     const session = server.openSession("holdfast-lost", name);
     try {
       const found = await session.query<Table>(
@@ -114,19 +116,19 @@ async function tablesOf(
            relnamespace::regnamespace::text = 'holdfast' as "isOwn", relkind = 'r' as "isTable"
          from unnest($1::oid[], $2::oid[]) as changed (space, file)
          join pg_class as c on c.oid = pg_filenode_relation(space, file) where relkind in ('r', 'm') and c.oid >= 16384`,
-        [own.map(({ tablespace }) => tablespace), own.map(({ file }) => file)],
-        answerWithinMs,
+        [inDatabase.map(({ tablespace }) => tablespace), inDatabase.map(({ file }) => file)],
+        queryTimeoutMs,
       );
       for (const table of found)
         tables.set(`${id}/${table.file}`, { ...table, name: `${name}.${table.name}` });
       const written = found.flatMap((table) => {
-        const pages = own.find(({ file }) => file === table.file)?.pages;
+        const pages = inDatabase.find(({ file }) => file === table.file)?.pages;
         return table.isOwn || !table.isTable || !pages ? [] : [{ ...table, pages }];
       });
       if (written.length === 0) continue;
-      const { account } = server.place;
-      await makePrivateFolder(folder, account);
-      const path = rowsFileOf(folder, name);
+      const { account } = server.context;
+      await makePrivateDirectory(directory, account);
+      const path = rowsFileOf(directory, name);
       const saved = await saveLostRows(session, written, transactions, { path, account, until }).catch(
         () => 0,
       );

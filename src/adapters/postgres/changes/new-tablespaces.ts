@@ -8,67 +8,71 @@ import { readdirSync, statSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { DatabaseError } from "../database-error.ts";
-import { readOwnHistory, walAlong } from "../replication/local-timeline.ts";
+import { openWalSource, readOwnHistory } from "../replication/local-timeline.ts";
 import { readNewTablespace } from "../replication/wal-reader.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { OsUser } from "../server/os-user.ts";
 import type { Server } from "../server/server.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import { listCommits } from "./divergence.ts";
 
 export async function startStandby(
   server: Server,
   signal: AbortSignal,
-  how?: Parameters<Server["start"]>[1],
+  mode?: Parameters<Server["start"]>[1],
 ): Promise<void> {
   try {
-    await server.start(signal, how);
+    await server.start(signal, mode);
   } catch (error) {
-    if (signal.aborted || !(error instanceof DatabaseError) || !(await makeFolders(server, signal)))
+    if (
+      signal.aborted ||
+      !(error instanceof DatabaseError) ||
+      !(await createMissingDirectories(server, signal))
+    )
       throw error;
-    await server.start(signal, how);
+    await server.start(signal, mode);
   }
 }
 
 /** Creates missing tablespace directories. Resolves with false if none needed fixing. */
-async function makeFolders(server: Server, signal: AbortSignal): Promise<boolean> {
-  const { account, conf } = server.place;
+async function createMissingDirectories(server: Server, signal: AbortSignal): Promise<boolean> {
+  const { account, conf } = server.context;
   const { name } = conf.member;
   // If the WAL is unreadable, the caller reports the server's original error.
-  const made = await newFolders(server.dataDir, signal).catch(() => []);
-  const unfit = made.filter((path) => isUnfit(path, account));
-  for (const path of unfit) {
-    const because = await makeFolder(path, account).catch((error: Error) => error.message);
+  const locations = await newTablespaceLocations(server.dataDir, signal).catch(() => []);
+  const unusable = locations.filter((path) => isUnusable(path, account));
+  for (const path of unusable) {
+    const because = await createDirectory(path, account).catch((error: Error) => error.message);
     if (because !== "")
       throw new DatabaseError(
         "HOLDFAST_PG_START",
         `${name} needs the folder ${path} on its host for a new tablespace of its primary, and the agent cannot make it (${because}); run there: install -d -m 700 -o ${account.name} ${path}`,
         { retryable: true },
       );
-    server.note(`${name} got the folder ${path} on its host, for a new tablespace of its primary`);
+    server.log(`${name} got the folder ${path} on its host, for a new tablespace of its primary`);
   }
-  return unfit.length > 0;
+  return unusable.length > 0;
 }
 
 /** Resolves with the reason for a failure, or an empty string on success. */
-async function makeFolder(path: string, account: OsUser): Promise<string> {
+async function createDirectory(path: string, account: OsUser): Promise<string> {
   // PostgreSQL must be able to traverse the parent directories.
   await mkdir(dirname(path), { recursive: true, mode: 0o755 });
-  await makePrivateFolder(path, account);
-  return isUnfit(path, account) ? "it belongs to another user" : "";
+  await makePrivateDirectory(path, account);
+  return isUnusable(path, account) ? "it belongs to another user" : "";
 }
 
 /** Whether the directory is missing, or is empty and owned by another user. A directory with files is left alone. */
-function isUnfit(path: string, { uid }: OsUser): boolean {
+function isUnusable(path: string, { uid }: OsUser): boolean {
   const found = statSync(path, { throwIfNoEntry: false });
   return found === undefined || (found.uid !== uid && readdirSync(path).length === 0);
 }
 
 /** Lists the locations of tablespaces that were created after the last checkpoint. */
-async function newFolders(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
+async function newTablespaceLocations(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   const { redo } = readControlFile(dataDir) ?? {};
   if (redo === undefined) return [];
-  const source = walAlong(join(dataDir, "pg_wal"), readOwnHistory(dataDir, Number.MAX_SAFE_INTEGER));
+  const source = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, Number.MAX_SAFE_INTEGER));
   const found: string[] = [];
   await listCommits(source, redo, Number.MAX_SAFE_INTEGER, (record) => {
     signal.throwIfAborted();

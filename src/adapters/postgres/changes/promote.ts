@@ -6,10 +6,15 @@ import type { TimelineFork } from "../../../core/model/record.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { Commits } from "../replication/commits.ts";
 import { readFork, unwrittenHistories } from "../replication/local-timeline.ts";
-import { endHolders, freeCheckpointer, isShortOfSettings, pauseState } from "../replication/replay.ts";
-import { settleCopies } from "../replication/slot-copies.ts";
-import { openCopy, readCanary, writeCanary } from "../server/canary.ts";
-import { endSlotSync, lookAt, positionOfStandby } from "../server/checks/standby-status.ts";
+import { finalizeSyncedSlots } from "../replication/logical-slot-sync.ts";
+import {
+  isPausedForLowSettings,
+  pauseState,
+  terminateReplayBlockers,
+  unblockCheckpointer,
+} from "../replication/replay.ts";
+import { openAppSession, readCanary, writeCanary } from "../server/canary.ts";
+import { positionOfStandby, readStandbyStatus, terminateSlotSync } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import { quorumNames } from "../server/settings/settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
@@ -34,44 +39,44 @@ export async function promoteMember(
   },
   signal: AbortSignal,
 ): Promise<Promotion> {
-  const { memory } = file;
-  const { member } = server.place.conf;
+  const { state } = file;
+  const { member } = server.context.conf;
   const { epoch } = request;
-  if (epoch < 1 || epoch < memory.floor)
+  if (epoch < 1 || epoch < state.floor)
     throw new DatabaseError(
       "HOLDFAST_PG_EPOCH",
-      `cannot promote ${member.name} in epoch ${epoch}: it already took part in epoch ${memory.floor}`,
+      `cannot promote ${member.name} in epoch ${epoch}: it already took part in epoch ${state.floor}`,
     );
-  if (memory.incarnation === null)
+  if (state.incarnation === null)
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
       `cannot promote ${member.name}: it has no data; rejoin it first`,
     );
   const isStandby = await inRecovery(server);
-  const [canary, hasHeard, isShort] = await Promise.all([
+  const [canary, hasUnusedHistory, hasLowSettings] = await Promise.all([
     readCanary(server),
-    isStandby && hasUnwritten(server),
-    isStandby && pauseState(server).then((state) => isShortOfSettings(server, state)),
+    isStandby && hasUnwrittenTimelines(server),
+    isStandby && pauseState(server).then((state) => isPausedForLowSettings(server, state)),
   ]);
   if (canary !== null && (epoch < canary.epoch || (epoch === canary.epoch && canary.member !== member.name)))
     throw new DatabaseError(
       "HOLDFAST_PG_EPOCH",
       `cannot promote ${member.name} in epoch ${epoch}: its data is already from epoch ${canary.epoch} with primary ${canary.member}`,
     );
-  if (!isStandby && (memory.role !== "primary" || memory.epoch !== epoch))
+  if (!isStandby && (state.role !== "primary" || state.epoch !== epoch))
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
-      `cannot promote ${member.name} in epoch ${epoch}: it is already primary of epoch ${memory.epoch}; stop it first`,
+      `cannot promote ${member.name} in epoch ${epoch}: it is already primary of epoch ${state.epoch}; stop it first`,
     );
   const { acknowledgements, standbys } = request;
   const quorum = { epoch, acknowledgements, standbys };
   if (isStandby) {
     // Sealing removes timelines for which the standby has no WAL, but the target of a switchover was never sealed.
-    if (hasHeard || isShort) await sealStandby(server, file, 0, signal);
-    const copy = openCopy(server);
-    const copiesSlots = (server.files.role().slot ?? "") !== "";
+    if (hasUnusedHistory || hasLowSettings) await sealStandby(server, file, 0, signal);
+    const appSession = openAppSession(server);
+    const syncsSlots = (server.files.role().slot ?? "") !== "";
     // The target of a switchover was never sealed.
-    const isLoss = memory.sealedBasis !== 0;
+    const isFailover = state.sealedBasis !== 0;
     try {
       // The floor and the quorum are written before the promotion. No standby has these names yet, because standbys follow a
       // primary only after its lease is committed.
@@ -82,19 +87,19 @@ export async function promoteMember(
         }),
         server.files.setRole({ conninfo: "", syncNames: quorumNames(quorum) }),
         commits.warmUp(),
-        copy?.query("select 1", [], 1000).catch(() => undefined),
+        appSession?.query("select 1", [], 1000).catch(() => undefined),
       ]);
-      if (copiesSlots) endSlotSync(await lookAt(server));
+      if (syncsSlots) terminateSlotSync(await readStandbyStatus(server));
       await server.query("select pg_promote(false)");
-      await promoted(server, signal);
-      await freeCheckpointer(server);
+      await awaitPromotion(server, signal);
+      await unblockCheckpointer(server);
       await Promise.all([
-        writeCanary(server, epoch, member.name, copy),
+        writeCanary(server, epoch, member.name, appSession),
         commits.begin(quorum, signal),
-        server.place.binaries.major < 17 && settleCopies(server, isLoss),
+        server.context.binaries.major < 17 && finalizeSyncedSlots(server, isFailover),
       ]);
     } finally {
-      copy?.close();
+      appSession?.close();
     }
   } else {
     await writeCanary(server, epoch, member.name);
@@ -110,28 +115,28 @@ export async function promoteMember(
   return {
     timeline: row.timeline,
     position: parseLsn(row.position),
-    incarnation: memory.incarnation,
+    incarnation: state.incarnation,
     ...(fork && { fork }),
   };
 }
 
 /** Waits until the server has replayed all its WAL and left recovery. Terminates sessions that delay the replay. */
-async function promoted(server: Server, signal: AbortSignal): Promise<void> {
-  let looks = 0;
-  const look = async () => {
+async function awaitPromotion(server: Server, signal: AbortSignal): Promise<void> {
+  let polls = 0;
+  const poll = async () => {
     if (!(await inRecovery(server))) return true;
-    looks += 1;
-    if (looks % looksPerHolder === 0) await endHolders(server);
+    polls += 1;
+    if (polls % pollsPerBlockerCheck === 0) await terminateReplayBlockers(server);
     return undefined;
   };
-  await until(look, 2, signal);
+  await until(poll, 2, signal);
 }
 
 /** Polls between checks for queries that block replay: about 150 ms, longer than a promotion takes without a recovery conflict. */
-const looksPerHolder = 50;
+const pollsPerBlockerCheck = 50;
 
 /** Whether the standby has history files of timelines for which it has no WAL. A promotion would record the last one as the parent. */
-async function hasUnwritten(server: Server): Promise<boolean> {
+async function hasUnwrittenTimelines(server: Server): Promise<boolean> {
   return unwrittenHistories(server.dataDir, await positionOfStandby(server)).length > 0;
 }
 

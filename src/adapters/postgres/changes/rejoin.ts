@@ -9,30 +9,30 @@ import { DatabaseError } from "../database-error.ts";
 import { openUpstream } from "../replication/open-upstream.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
-import { namesDamage } from "../server/storage/damage.ts";
+import { indicatesCorruption } from "../server/storage/corruption.ts";
 import { setAside } from "../server/storage/data-directory.ts";
-import { isIoError } from "../server/storage/disk-trouble.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { retainedDirectoryIn } from "../server/storage/directory-checks.ts";
+import { isIoError } from "../server/storage/disk-health.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
-import { asideIn } from "../server/storage/occupied.ts";
-import type { CopyPace } from "./copy-pace.ts";
-import { keepTail, type LostWrites } from "./divergence.ts";
-import { followUpstream, type Goal, refuseOldEpoch, startFollowing } from "./follow.ts";
+import { type LostWrites, saveDivergedWal } from "./divergence.ts";
+import { type CatchUpTarget, followUpstream, refuseOldEpoch, startFollowing } from "./follow.ts";
 import { readLostWrites } from "./lost-writes.ts";
 import { rewindMember } from "./rewind.ts";
-import { endOfStandby, startSealedStandby } from "./sealed.ts";
+import { startSealedStandby, walEndOfStandby } from "./sealed.ts";
 import { type ArchivedCopy, seedMember } from "./seed.ts";
-import { type Relation, relate, type WalTail } from "./upstream.ts";
+import type { SeedBackoff } from "./seed-backoff.ts";
+import { compareWithUpstream, type HistoryRelation, type WalTail } from "./upstream.ts";
 
 export interface RejoinDeps {
   readonly server: Server;
   readonly file: MemberFile;
   readonly wall: () => WallMs;
-  readonly pace: CopyPace;
+  readonly backoff: SeedBackoff;
   readonly archive: SeedingArchive;
   readonly missingWal: MissingWal;
   /** Makes inspections report the diverged writes. Once the member follows a new epoch, they are the only evidence of the loss. */
-  readonly showKept: () => Promise<void>;
+  readonly refreshRetainedData: () => Promise<void>;
 }
 
 /** A source of WAL that the upstream has removed. */
@@ -78,15 +78,15 @@ export async function followChecked(
   signal: AbortSignal,
 ): Promise<void> {
   refuseOldEpoch(file, upstream);
-  const ownEnd = await endOfStandby(server, file, signal);
+  const ownEnd = await walEndOfStandby(server, file, signal);
   const connection = await openUpstream(server, upstream, signal);
-  let goal: Goal;
+  let goal: CatchUpTarget;
   try {
-    const relation = await relate(server, connection, ownEnd);
+    const relation = await compareWithUpstream(server, connection, ownEnd);
     if (relation.kind !== "joins")
       throw new DatabaseError(
         "HOLDFAST_PG_DIVERGED",
-        `${file.memory.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin`,
+        `${file.state.member} cannot follow ${upstream.member}: ${relation.because}; it has to rejoin`,
         { mustRejoin: true },
       );
     goal = relation.goal;
@@ -110,20 +110,20 @@ export async function rejoinMember(
   const { upstream, onProgress } = request;
   refuseOldEpoch(file, upstream);
   // Read first, because the start below resets the epoch.
-  const ledEpoch = Math.max(file.memory.epoch, file.memory.floor);
+  const lastEpoch = Math.max(file.state.epoch, file.state.floor);
   const connection = await openUpstream(server, upstream, signal);
   try {
-    const isWorthless = request.replace || !server.hasData() || file.memory.unfinished !== "";
-    if (isWorthless) return await seed(deps, request, null, signal);
-    tellOtherVersion(server, upstream, await connection.serverVersion(), onProgress);
-    const start = await startForLooking(deps, onProgress, signal);
+    const needsSeed = request.replace || !server.hasData() || file.state.unfinished !== "";
+    if (needsSeed) return await seed(deps, request, null, signal);
+    warnOfVersionMismatch(server, upstream, await connection.serverVersion(), onProgress);
+    const start = await startForInspection(deps, onProgress, signal);
     if (start.kind === "unreadable") {
       onProgress(
         `PostgreSQL cannot start with its data (${start.because}): the data is moved aside, and the primary is copied again`,
       );
-      return await seed(deps, request, await keepAside(deps, ledEpoch), signal);
+      return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
     }
-    const relation = await relate(server, connection, start.end);
+    const relation = await compareWithUpstream(server, connection, start.end);
     if (
       relation.kind === "joins" ||
       (relation.kind === "too-old" && (await deps.missingWal.continues(upstream, relation.tail, signal)))
@@ -137,58 +137,58 @@ export async function rejoinMember(
     if (relation.kind === "too-old") return await seed(deps, request, null, signal);
     if (relation.kind === "foreign") {
       await server.stopFast(signal);
-      return await seed(deps, request, await keepAside(deps, ledEpoch), signal);
+      return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
     }
-    const folder = await divergedFolder(deps, ledEpoch);
+    const directory = await divergedDirectory(deps, lastEpoch);
     const { own, forkedAt: from } = relation;
-    const lost = await readLostWrites(server, own, { from, to: start.end, folder });
+    const lost = await readLostWrites(server, own, { from, to: start.end, directory });
     await server.stopFast(signal);
-    const tail = { ...relation, endedAt: start.end, ledEpoch, lost, folder };
-    return await returnDiverged(deps, request, tail, signal);
+    const tail = { ...relation, endedAt: start.end, lastEpoch, lost, directory };
+    return await rejoinDiverged(deps, request, tail, signal);
   } finally {
     connection.close();
   }
 }
 
 /** Different minor releases work together, but the older one lacks fixes. */
-function tellOtherVersion(
+function warnOfVersionMismatch(
   server: Server,
   upstream: Upstream,
-  theirs: string,
+  upstreamVersion: string,
   onProgress: (text: string) => void,
 ): void {
-  const { binaries, conf } = server.place;
-  if (binaries.version !== theirs)
+  const { binaries, conf } = server.context;
+  if (binaries.version !== upstreamVersion)
     onProgress(
-      `${upstream.member} runs PostgreSQL ${theirs}, and ${conf.member.name} ${binaries.version}: update the older one`,
+      `${upstream.member} runs PostgreSQL ${upstreamVersion}, and ${conf.member.name} ${binaries.version}: update the older one`,
     );
 }
 
 /** Runs before the copy: without programs of the upstream's major version, the copy could not start. */
-async function requirePrograms(server: Server, upstream: Upstream, theirs: string): Promise<void> {
-  await server.files.readyPrograms(Number.parseInt(theirs, 10)).catch((cause: Error) => {
-    const because = `${upstream.member} runs PostgreSQL ${theirs}, and its copy ${server.place.conf.member.name} needs the same: ${cause.message}`;
+async function requirePrograms(server: Server, upstream: Upstream, upstreamVersion: string): Promise<void> {
+  await server.files.resolveBinaries(Number.parseInt(upstreamVersion, 10)).catch((cause: Error) => {
+    const because = `${upstream.member} runs PostgreSQL ${upstreamVersion}, and its copy ${server.context.conf.member.name} needs the same: ${cause.message}`;
     throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", because, { cause });
   });
 }
 
-type Start =
+type StartOutcome =
   | { readonly kind: "running" | "started"; readonly end: Lsn }
   | { readonly kind: "unreadable"; readonly because: string };
 
-async function startForLooking(
+async function startForInspection(
   deps: RejoinDeps,
   onProgress: (text: string) => void,
   signal: AbortSignal,
-): Promise<Start> {
+): Promise<StartOutcome> {
   const { server, file } = deps;
   if (server.hasProcesses()) {
     try {
-      return { kind: "running", end: await endOfStandby(server, file, signal) };
+      return { kind: "running", end: await walEndOfStandby(server, file, signal) };
     } catch {
       signal.throwIfAborted();
       onProgress("stopping the running PostgreSQL");
-      await server.end(signal);
+      await server.kill(signal);
     }
   }
   onProgress("starting PostgreSQL to find the end of its history");
@@ -199,7 +199,7 @@ async function startForLooking(
     // After an I/O error the data may still be whole, and a new copy on the same disk would be no safer.
     if (!(error instanceof DatabaseError) || error.code !== "HOLDFAST_PG_START" || isIoError(error))
       throw error;
-    if (error instanceof RecoveryStuck || namesDamage(error.message))
+    if (error instanceof RecoveryStuck || indicatesCorruption(error.message))
       return { kind: "unreadable", because: error.message };
     throw new DatabaseError(
       "HOLDFAST_PG_START",
@@ -209,26 +209,35 @@ async function startForLooking(
   }
 }
 
-async function returnDiverged(
+async function rejoinDiverged(
   deps: RejoinDeps,
   request: RejoinRequest,
-  relation: Relation & { readonly kind: "diverged" } & {
+  relation: HistoryRelation & { readonly kind: "diverged" } & {
     readonly endedAt: Lsn;
-    readonly ledEpoch: Epoch;
+    readonly lastEpoch: Epoch;
     readonly lost: LostWrites;
-    readonly folder: string;
+    readonly directory: string;
   },
   signal: AbortSignal,
 ): Promise<Rejoined> {
   const { server, file } = deps;
   const { upstream, onProgress } = request;
-  const { account } = server.place;
-  const { forkedAt, endedAt, own: history, ledEpoch: epoch, lost, folder } = relation;
+  const { account } = server.context;
+  const { forkedAt, endedAt, own: history, lastEpoch: epoch, lost, directory } = relation;
   const { dataDir } = server;
-  const divergence = await keepTail({ dataDir, history, forkedAt, endedAt, folder, account, epoch, lost });
-  await deps.showKept();
-  onProgress(`kept ${divergence.transactions.length} diverged transactions in ${folder}`);
-  if (server.place.binaries.pgRewind === null || relation.isTwinTimeline)
+  const divergence = await saveDivergedWal({
+    dataDir,
+    history,
+    forkedAt,
+    endedAt,
+    directory,
+    account,
+    epoch,
+    lost,
+  });
+  await deps.refreshRetainedData();
+  onProgress(`kept ${divergence.transactions.length} diverged transactions in ${directory}`);
+  if (server.context.binaries.pgRewind === null || relation.isTwinTimeline)
     return seed(deps, request, divergence, signal);
   const connection = await openUpstream(server, upstream, signal);
   try {
@@ -257,31 +266,31 @@ async function seed(
 ): Promise<Rejoined> {
   const { server, file } = deps;
   const { upstream, onProgress } = request;
-  const keeper = await openUpstream(server, upstream, signal);
+  const slotConnection = await openUpstream(server, upstream, signal);
   try {
-    const theirs = await keeper.serverVersion();
-    await requirePrograms(server, upstream, theirs);
-    tellOtherVersion(server, upstream, theirs, onProgress);
-    await keeper.keepWal().catch((error: Error) => {
+    const upstreamVersion = await slotConnection.serverVersion();
+    await requirePrograms(server, upstream, upstreamVersion);
+    warnOfVersionMismatch(server, upstream, upstreamVersion, onProgress);
+    await slotConnection.reserveWal().catch((error: Error) => {
       signal.throwIfAborted();
       onProgress(`${upstream.member} keeps no WAL for the new copy: ${error.message}`);
     });
-    const source = await keeper.identify();
+    const source = await slotConnection.identify();
     const { systemId } = source;
     // An operator who requests a reseed is assumed to have fixed the cause of earlier failures.
-    if (request.replace) deps.pace.reset();
-    const { archive, pace } = deps;
+    if (request.replace) deps.backoff.reset();
+    const { archive, backoff } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
     const isCopied = await copyNeighbour(deps, { ...request, systemId, withoutWal }, signal);
     // Damaged pages may be in the archive too.
-    const isUsed = !isCopied && !request.replace && !archive.isOutdated;
-    const archived = isUsed ? await archive.find(source, pace.hasFailed, signal) : null;
+    const mayUseArchive = !isCopied && !request.replace && !archive.isOutdated;
+    const archived = mayUseArchive ? await archive.find(source, backoff.hasFailed, signal) : null;
     if (archived) {
       archive.isOutdated = true;
       await seedMember(server, file, { ...request, systemId, archived }, signal);
     } else if (!isCopied)
-      await pace.run(upstream, signal, () =>
+      await backoff.run(upstream, signal, () =>
         seedMember(server, file, { ...request, systemId, withoutWal }, signal),
       );
     archive.isOutdated ||= withoutWal;
@@ -291,22 +300,22 @@ async function seed(
       startFollowing(server, file, upstream, goal, signal),
     );
     archive.isOutdated = false;
-    pace.hasTriedNeighbour = false;
+    backoff.hasTriedNeighbour = false;
   } finally {
-    keeper.close();
+    slotConnection.close();
   }
   return { how: "seeded", divergence };
 }
 
 /** Seeds from a nearby standby, once. If that fails, or the member then cannot follow the upstream, the retry uses another source. */
 async function copyNeighbour(
-  { server, file, pace }: RejoinDeps,
+  { server, file, backoff }: RejoinDeps,
   request: RejoinRequest & { readonly systemId: string; readonly withoutWal: boolean },
   signal: AbortSignal,
 ): Promise<boolean> {
   const { neighbour } = request;
-  if (!neighbour || pace.hasTriedNeighbour) return false;
-  pace.hasTriedNeighbour = true;
+  if (!neighbour || backoff.hasTriedNeighbour) return false;
+  backoff.hasTriedNeighbour = true;
   try {
     await seedMember(server, file, { ...request, upstream: neighbour }, signal);
     return true;
@@ -317,18 +326,18 @@ async function copyNeighbour(
   }
 }
 
-async function divergedFolder(deps: RejoinDeps, epoch: Epoch): Promise<string> {
-  const parent = asideIn(deps.server.place.stateDir);
-  await makePrivateFolder(parent, deps.server.place.account);
+async function divergedDirectory(deps: RejoinDeps, epoch: Epoch): Promise<string> {
+  const parent = retainedDirectoryIn(deps.server.context.stateDir);
+  await makePrivateDirectory(parent, deps.server.context.account);
   const at = new Date(deps.wall()).toISOString().replace(/[-:.]/g, "");
   return join(parent, `${epoch}-${at}`);
 }
 
 /** Moves data that PostgreSQL cannot read aside as a whole. Renaming costs nothing. */
-async function keepAside(deps: RejoinDeps, epoch: Epoch): Promise<Divergence> {
+async function moveDataAside(deps: RejoinDeps, epoch: Epoch): Promise<Divergence> {
   const { server, file } = deps;
-  const folder = await divergedFolder(deps, epoch);
+  const directory = await divergedDirectory(deps, epoch);
   await file.update({ unfinished: "seed" });
-  const keptIn = await setAside(server.dataDir, folder, server.place.account);
+  const keptIn = await setAside(server.dataDir, directory, server.context.account);
   return { forkedAt: 0, endedAt: 0, keptIn, transactions: [] };
 }

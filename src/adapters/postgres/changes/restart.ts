@@ -1,9 +1,9 @@
 /** Restarts a member in its role, so that settings that need a restart take effect. */
 import { DatabaseError } from "../database-error.ts";
 import type { Commits } from "../replication/commits.ts";
-import { raiseSettings } from "../replication/replay.ts";
+import { restartWithRequiredSettings } from "../replication/replay.ts";
 import type { Server } from "../server/server.ts";
-import { coupledOf } from "../server/settings/settings.ts";
+import { coupledSettingsOf } from "../server/settings/settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 
 /**
@@ -16,14 +16,14 @@ export async function restartStandby(
   atLeast: Readonly<Record<string, number>> | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  const { role, sealedBasis, member } = file.memory;
+  const { role, sealedBasis, member } = file.state;
   if (role !== "standby" || sealedBasis !== 0)
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
       `${member} does not follow a primary now, so it was not restarted`,
     );
-  server.place.atLeast = atLeast;
-  await raiseSettings(server, signal);
+  server.context.atLeast = atLeast;
+  await restartWithRequiredSettings(server, signal);
 }
 
 /**
@@ -37,16 +37,16 @@ export async function restartPrimary(
   commits: Commits,
   signal: AbortSignal,
 ): Promise<void> {
-  const { role, quorum, member } = file.memory;
+  const { role, quorum, member } = file.state;
   if (role !== "primary")
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
       `${member} is not a primary, so it was not restarted as one`,
     );
-  await requireRoomForPrepared(server);
+  await requirePreparedWithinLimit(server);
   await server.files.prepareInPlace();
   try {
-    commits.forget();
+    commits.reset();
     await server.stopFast(signal);
     await server.start(signal);
     await commits.resume(quorum, signal);
@@ -57,14 +57,14 @@ export async function restartPrimary(
 }
 
 /** PostgreSQL does not start with more prepared transactions than `max_prepared_transactions` allows. */
-async function requireRoomForPrepared(server: Server): Promise<void> {
-  const { max_prepared_transactions: most } = coupledOf(server.place);
+async function requirePreparedWithinLimit(server: Server): Promise<void> {
+  const { max_prepared_transactions: limit } = coupledSettingsOf(server.context);
   const [row] = await server.query<{ count: number; gid: string | null }>(
     "select count(*)::int as count, min(gid) as gid from pg_prepared_xacts",
   );
-  if (row === undefined || row.count <= most) return;
+  if (row === undefined || row.count <= limit) return;
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
-    `${row.count} prepared transaction(s) are open, such as ${row.gid}, more than the new max_prepared_transactions = ${most}: commit or roll them back first`,
+    `${row.count} prepared transaction(s) are open, such as ${row.gid}, more than the new max_prepared_transactions = ${limit}: commit or roll them back first`,
   );
 }

@@ -4,13 +4,18 @@ import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
-import { openBoundedRelay } from "../replication/bounded-relay.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
+import { openThrottledRelay } from "../replication/throttled-relay.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import { clientTls, type MemberTls } from "../server/settings/member-tls.ts";
-import { conninfoText, noticesSilence } from "../server/settings/settings.ts";
-import { closeWork, exchange, openWork, takeUp } from "../server/storage/data-directory.ts";
+import { conninfoText, keepaliveParameters } from "../server/settings/settings.ts";
+import {
+  closeStaging,
+  openStaging,
+  stageCurrentData,
+  swapInStaged,
+} from "../server/storage/data-directory.ts";
 import { syncTree } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 
@@ -28,7 +33,7 @@ export function rewindSource(
     connect_timeout: "3",
     application_name: "holdfast-rewind",
     options: "-c local_preload_libraries=",
-    ...noticesSilence,
+    ...keepaliveParameters,
     ...(tls && clientTls(tls)),
   });
 }
@@ -62,9 +67,9 @@ export async function rewindMember(
   },
   signal: AbortSignal,
 ): Promise<void> {
-  const { binaries, account, conf, stateDir } = server.place;
+  const { binaries, account, conf, stateDir } = server.context;
   const { upstream, maxBytesPerSecond } = request;
-  const { incarnation } = file.memory;
+  const { incarnation } = file.state;
   if (binaries.pgRewind === null || incarnation === null)
     throw new DatabaseError("HOLDFAST_PG_TOOL", `there is no pg_rewind in ${binaries.binDir}`);
   // Until its first checkpoint after the promotion, the source's control file names the previous timeline, and pg_rewind would
@@ -72,31 +77,31 @@ export async function rewindMember(
   await request.connection.sql("CHECKPOINT", checkpointWithinMs);
   const { dataDir } = server;
   await requireTablespaces(dataDir, request.connection);
-  const work = await openWork(file, dataDir, account);
+  const staging = await openStaging(file, dataDir, account);
   await file.update({ unfinished: "rewind", sealedBasis: 0, sealedPosition: 0 });
   // pg_rewind removes all files that its source lacks, so it works on PostgreSQL's own files alone.
-  await takeUp(dataDir, work, account);
+  await stageCurrentData(dataDir, staging, account);
   // Without a limit, pg_rewind saturates the link, and leases that are renewed over the same link expire.
-  const relay = maxBytesPerSecond > 0 ? await openBoundedRelay(upstream.address, maxBytesPerSecond) : null;
+  const relay = maxBytesPerSecond > 0 ? await openThrottledRelay(upstream.address, maxBytesPerSecond) : null;
   const { database } = request.connection;
   const source = rewindSource(relay?.address ?? upstream.address, database, conf.tls);
-  const late = AbortSignal.timeout(rewindWithinMs);
-  let said: string;
+  const timeout = AbortSignal.timeout(rewindWithinMs);
+  let output: string;
   try {
-    said = await runTool({
+    output = await runTool({
       binaries,
       account,
       program: binaries.pgRewind,
-      args: ["-D", work.made, `--source-server=${source}`, "--no-ensure-shutdown", "--no-sync"],
+      args: ["-D", staging.staged, `--source-server=${source}`, "--no-ensure-shutdown", "--no-sync"],
       cwd: stateDir,
       environment: { PGPASSFILE: server.files.passFile },
       // Hide pg_rewind's "Done!", because the rejoin is not finished yet.
       onLine: (line) => void (line.endsWith("Done!") || request.onProgress(line)),
-      signal: AbortSignal.any([signal, late]),
+      signal: AbortSignal.any([signal, timeout]),
     });
   } catch (error) {
     signal.throwIfAborted();
-    if (late.aborted)
+    if (timeout.aborted)
       throw new DatabaseError(
         "HOLDFAST_PG_TOOL",
         `pg_rewind took more than ${rewindWithinMs / 60_000} minutes`,
@@ -105,13 +110,13 @@ export async function rewindMember(
   } finally {
     await relay?.close();
   }
-  if (/no rewind required/.test(said))
+  if (/no rewind required/.test(output))
     throw new DatabaseError(
       "HOLDFAST_PG_TOOL",
       "pg_rewind found nothing to rewind, although the histories differ",
     );
-  await syncTree(work.made, signal);
-  await file.mark(work.made, incarnation);
-  await exchange(dataDir, work, signal);
-  await closeWork(dataDir);
+  await syncTree(staging.staged, signal);
+  await file.writeMarker(staging.staged, incarnation);
+  await swapInStaged(dataDir, staging, signal);
+  await closeStaging(dataDir);
 }

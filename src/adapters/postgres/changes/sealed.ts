@@ -2,23 +2,28 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
-import { keepLeftWal } from "../replication/left-wal.ts";
+import { endOfRecords } from "../replication/complete-records.ts";
 import { unwrittenHistories } from "../replication/local-timeline.ts";
-import { endHolders, isShortOfSettings, pauseState } from "../replication/replay.ts";
-import { endOfRecords } from "../replication/whole-records.ts";
-import { endSlotSync, lookAt, lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
-import { runTool, tellToReload } from "../server/process/postmaster.ts";
+import { isPausedForLowSettings, pauseState, terminateReplayBlockers } from "../replication/replay.ts";
+import { saveUnarchivedWal } from "../replication/unarchived-wal.ts";
+import {
+  positionOf,
+  readStandbyStatus,
+  requireStandbyStatus,
+  terminateSlotSync,
+} from "../server/checks/standby-status.ts";
+import { runTool, signalReload } from "../server/process/postmaster.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { frozenNames } from "../server/settings/settings.ts";
-import { syncFolder } from "../server/storage/durable-file.ts";
+import { syncDirectory } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 import { startStandby } from "./new-tablespaces.ts";
 
 /** The end of the WAL of a running standby that is about to follow another upstream. */
-export async function endOfStandby(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
-  const row = await lookAtStandby(server, "compare the history of");
+export async function walEndOfStandby(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
+  const row = await requireStandbyStatus(server, "compare the history of");
   const end = endOfRecords(server.dataDir, row);
   // The timelines for which a standby has no WAL are known for certain only once it has stopped receiving.
   return unwrittenHistories(server.dataDir, end).length === 0
@@ -37,15 +42,15 @@ export async function sealStandby(
   basis: number,
   signal: AbortSignal,
 ): Promise<Lsn> {
-  const before = await lookAtStandby(server, "seal");
-  const told = before.receiver === null ? [before.startup] : [before.startup, before.receiver];
-  await server.files.setRole({ conninfo: "", syncNames: frozenNames }, told);
-  endSlotSync(before);
+  const before = await requireStandbyStatus(server, "seal");
+  const pidsToSignal = before.receiver === null ? [before.startup] : [before.startup, before.receiver];
+  await server.files.setRole({ conninfo: "", syncNames: frozenNames }, pidsToSignal);
+  terminateSlotSync(before);
   const state = await pauseState(server);
-  if (await isShortOfSettings(server, state)) {
+  if (await isPausedForLowSettings(server, state)) {
     // Resuming replay would shut this server down.
     await server.stopFast(signal);
-    const position = await startAlone(server, signal);
+    const position = await startWithoutUpstream(server, signal);
     await file.seal(basis, position);
     return position;
   }
@@ -53,20 +58,20 @@ export async function sealStandby(
   for (let left = state === "not paused" ? 1 : 2; left > 0; left--) await confirmPause(server, signal);
   // From here on the startup process starts no new WAL receiver, and stops the current one. Holdfast terminates a receiver
   // that the startup process has lost track of.
-  let patience = 100;
+  let pollsLeft = 100;
   const position = await until(
     async () => {
-      const row = await lookAtStandby(server, "seal");
+      const row = await requireStandbyStatus(server, "seal");
       if (row.receiver === null && row.receiver_status === null) return positionOf(row);
-      patience -= 1;
-      if (patience % 50 === 0 && row.receiver !== null)
+      pollsLeft -= 1;
+      if (pollsLeft % 50 === 0 && row.receiver !== null)
         await server.query("select pg_terminate_backend($1)", [row.receiver]);
       return undefined;
     },
     1,
     signal,
   );
-  const end = await forgetUnwritten(server, position, signal);
+  const end = await dropUnwrittenTimelines(server, position, signal);
   await file.seal(basis, end);
   return end;
 }
@@ -75,13 +80,13 @@ export async function sealStandby(
 export async function confirmPause(server: Server, signal: AbortSignal): Promise<void> {
   await server.query("select pg_wal_replay_resume()");
   await server.query("select pg_wal_replay_pause()");
-  let looks = 0;
+  let polls = 0;
   try {
     await until(
       async () => {
         if ((await pauseState(server)) === "paused") return true;
-        looks += 1;
-        if (looks % looksPerHolder === 0) await endHolders(server);
+        polls += 1;
+        if (polls % pollsPerBlockerCheck === 0) await terminateReplayBlockers(server);
         return undefined;
       },
       1,
@@ -93,7 +98,7 @@ export async function confirmPause(server: Server, signal: AbortSignal): Promise
 }
 
 /** Polls between checks for queries that block replay: about 30 ms. Without a recovery conflict, the pause is confirmed by then. */
-const looksPerHolder = 20;
+const pollsPerBlockerCheck = 20;
 
 /**
  * Makes a sealed standby forget timelines that it has no WAL of; resolves with the end of its WAL. If a primary is lost before
@@ -101,13 +106,13 @@ const looksPerHolder = 20;
  * number that began earlier, and after a promotion its history would name the wrong one. So this removes the history file and
  * restarts the server.
  */
-async function forgetUnwritten(server: Server, end: Lsn, signal: AbortSignal): Promise<Lsn> {
+async function dropUnwrittenTimelines(server: Server, end: Lsn, signal: AbortSignal): Promise<Lsn> {
   const files = unwrittenHistories(server.dataDir, end);
   if (files.length === 0) return end;
   await server.stopFast(signal);
   for (const path of files) await rm(path, { force: true });
-  await syncFolder(join(server.dataDir, "pg_wal"));
-  return await startAlone(server, signal);
+  await syncDirectory(join(server.dataDir, "pg_wal"));
+  return await startWithoutUpstream(server, signal);
 }
 
 /** Starts a standby without an upstream; resolves when it has replayed all its WAL. */
@@ -118,7 +123,7 @@ export async function startSealedStandby(
   signal: AbortSignal,
 ): Promise<Lsn> {
   await file.update({ role: "standby", epoch: 0, sealedBasis: 0, sealedPosition: 0 });
-  const position = await forgetUnwritten(server, await startAlone(server, signal), signal);
+  const position = await dropUnwrittenTimelines(server, await startWithoutUpstream(server, signal), signal);
   await file.seal(basis, position);
   return position;
 }
@@ -137,16 +142,16 @@ export async function startSealedMember(
   try {
     return await startSealedStandby(server, file, basis, signal);
   } catch (error) {
-    const { quorum, floor } = file.memory;
-    const hasLedLast = 0 < floor && quorum.epoch === floor;
-    if (!hasLedLast || !(error instanceof RecoveryStuck)) throw error;
+    const { quorum, floor } = file.state;
+    const wasLastPrimary = 0 < floor && quorum.epoch === floor;
+    if (!wasLastPrimary || !(error instanceof RecoveryStuck)) throw error;
     await recoverAsPrimary(server, signal);
     return await startSealedStandby(server, file, basis, signal);
   }
 }
 
 async function recoverAsPrimary(server: Server, signal: AbortSignal): Promise<void> {
-  const { binaries, account } = server.place;
+  const { binaries, account } = server.context;
   await server.files.prepare({ role: "primary", conninfo: "", syncNames: "" });
   await runTool({
     binaries,
@@ -159,13 +164,13 @@ async function recoverAsPrimary(server: Server, signal: AbortSignal): Promise<vo
 }
 
 /** Resolves with the position when the server has replayed all its WAL. */
-async function startAlone(server: Server, signal: AbortSignal): Promise<Lsn> {
-  await keepLeftWal(server);
+async function startWithoutUpstream(server: Server, signal: AbortSignal): Promise<Lsn> {
+  await saveUnarchivedWal(server);
   await server.files.prepare({ role: "standby", conninfo: "", syncNames: frozenNames });
   await startStandby(server, signal, "alone");
   return await until(
     async () => {
-      const row = await lookAtStandby(server, "start sealed");
+      const row = await requireStandbyStatus(server, "start sealed");
       // The startup process waits like this only when it has found no further record in any source.
       const isAtEnd = ["RecoveryRetrieveRetryInterval", "RecoveryWalStream", "RecoveryWalAll"].includes(
         row.startup_waits ?? "",
@@ -182,10 +187,10 @@ async function startAlone(server: Server, signal: AbortSignal): Promise<Lsn> {
  * for each reconnection, ten a second, and check for a new timeline only between them. A standby that still streams is
  * detached when it is sealed.
  */
-export async function leaveUpstream(server: Server): Promise<void> {
-  const row = await lookAt(server);
+export async function detachFromUpstream(server: Server): Promise<void> {
+  const row = await readStandbyStatus(server);
   if (!row.standby || row.startup === null || row.receiver_status === "streaming") return;
   // Signals only the process that would connect. The others do not need the change, and each takes a millisecond to read it.
   await server.files.writeRole({ conninfo: "", syncNames: frozenNames });
-  tellToReload(row.startup);
+  signalReload(row.startup);
 }

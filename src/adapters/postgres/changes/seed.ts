@@ -1,26 +1,26 @@
 /** Fills a member's data directory with a base backup of its upstream. */
 import type { Upstream } from "../../../ports/database.ts";
 import { takeBaseBackup } from "../replication/base-backup.ts";
-import { tellProgress } from "../replication/progress.ts";
+import { progressReporter } from "../replication/progress.ts";
 import type { ReplicationTarget } from "../replication/replication.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
 import {
-  closeWork,
+  closeStaging,
+  createStagedDirectory,
   dropUnfinished,
-  exchange,
   isMountPoint,
-  makeNew,
-  openWork,
+  openStaging,
+  swapInStaged,
 } from "../server/storage/data-directory.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
 import {
   clearTablespaces,
   foreignTablespaces,
+  tablespacePathProblem,
   tablespacesOf,
-  targetsIn,
-  whyNoBaseBackup,
+  tablespaceTargets,
 } from "../server/storage/tablespaces.ts";
 
 /** The destination of a base backup. */
@@ -56,25 +56,25 @@ export async function seedMember(
   },
   signal: AbortSignal,
 ): Promise<void> {
-  const { conf, account } = server.place;
+  const { conf, account } = server.context;
   const { dataDir } = server;
-  const work = await openWork(file, dataDir, account);
+  const staging = await openStaging(file, dataDir, account);
   // An incomplete copy is removed first, to free space for the new one.
-  if (file.memory.unfinished !== "") {
-    await server.end(signal);
+  if (file.state.unfinished !== "") {
+    await server.kill(signal);
     await dropSharedMemory(dataDir);
-    await dropUnfinished(file, dataDir, work, request.systemId);
+    await dropUnfinished(file, dataDir, staging, request.systemId);
   }
-  await makeNew(work, account);
+  await createStagedDirectory(staging, account);
   const incarnation = newIncarnation();
-  const former = await foreignTablespaces(dataDir, server.place.stateDir);
+  const oldTablespaces = await foreignTablespaces(dataDir, server.context.stateDir);
   const { archived, upstream } = request;
   const source = archived?.title ?? upstream.member;
   const into = {
-    folder: work.made,
-    tablespaces: tablespacesOf(server.place.stateDir, incarnation),
+    folder: staging.staged,
+    tablespaces: tablespacesOf(server.context.stateDir, incarnation),
     account,
-    onProgress: tellProgress(5, (text) => request.onProgress(`seeded ${text} from ${source}`)),
+    onProgress: progressReporter(5, (text) => request.onProgress(`seeded ${text} from ${source}`)),
   };
   const from = {
     address: upstream.address,
@@ -88,15 +88,15 @@ export async function seedMember(
     ? archived.copy(into, signal)
     : takeBaseBackup({ ...into, from, maxBytesPerSecond, withManifest: false, withWal: !withoutWal }, signal);
   await copied.catch(async (error: unknown) => {
-    await closeWork(dataDir);
+    await closeStaging(dataDir);
     throw error;
   });
-  await file.mark(work.made, incarnation);
+  await file.writeMarker(staging.staged, incarnation);
   // Up to this point, the old data still counts as a standby and may serve reads.
-  await server.end(signal);
+  await server.kill(signal);
   await dropSharedMemory(dataDir);
   await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });
-  await exchange(dataDir, work, signal);
+  await swapInStaged(dataDir, staging, signal);
   const isMounted = await isMountPoint(dataDir);
   await file.update({
     incarnation,
@@ -105,12 +105,12 @@ export async function seedMember(
     unfinished: withoutWal ? "seed" : "",
     isMounted,
   });
-  await closeWork(dataDir);
-  await clearTablespaces(dataDir, server.place.stateDir, incarnation);
-  const problem = whyNoBaseBackup(await targetsIn(dataDir));
-  if (problem !== "") server.note(`${conf.member.name}: ${problem}`);
-  if (0 < former.length)
-    server.note(
-      `${conf.member.name} has a new copy with its tablespaces beside it; you can remove the old tablespaces in ${former.join(" and ")}`,
+  await closeStaging(dataDir);
+  await clearTablespaces(dataDir, server.context.stateDir, incarnation);
+  const problem = tablespacePathProblem(await tablespaceTargets(dataDir));
+  if (problem !== "") server.log(`${conf.member.name}: ${problem}`);
+  if (0 < oldTablespaces.length)
+    server.log(
+      `${conf.member.name} has a new copy with its tablespaces beside it; you can remove the old tablespaces in ${oldTablespaces.join(" and ")}`,
     );
 }

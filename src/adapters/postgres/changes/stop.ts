@@ -9,7 +9,7 @@
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { walAlong } from "../replication/local-timeline.ts";
+import { openWalSource } from "../replication/local-timeline.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
@@ -20,46 +20,46 @@ import { archiveSlot } from "../server/settings/slot-settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
-export async function stopInOrder(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
+export async function stopCleanly(server: Server, file: MemberFile, signal: AbortSignal): Promise<Lsn> {
   let standbyPosition: Lsn | null = null;
   try {
     if (server.hasProcesses()) {
-      if (file.memory.role === "standby") standbyPosition = await positionOfStandby(server);
+      if (file.state.role === "standby") standbyPosition = await positionOfStandby(server);
       else {
-        const rest = await awaitRest(server.beginStop(), signal);
-        if (rest !== null) return await endAtRest(server, rest, signal);
+        const quiesced = await awaitQuiescence(server.beginStop(), signal);
+        if (quiesced !== null) return await killQuiesced(server, quiesced, signal);
       }
       await server.shutDown(signal);
-      server.clearAway();
+      server.killInBackground();
     }
   } catch (error) {
-    await server.end(AbortSignal.timeout(5000));
+    await server.kill(AbortSignal.timeout(5000));
     throw error;
   }
   if (standbyPosition !== null) return standbyPosition;
-  return readShutdown(server, file);
+  return readShutdownLsn(server, file);
 }
 
 /**
  * The end of the record of the shutdown checkpoint. A WAL sender exits only when its standby has flushed all WAL, including
  * this record (WalSndDone in walsender.c). A standby that was too slow for that lacks this position, and so cannot claim the lease.
  */
-function readShutdown(server: Server, file: MemberFile): Lsn {
+function readShutdownLsn(server: Server, file: MemberFile): Lsn {
   const control = readControlFile(server.dataDir);
   if (control === null || control.state === "other")
     throw new Error(
-      `the server of ${file.memory.member} ended, but its control file does not confirm an orderly shutdown`,
+      `the server of ${file.state.member} ended, but its control file does not confirm an orderly shutdown`,
     );
   return readRecordEnd(server.dataDir, control.timeline, control.position);
 }
 
-interface Rest {
+interface QuiescedWal {
   readonly timeline: number;
   /** The end of the WAL on this server and on all connected standbys. */
   readonly position: Lsn;
 }
 
-interface RestRow {
+interface QuiescenceRow {
   readonly timeline: number;
   readonly position: string;
   /** null: no standby is connected. */
@@ -72,7 +72,7 @@ interface RestRow {
  * Checks whether all WAL is flushed on every standby. Only a normal shutdown delivers the last segment to an archive, and the
  * last change to a subscriber.
  */
-const lookForRest: Prepared = {
+const quiescenceQuery: Prepared = {
   name: "rest",
   text: `
   select ('x' || substr(pg_walfile_name(wal.inserted), 1, 8))::bit(32)::int as timeline,
@@ -93,47 +93,51 @@ const flush: Prepared = { name: "flush", text: "select pg_logical_emit_message(t
  * How long to wait for WAL to stop growing. The farthest standby has the last record within a round trip. A process that
  * writes for longer, such as a vacuum, will not stop soon.
  */
-const restWithinMs: SpanMs = 100;
+const quiesceTimeoutMs: SpanMs = 100;
 
-const readyWithinMs: SpanMs = 1000;
+const prepareTimeoutMs: SpanMs = 1000;
 
 /**
  * Runs the statements once in advance: the first run plans them and reads catalogs, which should not happen while writes are
  * frozen.
  */
-export async function readyStop(server: Server): Promise<void> {
-  for (const statement of [flush, lookForRest])
-    await server.watch(statement, readyWithinMs).catch(() => undefined);
+export async function prepareStop(server: Server): Promise<void> {
+  for (const statement of [flush, quiescenceQuery])
+    await server.watch(statement, prepareTimeoutMs).catch(() => undefined);
 }
 
 /** Waits until all standbys have flushed all WAL. Returns null on timeout, or if an archive or a slot needs a normal shutdown. */
-async function awaitRest(watch: Watch, signal: AbortSignal): Promise<Rest | null> {
-  const patience = AbortSignal.timeout(restWithinMs);
-  const rest = await until<Rest | "none">(
+async function awaitQuiescence(watch: Watch, signal: AbortSignal): Promise<QuiescedWal | null> {
+  const timeout = AbortSignal.timeout(quiesceTimeoutMs);
+  const quiesced = await until<QuiescedWal | "none">(
     async () => {
-      const [row] = await watch<RestRow>(lookForRest, restWithinMs);
+      const [row] = await watch<QuiescenceRow>(quiescenceQuery, quiesceTimeoutMs);
       if (row === undefined || row.is_waited_for || row.is_at_rest === null) return "none";
       if (row.is_at_rest) return { timeline: row.timeline, position: parseLsn(row.position) };
-      if (!row.is_flushed) await watch(flush, restWithinMs);
+      if (!row.is_flushed) await watch(flush, quiesceTimeoutMs);
       return undefined;
     },
     2,
-    AbortSignal.any([signal, patience]),
+    AbortSignal.any([signal, timeout]),
   ).catch(() => "none" as const);
   signal.throwIfAborted();
-  return rest === "none" ? null : rest;
+  return quiesced === "none" ? null : quiesced;
 }
 
 /**
  * Kills an idle server. Throws if a process wrote WAL after `position`: standbys may lack those records, so the members'
  * positions must be compared.
  */
-async function endAtRest(server: Server, { timeline, position }: Rest, signal: AbortSignal): Promise<Lsn> {
-  await server.end(signal);
-  const wal = walAlong(join(server.dataDir, "pg_wal"), [
+async function killQuiesced(
+  server: Server,
+  { timeline, position }: QuiescedWal,
+  signal: AbortSignal,
+): Promise<Lsn> {
+  await server.kill(signal);
+  const wal = openWalSource(join(server.dataDir, "pg_wal"), [
     { timeline, begin: 0, end: Number.POSITIVE_INFINITY },
   ]);
   if (readRecords(wal, position).next().done !== true)
-    throw new Error(`the server of ${server.place.conf.member.name} kept writing while it was stopped`);
+    throw new Error(`the server of ${server.context.conf.member.name} kept writing while it was stopped`);
   return position;
 }

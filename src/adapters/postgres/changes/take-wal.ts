@@ -15,33 +15,33 @@ import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { ReadWalTail, WalPiece } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
+import { endOfRecords } from "../replication/complete-records.ts";
 import {
   compareHistories,
-  cutHistory,
   historyOf,
   parseHistory,
-  readEnd,
   readOwnHistory,
+  readWalRange,
+  truncateHistory,
 } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
-import { endOfRecords } from "../replication/whole-records.ts";
-import { lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
-import { tellToReload } from "../server/process/postmaster.ts";
+import { positionOf, requireStandbyStatus } from "../server/checks/standby-status.ts";
+import { signalReload } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
-import { syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
 /** How many bytes at the end of the common WAL are compared. Commit records differ by their time in microseconds. */
 const comparedBytes = 16 * 1024;
-const pieceBytes = 4 * 1024 * 1024;
+const chunkBytes = 4 * 1024 * 1024;
 /** Limits for one call, which blocks the member's other operations. The next call continues the transfer. */
-const takenMaxBytes = 64 * 1024 * 1024;
-const takenForMs: SpanMs = 5000;
+const transferMaxBytes = 64 * 1024 * 1024;
+const transferMaxMs: SpanMs = 5000;
 /** How long replay may stall: at the start, at the end, and before the next chunk, which completes a partial record. */
-const firstMs: SpanMs = 3000;
-const stillMs: SpanMs = 1000;
-const partMs: SpanMs = 100;
+const initialStallMs: SpanMs = 3000;
+const finalStallMs: SpanMs = 1000;
+const chunkStallMs: SpanMs = 100;
 const wakeEveryMs = 50;
 
 /** Resolves with the replayed position, which may be before `position`. */
@@ -51,64 +51,67 @@ export async function takeWal(
   request: { readonly basis: number; readonly position: Lsn; readonly read: ReadWalTail },
   signal: AbortSignal,
 ): Promise<Lsn> {
-  const { member } = server.place.conf;
+  const { member } = server.context.conf;
   const refuse = (because: string) =>
     new DatabaseError(
       "HOLDFAST_PG_DIVERGED",
       `${member.name} cannot take over the end of the WAL: ${because}`,
     );
-  const row = await lookAtStandby(server, "complete the WAL of");
-  const { sealedBasis, ownEnd, sealedPosition } = file.memory;
+  const row = await requireStandbyStatus(server, "complete the WAL of");
+  const { sealedBasis, ownEnd, sealedPosition } = file.state;
   if (sealedBasis !== request.basis || row.receiver !== null) throw refuse("it is not sealed");
   const received = positionOf(row);
-  const own = endOfRecords(server.dataDir, row);
-  const history = readOwnHistory(server.dataDir, own);
+  const localEnd = endOfRecords(server.dataDir, row);
+  const history = readOwnHistory(server.dataDir, localEnd);
   const walDir = join(server.dataDir, "pg_wal");
   const segmentBytes = segmentSize(walDir);
 
   // TAKEWAL-1
-  const both = Math.min(own, request.position);
-  const from = Math.max(both - (both % segmentBytes || segmentBytes), both - comparedBytes);
-  const first = await request.read(from, pieceBytes, signal);
-  if (first.bytes.length < both - from)
-    throw refuse(`it ends at ${formatLsn(own)}, and the copy begins at ${formatLsn(first.begins)}`);
-  const newest = parseHistory(first.timeline, first.history);
-  const { forkedAt } = compareHistories(cutHistory(history, both), cutHistory(newest, both));
-  const mine = readEnd(walDir, history, from, both);
-  if (forkedAt !== null || !mine.equals(first.bytes.subarray(0, both - from)))
-    throw refuse(`its own WAL, up to ${formatLsn(own)}, has what no other copy has`);
-  const replay = async (restMs: SpanMs) => {
+  const commonEnd = Math.min(localEnd, request.position);
+  const from = Math.max(commonEnd - (commonEnd % segmentBytes || segmentBytes), commonEnd - comparedBytes);
+  const firstChunk = await request.read(from, chunkBytes, signal);
+  if (firstChunk.bytes.length < commonEnd - from)
+    throw refuse(`it ends at ${formatLsn(localEnd)}, and the copy begins at ${formatLsn(firstChunk.begins)}`);
+  const newest = parseHistory(firstChunk.timeline, firstChunk.history);
+  const { forkedAt } = compareHistories(
+    truncateHistory(history, commonEnd),
+    truncateHistory(newest, commonEnd),
+  );
+  const localBytes = readWalRange(walDir, history, from, commonEnd);
+  if (forkedAt !== null || !localBytes.equals(firstChunk.bytes.subarray(0, commonEnd - from)))
+    throw refuse(`its own WAL, up to ${formatLsn(localEnd)}, has what no other copy has`);
+  const replay = async (stallMs: SpanMs) => {
     const before = parseLsn(row.replayed);
-    const end = await replayTo(server, { from: before, to: request.position, restMs }, signal);
+    const end = await replayTo(server, { from: before, to: request.position, stallMs }, signal);
     // Fail if there is no progress, because endless retries would prevent an operator from deciding.
     if (end <= before && end < request.position)
       throw refuse(`PostgreSQL replays nothing beyond ${formatLsn(end)}`);
     return end;
   };
-  if (request.position <= own) return replay(stillMs);
+  if (request.position <= localEnd) return replay(finalStallMs);
 
   // TAKEWAL-2
   if (!ownEnd) await file.update({ ownEnd: Math.min(received, sealedPosition || received) });
   const files = new SegmentWriter(server, segmentBytes);
-  const goal = Math.min(request.position, own + takenMaxBytes);
+  const goal = Math.min(request.position, localEnd + transferMaxBytes);
   const begunAt = performance.now();
-  const isOver = () => takenForMs < performance.now() - begunAt;
-  const last = history.at(-1)?.timeline ?? first.timeline;
+  const isOutOfTime = () => transferMaxMs < performance.now() - begunAt;
+  const localTimeline = history.at(-1)?.timeline ?? firstChunk.timeline;
   // Write the newest history file first. PostgreSQL probes timelines upwards, so it finds them all once the lowest exists.
-  for (let each = first.timeline; last < each; each--)
+  for (let each = firstChunk.timeline; localTimeline < each; each--)
     await writeDurable(
       join(walDir, historyFileName(each)),
-      historyOf(each, first.history),
-      server.place.account,
+      historyOf(each, firstChunk.history),
+      server.context.account,
     );
   try {
-    for (const { timeline, begin, end } of cutHistory(newest, first.end)) {
-      if (end <= own || goal <= begin || isOver()) continue;
+    for (const { timeline, begin, end } of truncateHistory(newest, firstChunk.end)) {
+      if (end <= localEnd || goal <= begin || isOutOfTime()) continue;
       // The first segment of a timeline also has what its parent wrote there.
-      let at = timeline === last ? own : begin - (begin % segmentBytes);
-      while (at < Math.min(end, goal) && !isOver()) {
-        const known = at === own ? first.bytes.subarray(own - from) : Buffer.alloc(0);
-        const piece = known.length > 0 ? known : (await request.read(at, pieceBytes, signal)).bytes;
+      let at = timeline === localTimeline ? localEnd : begin - (begin % segmentBytes);
+      while (at < Math.min(end, goal) && !isOutOfTime()) {
+        const known = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
+        const piece = known.length > 0 ? known : (await request.read(at, chunkBytes, signal)).bytes;
         const bytes = piece.subarray(0, Math.min(end, goal) - at);
         if (bytes.length === 0) throw refuse(`the copy ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);
@@ -118,47 +121,47 @@ export async function takeWal(
   } finally {
     await files.close();
   }
-  return replay(goal < request.position || isOver() ? partMs : stillMs);
+  return replay(goal < request.position || isOutOfTime() ? chunkStallMs : finalStallMs);
 }
 
 /** Serves WAL to another member's `takeWal`. The standby must be sealed, so that its WAL cannot change. */
-export async function readSealed(
+export async function readSealedWal(
   server: Server,
   file: MemberFile,
   from: Lsn,
   length: number,
 ): Promise<WalPiece> {
-  const row = await lookAtStandby(server, "read the WAL of");
-  if (file.memory.sealedBasis === 0 || row.receiver !== null)
-    throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.memory.member} is not sealed`);
+  const row = await requireStandbyStatus(server, "read the WAL of");
+  if (file.state.sealedBasis === 0 || row.receiver !== null)
+    throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.state.member} is not sealed`);
   const end = endOfRecords(server.dataDir, row);
-  const stretches = readOwnHistory(server.dataDir, end);
-  const { timeline = 1, begin = 0 } = stretches.at(-1) ?? {};
+  const ranges = readOwnHistory(server.dataDir, end);
+  const { timeline = 1, begin = 0 } = ranges.at(-1) ?? {};
   const walDir = join(server.dataDir, "pg_wal");
   const begins = begin - (begin % segmentSize(walDir));
   const to = Math.min(end, from + length);
-  const bytes = begins <= from && from < to ? readEnd(walDir, stretches, from, to) : Buffer.alloc(0);
+  const bytes = begins <= from && from < to ? readWalRange(walDir, ranges, from, to) : Buffer.alloc(0);
   const history = timeline === 1 ? "" : await readFile(join(walDir, historyFileName(timeline)), "utf8");
   return { history, timeline, begins, end, bytes };
 }
 
-/** Waits until replay reaches `to`, or has stalled for `restMs`. */
+/** Waits until replay reaches `to`, or has stalled for `stallMs`. */
 async function replayTo(
   server: Server,
-  { from, to, restMs }: { readonly from: Lsn; readonly to: Lsn; readonly restMs: SpanMs },
+  { from, to, stallMs }: { readonly from: Lsn; readonly to: Lsn; readonly stallMs: SpanMs },
   signal: AbortSignal,
 ): Promise<Lsn> {
   let [at, since, wokenAt] = [from, performance.now(), 0];
   return until(
     async () => {
-      const row = await lookAtStandby(server, "complete the WAL of");
+      const row = await requireStandbyStatus(server, "complete the WAL of");
       const replayed = parseLsn(row.replayed);
       const now = performance.now();
       if (at < replayed) [at, since] = [replayed, now];
-      if (to <= replayed || since + (at === from ? firstMs : restMs) < now) return replayed;
+      if (to <= replayed || since + (at === from ? initialStallMs : stallMs) < now) return replayed;
       // The startup process rescans pg_wal when it wakes up, and checks for new timelines in every second loop.
       if (wokenAt + wakeEveryMs < now) {
-        tellToReload(row.startup);
+        signalReload(row.startup);
         wokenAt = now;
       }
       return undefined;
@@ -191,26 +194,26 @@ class SegmentWriter {
   async #fileOf(name: string): Promise<FileHandle> {
     if (this.#open?.name === name) return this.#open.file;
     await this.close();
-    const folder = join(this.#server.dataDir, "pg_wal");
-    const path = join(folder, name);
+    const directory = join(this.#server.dataDir, "pg_wal");
+    const path = join(directory, name);
     const found = await open(path, "r+").catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOENT") return null;
       throw error;
     });
-    const file = found ?? (await this.#make(folder, path));
+    const file = found ?? (await this.#createSegment(directory, path));
     this.#open = { name, file };
     return file;
   }
 
-  async #make(folder: string, path: string): Promise<FileHandle> {
-    const { switches, uid, gid } = this.#server.place.account;
+  async #createSegment(directory: string, path: string): Promise<FileHandle> {
+    const { switches, uid, gid } = this.#server.context.account;
     // PostgreSQL removes files with this name when it starts.
-    const temporary = join(folder, "xlogtemp.holdfast");
+    const temporary = join(directory, "xlogtemp.holdfast");
     const file = await open(temporary, "w", 0o600);
     await file.truncate(this.#segmentBytes);
     if (switches) await file.chown(uid, gid);
     await rename(temporary, path);
-    await syncFolder(folder);
+    await syncDirectory(directory);
     return file;
   }
 

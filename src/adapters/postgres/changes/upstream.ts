@@ -3,16 +3,16 @@ import { join } from "node:path";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import {
   compareHistories,
-  cutHistory,
   parseHistory,
   readOwnHistory,
-  type Stretch,
+  type TimelineRange,
+  truncateHistory,
 } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
 import { readSegment, segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
-import type { Goal } from "./follow.ts";
+import type { CatchUpTarget } from "./follow.ts";
 
 /** The last bytes of a member's WAL, which lie in one segment. */
 export interface WalTail {
@@ -20,15 +20,20 @@ export interface WalTail {
   readonly bytes: Buffer;
 }
 
-export type Relation =
+export type HistoryRelation =
   /** The member can continue from where it is. */
-  | { readonly kind: "joins"; readonly goal: Goal }
+  | { readonly kind: "joins"; readonly goal: CatchUpTarget }
   /** The member could continue, but the upstream has removed the WAL in between. */
-  | { readonly kind: "too-old"; readonly goal: Goal; readonly tail: WalTail; readonly because: string }
+  | {
+      readonly kind: "too-old";
+      readonly goal: CatchUpTarget;
+      readonly tail: WalTail;
+      readonly because: string;
+    }
   | {
       readonly kind: "diverged";
       readonly forkedAt: Lsn;
-      readonly own: readonly Stretch[];
+      readonly own: readonly TimelineRange[];
       /** Two timelines have the same number. pg_rewind compares only numbers, and would mistake one for the other. */
       readonly isTwinTimeline: boolean;
       readonly because: string;
@@ -43,11 +48,11 @@ const comparedBytes = 16 * 1024;
  * Compares the histories. `ownEnd` must be read before the call. The upstream sends only flushed WAL, so a member that is ahead
  * of the position that it reports has diverged.
  */
-export async function relate(
+export async function compareWithUpstream(
   server: Server,
   connection: ReplicationConnection,
   ownEnd: Lsn,
-): Promise<Relation> {
+): Promise<HistoryRelation> {
   const { dataDir } = server;
   const identity = await connection.identify();
   const systemId = readControlFile(dataDir)?.systemId ?? "unreadable";
@@ -57,9 +62,12 @@ export async function relate(
       because: `its database system is ${systemId}, the upstream's is ${identity.systemId}`,
     };
   const text = await connection.timelineHistory(identity.timeline);
-  const theirs = cutHistory(parseHistory(identity.timeline, text), Math.max(identity.position, ownEnd));
+  const upstreamHistory = truncateHistory(
+    parseHistory(identity.timeline, text),
+    Math.max(identity.position, ownEnd),
+  );
   const own = readOwnHistory(dataDir, ownEnd);
-  const { common, forkedAt } = compareHistories(own, theirs);
+  const { common, forkedAt } = compareHistories(own, upstreamHistory);
   if (forkedAt !== null) {
     const because = `diverged: the histories differ from ${formatLsn(forkedAt)} on, and its own ends at ${formatLsn(ownEnd)}`;
     return { kind: "diverged", forkedAt, own, isTwinTimeline: false, because };
@@ -84,28 +92,33 @@ export async function relate(
 async function compareBytes(
   dataDir: string,
   connection: ReplicationConnection,
-  common: Stretch,
-  own: readonly Stretch[],
-  goal: Goal,
-): Promise<Relation> {
+  common: TimelineRange,
+  own: readonly TimelineRange[],
+  goal: CatchUpTarget,
+): Promise<HistoryRelation> {
   const walDir = join(dataDir, "pg_wal");
   const segmentBytes = segmentSize(walDir);
   const { timeline, end } = common;
   const segmentBegin = end === 0 ? 0 : end - 1 - ((end - 1) % segmentBytes);
   const from = Math.max(common.begin, segmentBegin, end - comparedBytes);
   if (end <= from) return { kind: "joins", goal };
-  const mine = readSegment(walDir, timeline, from, end - from, segmentBytes);
-  let theirs: Buffer;
+  const localBytes = readSegment(walDir, timeline, from, end - from, segmentBytes);
+  let upstreamBytes: Buffer;
   try {
-    theirs = await connection.readWal(timeline, from, mine.length);
+    upstreamBytes = await connection.readWal(timeline, from, localBytes.length);
   } catch (error) {
     // The file of that WAL is missing. The text may be in any language.
     const { code, message } = error as { code?: unknown; message?: string };
     if (code === "58P01")
-      return { kind: "too-old", goal, tail: { from, bytes: mine }, because: `the upstream: ${message}` };
+      return {
+        kind: "too-old",
+        goal,
+        tail: { from, bytes: localBytes },
+        because: `the upstream: ${message}`,
+      };
     throw error;
   }
-  if (mine.equals(theirs)) return { kind: "joins", goal };
+  if (localBytes.equals(upstreamBytes)) return { kind: "joins", goal };
   return {
     kind: "diverged",
     forkedAt: common.begin,

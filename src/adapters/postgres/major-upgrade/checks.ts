@@ -7,7 +7,7 @@ import { describeSize } from "../../../core/model/primitives/describe.ts";
 import { loginTo } from "../backup/reader.ts";
 import type { Server } from "../server/server.ts";
 import { Session } from "../server/session.ts";
-import { findRefused } from "../server/settings/given-settings.ts";
+import { findRefused } from "../server/settings/user-settings.ts";
 import { readAdoption } from "../server/storage/adoption.ts";
 import { about, note, obstacle, risk } from "./findings.ts";
 import { askMember, inEachDatabase, namesIn } from "./member-queries.ts";
@@ -62,7 +62,7 @@ export async function checkUpgrade(
 const reserveBytes = 2 ** 30;
 
 async function checkSpace(server: Server): Promise<readonly Finding[]> {
-  const { stateDir } = server.place;
+  const { stateDir } = server.context;
   const tablespaces = existsSync(join(stateDir, "tablespaces")) ? join(stateDir, "tablespaces") : stateDir;
   const sizes = await askMember<{ is_builtin: boolean; bytes: number }>(
     server,
@@ -89,16 +89,16 @@ async function checkSpace(server: Server): Promise<readonly Finding[]> {
 }
 
 async function checkSettings(server: Server, { binaries }: NewCluster): Promise<readonly Finding[]> {
-  const { account, conf } = server.place;
+  const { account, conf } = server.context;
   const given = await findRefused({ ...conf, settings: conf.overrides }, { binaries, account });
   const adopted = await findRefused(
     { ...conf, settings: conf.adopted?.settings ?? {} },
     { binaries, account },
   );
   return [
-    ...given.told.map((text) => obstacle("settings", `PostgreSQL ${binaries.major}: ${text}`)),
+    ...given.messages.map((text) => obstacle("settings", `PostgreSQL ${binaries.major}: ${text}`)),
     ...about(
-      adopted.wrong.map(({ name }) => name),
+      adopted.invalid.map(({ name }) => name),
       (list) => note("settings", `these adopted settings will be left out: ${list}`),
     ),
   ];
@@ -125,13 +125,13 @@ async function checkMinorRelease(server: Server, { binaries }: NewCluster): Prom
     (list) =>
       obstacle(
         "minor-release",
-        `PostgreSQL ${binaries.version} does not know the column option ${list} of ${server.place.binaries.version}: install the newest minor release of PostgreSQL ${binaries.major}`,
+        `PostgreSQL ${binaries.version} does not know the column option ${list} of ${server.context.binaries.version}: install the newest minor release of PostgreSQL ${binaries.major}`,
       ),
   );
 }
 
-function checkAdoption({ place }: Server): readonly Finding[] {
-  const former = readAdoption(place.stateDir)?.former;
+function checkAdoption({ context }: Server): readonly Finding[] {
+  const former = readAdoption(context.stateDir)?.former;
   if (!former) return [];
   const purge =
     former.kind === "debian"
@@ -152,7 +152,7 @@ export async function checkLosses(
   const slots = await names(
     "select slot_name as name from pg_replication_slots where not temporary and slot_name !~ '^holdfast_'",
   );
-  const keepsSubscriptions = action === "upgrade" && 17 <= server.place.binaries.major;
+  const keepsSubscriptions = action === "upgrade" && 17 <= server.context.binaries.major;
   const subscriptions = keepsSubscriptions ? [] : await names("select subname as name from pg_subscription");
   const subscriptionLoss =
     action === "upgrade"

@@ -12,16 +12,21 @@ import type { Incarnation } from "../../../core/model/id.ts";
 import { moveIn } from "../archive/restored.ts";
 import { DatabaseError } from "../database-error.ts";
 import { majorOf } from "../server/process/binaries.ts";
-import { treePlace } from "../server/process/postmaster.ts";
-import { endTree } from "../server/process/process-tree.ts";
+import { treePathsOf } from "../server/process/postmaster.ts";
+import { killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
 import { setAside } from "../server/storage/data-directory.ts";
-import { makePrivateFolder, readMark, syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
+import {
+  makePrivateDirectory,
+  readMarker,
+  syncDirectory,
+  writeDurable,
+} from "../server/storage/durable-file.ts";
+import { discard, listDirectory } from "../server/storage/managed-files.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
-import { asideName, keptVersionPrefix } from "../server/storage/occupied.ts";
-import { discard, listFolder } from "../server/storage/own-files.ts";
-import { tablespacesOf, targetsIn } from "../server/storage/tablespaces.ts";
+import { tablespacesOf, tablespaceTargets } from "../server/storage/tablespaces.ts";
 
 const scratchPrefix = "pgsql_tmp.upgrade-";
 
@@ -34,21 +39,22 @@ export interface Workspace {
 }
 
 export function workspaceOf(dataDir: string, incarnation: Incarnation): Workspace {
-  const root = join(dataDir, asideName, scratchPrefix + incarnation);
+  const root = join(dataDir, retainedName, scratchPrefix + incarnation);
   return { incarnation, root, oldData: join(root, "old"), newData: join(root, "data") };
 }
 
 export async function createWorkspace(
-  { dataDir, place }: Server,
+  { dataDir, context }: Server,
   incarnation: Incarnation,
 ): Promise<Workspace> {
   const workspace = workspaceOf(dataDir, incarnation);
-  for (const path of [dirname(workspace.root), workspace.root]) await makePrivateFolder(path, place.account);
+  for (const path of [dirname(workspace.root), workspace.root])
+    await makePrivateDirectory(path, context.account);
   return workspace;
 }
 
 export function keptDataOf(dataDir: string, incarnation: Incarnation): string {
-  return join(dataDir, asideName, keptVersionPrefix + incarnation);
+  return join(dataDir, retainedName, retainedVersionPrefix + incarnation);
 }
 
 /** Written before each move, so that an interrupted switch can continue. */
@@ -69,9 +75,9 @@ export async function switchData(
   signal: AbortSignal,
 ): Promise<void> {
   const { dataDir } = server;
-  await server.end(signal);
+  await server.kill(signal);
   await finishSwitch(dataDir, file);
-  const { incarnation: from, member } = file.memory;
+  const { incarnation: from, member } = file.state;
   if (from === to) return;
   const source = [keptDataOf(dataDir, to), workspaceOf(dataDir, to).newData].find((path) => majorOf(path));
   if (source === undefined || from === null)
@@ -86,17 +92,17 @@ export async function switchData(
 
 /** Completes a switch that has begun, if there is one. */
 export async function finishSwitch(dataDir: string, file: MemberFile): Promise<void> {
-  const journal = readMark<Switch>(journalOf(file), "it records a switch between PostgreSQL versions");
+  const journal = readMarker<Switch>(journalOf(file), "it records a switch between PostgreSQL versions");
   if (journal === null) return;
   const { from, to, source } = journal;
-  if (file.memory.incarnation === from && existsSync(source)) {
+  if (file.state.incarnation === from && existsSync(source)) {
     await file.update({ unfinished: "seed" });
     if (!journal.isAside) {
-      await syncFolder(await setAside(dataDir, keptDataOf(dataDir, from), file.account));
+      await syncDirectory(await setAside(dataDir, keptDataOf(dataDir, from), file.account));
       await writeDurable(journalOf(file), JSON.stringify({ ...journal, isAside: true }), file.account);
     }
     await moveIn(source, dataDir);
-    await file.mark(dataDir, to);
+    await file.writeMarker(dataDir, to);
     await file.update({
       incarnation: to,
       role: "standby",
@@ -122,16 +128,16 @@ export async function removeCopies(
       "HOLDFAST_PG_STATE",
       "a switch of its data directory is incomplete: restart its agent",
     );
-  const parent = join(dataDir, asideName);
-  for (const { name } of await listFolder(parent)) {
-    const prefix = [scratchPrefix, keptVersionPrefix].find((one) => name.startsWith(one));
+  const parent = join(dataDir, retainedName);
+  for (const { name } of await listDirectory(parent)) {
+    const prefix = [scratchPrefix, retainedVersionPrefix].find((one) => name.startsWith(one));
     if (prefix === undefined) continue;
     const incarnation = name.slice(prefix.length);
     const kept = keptDataOf(dataDir, incarnation);
     if (prefix === scratchPrefix) {
       const { root, oldData, newData } = workspaceOf(dataDir, incarnation);
       for (const data of [oldData, newData]) await release(data, dataDir);
-      if (incarnation !== file.memory.incarnation && !existsSync(kept))
+      if (incarnation !== file.state.incarnation && !existsSync(kept))
         await rm(tablespacesOf(file.stateDir, incarnation), { recursive: true, force: true });
       await rm(root, { recursive: true, force: true, maxRetries: 3 });
     } else if (drop === "all" || drop.includes(incarnation)) {
@@ -145,13 +151,13 @@ export async function removeCopies(
 /** Kills a server that runs on `data`, and removes what `data` has on other disks: its WAL, and its version's part of each tablespace. */
 async function release(data: string, dataDir: string): Promise<void> {
   if (!existsSync(data)) return;
-  await endTree(treePlace(data), AbortSignal.timeout(10_000));
+  await killTree(treePathsOf(data), AbortSignal.timeout(10_000));
   await dropSharedMemory(data);
   const major = majorOf(data);
-  const inUse = major === majorOf(dataDir) ? await targetsIn(dataDir) : [];
-  for (const target of await targetsIn(data))
-    for (const { name } of inUse.includes(target) ? [] : await listFolder(target))
+  const inUse = major === majorOf(dataDir) ? await tablespaceTargets(dataDir) : [];
+  for (const target of await tablespaceTargets(data))
+    for (const { name } of inUse.includes(target) ? [] : await listDirectory(target))
       if (name.startsWith(`PG_${major}_`)) await rm(join(target, name), { recursive: true, force: true });
   const wal = await readlink(join(data, "pg_wal")).catch(() => "");
-  if (wal.includes(keptVersionPrefix)) await rm(wal, { recursive: true, force: true });
+  if (wal.includes(retainedVersionPrefix)) await rm(wal, { recursive: true, force: true });
 }

@@ -50,7 +50,7 @@ export class PostgresUpgrade implements MajorUpgrade {
 
   async check(to: number, { signal }: StepContext): Promise<StepResult> {
     const server = this.#server;
-    const { major } = server.place.binaries;
+    const { major } = server.context.binaries;
     if (to <= major)
       return {
         major,
@@ -73,14 +73,14 @@ export class PostgresUpgrade implements MajorUpgrade {
   }
 
   async checkKept(incarnation: Incarnation): Promise<StepResult> {
-    const { dataDir, place } = this.#server;
-    const { major } = place.binaries;
+    const { dataDir, context } = this.#server;
+    const { major } = context.binaries;
     const kept = majorOf(keptDataOf(dataDir, incarnation));
     const refuse = (code: string, text: string) => ({ major, findings: [obstacle(code, text)] });
     if (kept === undefined)
       return refuse("old-data", 'the data from before the upgrade is missing: use "holdfast restore"');
     if (major <= kept) return refuse("version", `PostgreSQL ${major} is running already`);
-    const binaries = await place.findPrograms(kept).catch((error: Error) => error);
+    const binaries = await context.findPrograms(kept).catch((error: Error) => error);
     return binaries instanceof Error
       ? refuse("programs", binaries.message)
       : { major, findings: await checkLosses(this.#server, "roll-back") };
@@ -100,7 +100,7 @@ export class PostgresUpgrade implements MajorUpgrade {
     const server = this.#server;
     await this.clean([]);
     const workspace = await createWorkspace(server, newIncarnation());
-    if (this.#file.memory.role === "primary")
+    if (this.#file.state.role === "primary")
       this.#cluster = await createCluster(
         server,
         workspace,

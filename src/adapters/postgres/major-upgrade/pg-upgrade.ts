@@ -42,15 +42,15 @@ export async function readClusterFacts(server: Server): Promise<ClusterFacts> {
 }
 
 export async function findUpgradePrograms(server: Server, major: number): Promise<Binaries> {
-  const binaries = await server.place.findPrograms(major);
+  const binaries = await server.context.findPrograms(major);
   const missing = [
     ...["pg_upgrade", "pg_dump", "pg_restore", "vacuumdb"].map((name) => join(binaries.binDir, name)),
-    join(server.place.binaries.binDir, "pg_controldata"),
+    join(server.context.binaries.binDir, "pg_controldata"),
   ].find((path) => !existsSync(path));
   if (missing === undefined) return binaries;
   throw new DatabaseError(
     "HOLDFAST_PG_NOT_FOUND",
-    `${missing} is missing: install the server and client packages of PostgreSQL ${server.place.binaries.major} and ${major}`,
+    `${missing} is missing: install the server and client packages of PostgreSQL ${server.context.binaries.major} and ${major}`,
   );
 }
 
@@ -69,7 +69,7 @@ export async function createCluster(
   binaries: Binaries,
   signal: AbortSignal,
 ): Promise<NewCluster> {
-  const { account } = server.place;
+  const { account } = server.context;
   const { root, newData } = workspace;
   const facts = await readClusterFacts(server);
   // Checksums are on by default from version 18.
@@ -89,7 +89,7 @@ export async function createCluster(
 function configure(server: Server, data: string, { limits, preload }: ClusterFacts): Promise<void> {
   const settings = { ...limits, shared_preload_libraries: preload, fsync: "off", jit: "off" };
   const lines = Object.entries(settings).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
-  return writeUnsynced(join(data, "postgresql.auto.conf"), lines.join(""), server.place.account);
+  return writeUnsynced(join(data, "postgresql.auto.conf"), lines.join(""), server.context.account);
 }
 
 /**
@@ -103,7 +103,7 @@ export async function runPgUpgrade(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const { workspace, binaries, facts, scratch } = cluster;
-  const { account, binaries: old, conf, stateDir } = server.place;
+  const { account, binaries: old, conf, stateDir } = server.context;
   const { port } = conf.member.address;
   if (mode !== "check") await configure(server, workspace.oldData, facts);
   const args = [

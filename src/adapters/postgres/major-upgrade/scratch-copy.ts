@@ -11,13 +11,13 @@ import type { StepContext } from "../../../ports/major-upgrade.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { findTablespaceEdits, walPageBytes } from "../backup/wal-tablespaces.ts";
 import { takeBaseBackup } from "../replication/base-backup.ts";
-import { tellProgress } from "../replication/progress.ts";
+import { progressReporter } from "../replication/progress.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { findPostmaster } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import type { Session } from "../server/session.ts";
 import type { Settings } from "../server/settings/settings.ts";
-import { makePrivateFolder, writeUnsynced } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, writeUnsynced } from "../server/storage/durable-file.ts";
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import { until } from "../until.ts";
 import type { Workspace } from "./directories.ts";
@@ -68,7 +68,7 @@ export class ScratchCopy {
 
   /** Resolves when the copy has caught up. */
   async start(settings: Settings, context: StepContext): Promise<void> {
-    const { account, binaries } = this.#member.place;
+    const { account, binaries } = this.#member.context;
     const { root, oldData } = this.#workspace;
     await this.#session.query(
       "select pg_create_physical_replication_slot($1, true, true)",
@@ -112,7 +112,7 @@ export class ScratchCopy {
     await this.#until(async () => (await this.#waiting()) === 0, 10, signal);
     const postmaster = findPostmaster(oldData);
     if (!postmaster || !this.#scratch) throw new Error("the scratch copy is not running");
-    await writeUnsynced(join(oldData, "promote"), "", this.#member.place.account);
+    await writeUnsynced(join(oldData, "promote"), "", this.#member.context.account);
     process.kill(postmaster.pid, "SIGUSR1");
     signal.addEventListener("abort", () => this.#closed.abort(signal.reason));
     await this.#promoted;
@@ -154,8 +154,8 @@ export class ScratchCopy {
   }
 
   async #backUp({ signal, onProgress }: StepContext): Promise<void> {
-    const { files, place } = this.#member;
-    const { member, database, store } = place.conf;
+    const { files, context } = this.#member;
+    const { member, database, store } = context.conf;
     await takeBaseBackup(
       {
         from: {
@@ -166,11 +166,11 @@ export class ScratchCopy {
           tls: files.replicationTls,
         },
         folder: this.#workspace.oldData,
-        tablespaces: tablespacesOf(place.stateDir, this.#workspace.incarnation),
-        account: place.account,
+        tablespaces: tablespacesOf(context.stateDir, this.#workspace.incarnation),
+        account: context.account,
         maxBytesPerSecond: (store.seedMegabytesPerSecondMax ?? 0) * 1e6,
         withManifest: false,
-        onProgress: tellProgress(10, onProgress),
+        onProgress: progressReporter(10, onProgress),
       },
       signal,
     );
@@ -179,7 +179,7 @@ export class ScratchCopy {
   /** Moves the WAL of the base backup to the inbox, which shows how much is left to replay. Its last segment may be incomplete, and is shipped again. */
   async #queueOwnWal(): Promise<void> {
     const walDir = join(this.#workspace.oldData, "pg_wal");
-    await makePrivateFolder(this.#inbox, this.#member.place.account);
+    await makePrivateDirectory(this.#inbox, this.#member.context.account);
     const segments = (await readdir(walDir))
       .sort()
       .flatMap((name) => readWalName(name, this.#segmentBytes) ?? []);
@@ -217,7 +217,7 @@ export class ScratchCopy {
     const bytes = await this.#readSegment(join(this.#member.dataDir, "pg_wal", name));
     // Recovery may never ask for the backup's last segment again, so it would stay in the inbox.
     const target = name === this.#lastOfBackup ? join(this.#workspace.oldData, "pg_wal") : this.#inbox;
-    await writeUnsynced(join(target, name), bytes, this.#member.place.account);
+    await writeUnsynced(join(target, name), bytes, this.#member.context.account);
     this.#lastPage = bytes.subarray(-walPageBytes);
     this.#next += this.#segmentBytes;
   }

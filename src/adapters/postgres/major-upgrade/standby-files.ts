@@ -10,7 +10,7 @@ import { gunzip, gzip } from "node:zlib";
 import type { ReadPiece } from "../../../ports/major-upgrade.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
-import { makePrivateFolder } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import type { Workspace } from "./directories.ts";
 import {
   emptyRelation,
@@ -117,7 +117,7 @@ export async function applyPieces(
   }
   for (const path of directories)
     if (isTablespace(path)) await symlink(await readlink(join(oldData, path)), inside(path));
-    else await makePrivateFolder(inside(path), account);
+    else await makePrivateDirectory(inside(path), account);
   // pg_upgrade creates the init fork of an unlogged table anew.
   const transferred = new Set(pieces.flat().map(({ path }) => path));
   await forEach(files, 32, signal, async (path) => {

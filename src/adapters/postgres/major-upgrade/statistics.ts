@@ -10,7 +10,7 @@ const partitionedTables =
   "select current_database() as database, oid::regclass::text as name from pg_class where relkind = 'p' and not relispartition and relpersistence <> 't'";
 
 export async function collectStatistics(server: Server, { signal, onProgress }: StepContext): Promise<void> {
-  const { binaries, account, conf, stateDir } = server.place;
+  const { binaries, account, conf, stateDir } = server.context;
   const vacuumdb = (args: readonly string[]) =>
     runTool({
       binaries,

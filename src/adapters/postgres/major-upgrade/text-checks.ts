@@ -29,7 +29,7 @@ const textSearchColumns = `
   order by 1`;
 
 export async function checkTextSearch(server: Server, to: number): Promise<readonly Finding[]> {
-  const from = server.place.binaries.major;
+  const from = server.context.binaries.major;
   if (!textSearchChanges.some((major) => from < major && major <= to)) return [];
   const cause = `PostgreSQL ${to} processes non-ASCII text differently, so searches may miss rows until you`;
   return [

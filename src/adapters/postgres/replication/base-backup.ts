@@ -5,7 +5,7 @@ import { dirname, join, normalize } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { syncFolder, syncTree } from "../server/storage/durable-file.ts";
+import { syncDirectory, syncTree } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
 import { WritePacer } from "../server/storage/write-pacer.ts";
 import { ReplicationConnection, type ReplicationTarget } from "./replication.ts";
@@ -33,7 +33,7 @@ export interface BackupRequest {
 }
 
 /** The longest silence before the backup fails. The upstream makes a checkpoint first, which takes less time than this. */
-const silentMs = 300_000;
+const stallTimeoutMs = 300_000;
 
 /** Receives a base backup, chunk by chunk. */
 export interface BackupSink {
@@ -57,14 +57,14 @@ export interface BackupStream {
 }
 
 /** The range of WAL that a backup needs. */
-export interface BackupEnds {
+export interface BackupWalRange {
   readonly begin: Lsn;
   readonly end: Lsn;
 }
 
 export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal): Promise<void> {
   const { folder } = request;
-  const sink = new FolderSink(folder, request.tablespaces, request.account, request.withManifest);
+  const sink = new DirectorySink(folder, request.tablespaces, request.account, request.withManifest);
   try {
     await sink.begin();
     await streamBaseBackup({ withWal: true, ...request }, sink, signal);
@@ -87,17 +87,17 @@ export async function streamBaseBackup(
   { from, maxBytesPerSecond, withManifest, withWal, onBegin, onProgress }: BackupStream,
   sink: BackupSink,
   signal: AbortSignal,
-): Promise<BackupEnds> {
-  const silence = new AbortController();
-  const both = AbortSignal.any([signal, silence.signal]);
-  const connection = await ReplicationConnection.open(from, "physical", both);
+): Promise<BackupWalRange> {
+  const stall = new AbortController();
+  const combined = AbortSignal.any([signal, stall.signal]);
+  const connection = await ReplicationConnection.open(from, "physical", combined);
   let isWriting = false;
-  const patience = setTimeout(() => {
+  const stallTimer = setTimeout(() => {
     // A sink that waits for its bucket has its own deadline.
     if (isWriting) return;
-    const because = `the base backup has stalled: no data arrived for ${silentMs / 1000} s`;
-    silence.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
-  }, silentMs);
+    const because = `the base backup has stalled: no data arrived for ${stallTimeoutMs / 1000} s`;
+    stall.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
+  }, stallTimeoutMs);
   let totalBytes = 0;
   const ends: Lsn[] = [];
   let isBegun = false;
@@ -129,13 +129,13 @@ export async function streamBaseBackup(
         if (kind === "d") await sink.write(message.subarray(1));
         if (kind === "p") onProgress(Number(message.readBigInt64BE(1)), totalBytes);
         isWriting = false;
-        patience.refresh();
+        stallTimer.refresh();
       },
     });
     const [begin = 0, end = 0] = ends;
     return { begin, end };
   } finally {
-    clearTimeout(patience);
+    clearTimeout(stallTimer);
     connection.close();
   }
 }
@@ -149,13 +149,13 @@ function adviceFor(code: string | undefined): string {
 }
 
 /** Unpacks the tar archives into directories. */
-export class FolderSink implements BackupSink {
+export class DirectorySink implements BackupSink {
   readonly #root: string;
   readonly #tablespaces: string;
   readonly #account: OsUser;
   #tar = new TarReader();
   /** The directory for files of the current archive. */
-  #folder: string;
+  #directory: string;
   readonly #withManifest: boolean;
   #file: FileHandle | null = null;
   #inManifest = false;
@@ -164,7 +164,7 @@ export class FolderSink implements BackupSink {
   #skipping = false;
   #sawControl = false;
   /** True when resuming an interrupted run: existing entries are overwritten. */
-  readonly #isAgain: boolean;
+  readonly #isResuming: boolean;
   readonly #pacer: WritePacer | null;
 
   constructor(
@@ -172,46 +172,47 @@ export class FolderSink implements BackupSink {
     tablespaces: string,
     account: OsUser,
     withManifest: boolean,
-    { isAgain = false, isPaced = true } = {},
+    { isResuming = false, isPaced = true } = {},
   ) {
     this.#pacer = isPaced ? new WritePacer() : null;
-    this.#isAgain = isAgain;
-    this.#sawControl = isAgain;
+    this.#isResuming = isResuming;
+    this.#sawControl = isResuming;
     this.#root = root;
-    this.#folder = root;
+    this.#directory = root;
     this.#tablespaces = tablespaces;
     this.#account = account;
     this.#withManifest = withManifest;
   }
 
   async begin(): Promise<void> {
-    await this.#makeFolder(this.#root);
+    await this.#makeDirectory(this.#root);
   }
 
   async beginArchive(name: string): Promise<void> {
-    if (!this.#tar.isWhole) throw new RangeError("an archive ended within a file");
+    if (!this.#tar.isComplete) throw new RangeError("an archive ended within a file");
     this.#tar = new TarReader();
-    const [, number] = /^(\d+)\.tar$/.exec(name) ?? [];
-    this.#folder = number === undefined ? this.#root : this.#placeOf(number);
+    const [, oid] = /^(\d+)\.tar$/.exec(name) ?? [];
+    this.#directory = oid === undefined ? this.#root : this.#tablespacePath(oid);
     // PostgreSQL's user must be able to traverse each of these directories.
-    if (number !== undefined)
-      for (const folder of [dirname(this.#tablespaces), this.#tablespaces]) await this.#makeFolder(folder);
-    await this.#makeFolder(this.#folder);
+    if (oid !== undefined)
+      for (const directory of [dirname(this.#tablespaces), this.#tablespaces])
+        await this.#makeDirectory(directory);
+    await this.#makeDirectory(this.#directory);
   }
 
-  #placeOf(number: string): string {
-    return join(this.#tablespaces, number);
+  #tablespacePath(oid: string): string {
+    return join(this.#tablespaces, oid);
   }
 
   async beginManifest(): Promise<void> {
     await this.#closeFile();
     this.#inManifest = true;
-    this.#file = await open(join(this.#root, manifestFile), this.#isAgain ? "w" : "wx", 0o600);
+    this.#file = await open(join(this.#root, manifestFile), this.#isResuming ? "w" : "wx", 0o600);
   }
 
   /** The offset of the first incomplete entry in the current archive. */
-  get wholeBytes(): number {
-    return this.#tar.wholeBytes;
+  get resumeOffset(): number {
+    return this.#tar.resumeOffset;
   }
 
   /** Writes the next chunk. Chunks that arrive after `abandon` are dropped. */
@@ -237,16 +238,16 @@ export class FolderSink implements BackupSink {
       const { entry } = event;
       // Skip files that are specific to the source member or its disk. A backup with a manifest keeps every file that the
       // manifest lists.
-      const isIts = entry.name === markerFile || /^lost\+found(\/|$)/.test(entry.name);
-      this.#skipping = (isIts && !this.#withManifest) || entry.name === "postmaster.pid";
+      const isSourceSpecific = entry.name === markerFile || /^lost\+found(\/|$)/.test(entry.name);
+      this.#skipping = (isSourceSpecific && !this.#withManifest) || entry.name === "postmaster.pid";
       if (this.#skipping) continue;
-      const path = this.#inside(entry.name);
-      if (entry.kind === "folder") await this.#makeFolder(path);
+      const path = this.#resolveInside(entry.name);
+      if (entry.kind === "folder") await this.#makeDirectory(path);
       else if (entry.kind === "link") {
         const target = this.#targetOf(entry);
         if (target !== path) await symlink(target, path);
       } else {
-        this.#file = await open(path, this.#isAgain ? "w" : "wx", entry.mode & 0o600);
+        this.#file = await open(path, this.#isResuming ? "w" : "wx", entry.mode & 0o600);
         if (this.#account.switches) await this.#file.chown(this.#account.uid, this.#account.gid);
         if (entry.name === "global/pg_control") this.#sawControl = true;
       }
@@ -255,8 +256,8 @@ export class FolderSink implements BackupSink {
 
   /** Redirects tablespace links to local directories, because the upstream's paths exist only on its host. */
   #targetOf({ name, linkTarget }: TarEntry): string {
-    const [, number] = /^(?:\.\/)?pg_tblspc\/(\d+)\/?$/.exec(name) ?? [];
-    return number === undefined ? linkTarget : this.#placeOf(number);
+    const [, oid] = /^(?:\.\/)?pg_tblspc\/(\d+)\/?$/.exec(name) ?? [];
+    return oid === undefined ? linkTarget : this.#tablespacePath(oid);
   }
 
   async #closeFile(): Promise<void> {
@@ -269,7 +270,7 @@ export class FolderSink implements BackupSink {
   /** Like `finish`, without waiting for the disk. */
   async finishUnsynced(): Promise<void> {
     await this.#closeFile();
-    if (!this.#tar.isWhole || !this.#sawControl || this.#inManifest !== this.#withManifest)
+    if (!this.#tar.isComplete || !this.#sawControl || this.#inManifest !== this.#withManifest)
       throw new DatabaseError("HOLDFAST_PG_SEED", "the base backup ended before it was complete", {
         retryable: true,
       });
@@ -279,7 +280,7 @@ export class FolderSink implements BackupSink {
     await this.finishUnsynced();
     await syncTree(this.#root, signal);
     if (existsSync(this.#tablespaces)) await syncTree(this.#tablespaces, signal);
-    await syncFolder(dirname(this.#root));
+    await syncDirectory(dirname(this.#root));
   }
 
   /** Stops before the backup is complete, and keeps the files written so far. */
@@ -292,12 +293,13 @@ export class FolderSink implements BackupSink {
 
   async abandon(): Promise<void> {
     await this.close();
-    for (const folder of [this.#root, this.#tablespaces]) await rm(folder, { recursive: true, force: true });
+    for (const directory of [this.#root, this.#tablespaces])
+      await rm(directory, { recursive: true, force: true });
   }
 
-  #inside(name: string): string {
-    const path = normalize(join(this.#folder, name.replace(/\/$/, "")));
-    if (!path.startsWith(`${this.#folder}/`) && path !== this.#folder)
+  #resolveInside(name: string): string {
+    const path = normalize(join(this.#directory, name.replace(/\/$/, "")));
+    if (!path.startsWith(`${this.#directory}/`) && path !== this.#directory)
       throw new DatabaseError(
         "HOLDFAST_PG_SEED",
         `the base backup names ${name}, which lies outside of its folder`,
@@ -305,7 +307,7 @@ export class FolderSink implements BackupSink {
     return path;
   }
 
-  async #makeFolder(path: string): Promise<void> {
+  async #makeDirectory(path: string): Promise<void> {
     await mkdir(path, { recursive: true, mode: 0o700 });
     await chmod(path, 0o700);
     if (this.#account.switches) await chown(path, this.#account.uid, this.#account.gid);

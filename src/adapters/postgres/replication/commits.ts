@@ -11,23 +11,23 @@ import { until } from "../until.ts";
 const warmUpAfterMs = 5000;
 
 /** A standby reconnects after some 100 ms. */
-const seenWithinMs = 300;
+const confirmTimeoutMs = 300;
 
 /** A server reads a changed file within 25 ms, and later on a busy machine. */
-const readWithinMs = 100;
+const reloadTimeoutMs = 100;
 
-const whoCounts: Prepared = {
+const syncStandbysQuery: Prepared = {
   name: "who-counts",
   text: `select current_setting('synchronous_standby_names') as names, r.application_name as name, r.sync_priority as priority
            from (select 1) as one left join pg_stat_replication r on r.state in ('catchup', 'streaming')`,
 };
 
-const whetherItWaits: Prepared = {
+const syncRepWaitQuery: Prepared = {
   name: "whether-it-waits",
   text: "select wait_event = 'SyncRep' as waits from pg_stat_activity where pid = $1",
 };
 
-const whatClientsDo: Prepared = {
+const clientActivityQuery: Prepared = {
   name: "what-clients-do",
   text: `select pid, wait_event is not distinct from 'ClientRead' and state like 'idle%' as idle,
                 wait_event is not distinct from 'SyncRep' as waits
@@ -55,7 +55,7 @@ export class Commits {
   readonly #file: MemberFile;
   readonly #probe: Session;
   /** COMMIT-1: whether the flag is known to be set. */
-  #isDefined = false;
+  #isSyncRepDefined = false;
   #warmingUp: NodeJS.Timeout | undefined;
 
   constructor(server: Server, file: MemberFile) {
@@ -65,16 +65,16 @@ export class Commits {
   }
 
   /** Called when the server has restarted, or another server runs. */
-  forget(): void {
+  reset(): void {
     clearTimeout(this.#warmingUp);
-    this.#isDefined = false;
+    this.#isSyncRepDefined = false;
     this.#probe.drop();
   }
 
   /** Opens the session that `begin` needs, on a standby that is about to be promoted. A failure does no harm. */
   async warmUp(): Promise<void> {
     clearTimeout(this.#warmingUp);
-    this.#isDefined = false;
+    this.#isSyncRepDefined = false;
     await this.#probe.query("set synchronous_commit = on", [], 2000).catch(() => undefined);
   }
 
@@ -86,82 +86,83 @@ export class Commits {
 
   /** Resolves when a new primary applies the `quorum` that its settings already contain. No standby has attached to it yet. */
   async begin(quorum: Quorum, signal: AbortSignal): Promise<void> {
-    if (quorum.acknowledgements !== 0) await this.#confirmDefined(signal);
+    if (quorum.acknowledgements !== 0) await this.#confirmSyncRepDefined(signal);
   }
 
-  async names(): Promise<string> {
-    const rows = await this.#server.query<{ names: string }>(
+  async syncStandbyNames(): Promise<string> {
+    const rows = await this.#server.query<{ syncStandbyNames: string }>(
       "select current_setting('synchronous_standby_names') as names",
     );
-    return rows[0]?.names ?? "";
+    return rows[0]?.syncStandbyNames ?? "";
   }
 
   /** Once this resolves, no commit is acknowledged until `thaw`. */
   async freeze(signal: AbortSignal): Promise<void> {
     await this.hold(signal);
-    await this.#settle(signal);
+    await this.#awaitClientsBlocked(signal);
   }
 
   /** Like `freeze`, for a primary without clients. */
   async hold(signal: AbortSignal): Promise<void> {
     // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
-    if (this.#isDefined && (await this.names()) === "") this.#isDefined = false;
-    await this.#goBy(frozenNames, new Set(), signal);
-    if (!this.#isDefined) await this.#confirmDefined(signal);
+    if (this.#isSyncRepDefined && (await this.syncStandbyNames()) === "") this.#isSyncRepDefined = false;
+    await this.#applyNames(frozenNames, new Set(), signal);
+    if (!this.#isSyncRepDefined) await this.#confirmSyncRepDefined(signal);
   }
 
   async thaw(signal: AbortSignal): Promise<void> {
-    if ((await this.names()) !== frozenNames) return;
-    await this.#take(this.#file.memory.quorum, signal);
+    if ((await this.syncStandbyNames()) !== frozenNames) return;
+    await this.#applyQuorum(this.#file.state.quorum, signal);
   }
 
   /** Remembers the quorum, and applies it unless writes are frozen. */
   async setQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
     await this.#file.update({ quorum });
-    const now = await this.names();
-    if (now === frozenNames) return;
-    if (now === quorumNames(quorum) && this.#isDefined === (now !== "")) return;
+    const current = await this.syncStandbyNames();
+    if (current === frozenNames) return;
+    if (current === quorumNames(quorum) && this.#isSyncRepDefined === (current !== "")) return;
     if (quorum.acknowledgements !== 0) await this.hold(signal);
-    await this.#take(quorum, signal);
+    await this.#applyQuorum(quorum, signal);
   }
 
   /** Like `setQuorum`, but also ends a freeze. */
   async release(quorum: Quorum, signal: AbortSignal): Promise<void> {
     await this.#file.update({ quorum });
-    await this.#take(quorum, signal);
+    await this.#applyQuorum(quorum, signal);
   }
 
   /** Applies a quorum from the frozen state (COMMIT-3), or lets commits wait for no standby. */
-  async #take(quorum: Quorum, signal: AbortSignal): Promise<void> {
+  async #applyQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
     const names = quorumNames(quorum);
-    if (names === "") this.#isDefined = false;
-    else if (!this.#isDefined) await this.hold(signal);
-    const bearers = names === "" ? [] : quorum.standbys.map((member) => standbyName(member, quorum.epoch));
-    await this.#goBy(names, new Set(bearers), signal);
+    if (names === "") this.#isSyncRepDefined = false;
+    else if (!this.#isSyncRepDefined) await this.hold(signal);
+    const standbyNames =
+      names === "" ? [] : quorum.standbys.map((member) => standbyName(member, quorum.epoch));
+    await this.#applyNames(names, new Set(standbyNames), signal);
     await this.#server.query("select pg_logical_emit_message(true, 'holdfast', 'thaw')"); // COMMIT-5
   }
 
-  async #goBy(names: string, bearers: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
+  async #applyNames(names: string, standbyNames: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
     await this.#server.files.setRole({ conninfo: "", syncNames: names });
-    let readBy = performance.now() + readWithinMs;
+    let reloadDeadline = performance.now() + reloadTimeoutMs;
     await until(
       async () => {
         const rows = await this.#server.query<{
-          names: string;
+          syncStandbyNames: string;
           name: string | null;
           priority: number | null;
-        }>(whoCounts);
-        const all = rows.every(
+        }>(syncStandbysQuery);
+        const isApplied = rows.every(
           (row) =>
-            row.names === names &&
-            (row.name === null || bearers.has(row.name) === (row.priority as number) > 0),
+            row.syncStandbyNames === names &&
+            (row.name === null || standbyNames.has(row.name) === (row.priority as number) > 0),
         );
         // ALTER SYSTEM overrides the role file until it is reverted.
-        if (!all && readBy < performance.now()) {
+        if (!isApplied && reloadDeadline < performance.now()) {
           await this.#server.files.restore();
-          readBy = Number.POSITIVE_INFINITY;
+          reloadDeadline = Number.POSITIVE_INFINITY;
         }
-        return all ? true : undefined;
+        return isApplied ? true : undefined;
       },
       1,
       signal,
@@ -176,30 +177,30 @@ export class Commits {
   async resume(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements === 0) return;
     try {
-      await this.#confirmDefined(AbortSignal.any([signal, AbortSignal.timeout(seenWithinMs)]));
+      await this.#confirmSyncRepDefined(AbortSignal.any([signal, AbortSignal.timeout(confirmTimeoutMs)]));
     } catch {
       signal.throwIfAborted();
       await this.hold(signal);
       await this.release(quorum, signal);
     }
-    await this.#awaitCopies(signal);
+    await this.#awaitStandbys(signal);
   }
 
   /** Makes a commit that waits for the standbys. */
-  async #awaitCopies(signal: AbortSignal): Promise<void> {
-    let isThere = false;
+  async #awaitStandbys(signal: AbortSignal): Promise<void> {
+    let isCommitted = false;
     const commit = this.#probe
       .query("set synchronous_commit = on", [], 2000)
       .then(() =>
         this.#probe.query("select pg_logical_emit_message(true, 'holdfast', 'copied?')", [], 60_000),
       )
       .then(() => {
-        isThere = true;
+        isCommitted = true;
       });
     // The commit also rejects when the session is dropped, and the error that causes that is reported instead.
     commit.catch(() => undefined);
     try {
-      await until(() => isThere || undefined, 2, signal);
+      await until(() => isCommitted || undefined, 2, signal);
     } catch (error) {
       this.#probe.drop();
       throw error;
@@ -207,25 +208,25 @@ export class Commits {
   }
 
   /** COMMIT-1: resolves when a probe commit was seen to wait. */
-  async #confirmDefined(signal: AbortSignal): Promise<void> {
+  async #confirmSyncRepDefined(signal: AbortSignal): Promise<void> {
     await until(
       async () => {
         await this.#probe.query("set synchronous_commit = on", [], 2000);
         const pid = this.#probe.backendPid;
-        let isOver = false;
+        let hasReturned = false;
         const commit = this.#probe
           .query("select pg_logical_emit_message(true, 'holdfast', 'frozen?')", [], 60_000)
           .catch(() => undefined)
           .finally(() => {
-            isOver = true;
+            hasReturned = true;
           });
         let waits = false;
         try {
           await until(
             async () => {
-              const rows = await this.#server.query<{ waits: boolean }>(whetherItWaits, [pid]);
+              const rows = await this.#server.query<{ waits: boolean }>(syncRepWaitQuery, [pid]);
               waits = rows[0]?.waits === true;
-              return waits || isOver ? true : undefined;
+              return waits || hasReturned ? true : undefined;
             },
             1,
             signal,
@@ -240,11 +241,11 @@ export class Commits {
       5,
       signal,
     );
-    this.#isDefined = true;
+    this.#isSyncRepDefined = true;
   }
 
   /** COMMIT-4 */
-  async #settle(signal: AbortSignal): Promise<void> {
+  async #awaitClientsBlocked(signal: AbortSignal): Promise<void> {
     // Several times as long as a released commit takes on a busy machine, and a fraction of the time that a lease leaves for a
     // freeze.
     let roundsLeft = 40;
@@ -252,7 +253,7 @@ export class Commits {
     await until(
       async () => {
         const rows: readonly { pid: number; idle: boolean; waits: boolean }[] =
-          await this.#server.query(whatClientsDo);
+          await this.#server.query(clientActivityQuery);
         const unsettled = rows
           .filter((row) => !row.idle && !(row.waits && isAsleep(row.pid)))
           .map((row) => row.pid);
@@ -271,7 +272,7 @@ export class Commits {
   }
 
   /** Closes the session, which may not be needed for a while. */
-  rest(): void {
+  closeIdleSession(): void {
     this.#probe.drop();
   }
 

@@ -12,8 +12,8 @@ import type { WalSource } from "./wal-reader.ts";
  * The history up to the end of the WAL. Like recovery, it uses the newest history file, but only of a timeline that has WAL
  * here: a receiver fetches every history of a primary that it connects to, even if that primary then refuses it.
  */
-export function readOwnHistory(dataDir: string, end: Lsn): readonly Stretch[] {
-  return ownOf(readWalFolder(dataDir), end);
+export function readOwnHistory(dataDir: string, end: Lsn): readonly TimelineRange[] {
+  return writtenHistoryOf(readWalDirectory(dataDir), end);
 }
 
 /**
@@ -21,26 +21,26 @@ export function readOwnHistory(dataDir: string, end: Lsn): readonly Stretch[] {
  * checkpoint is never among them, because the member needs that file to start.
  */
 export function unwrittenHistories(dataDir: string, end: Lsn): readonly string[] {
-  const folder = readWalFolder(dataDir);
-  const own = ownOf(folder, end).at(-1)?.timeline ?? 1;
-  const kept = Math.max(own, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
-  return folder.histories
+  const directory = readWalDirectory(dataDir);
+  const own = writtenHistoryOf(directory, end).at(-1)?.timeline ?? 1;
+  const newestUsed = Math.max(own, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
+  return directory.histories
     .map((history) => history.at(-1)?.timeline ?? 1)
-    .filter((timeline) => kept < timeline)
+    .filter((timeline) => newestUsed < timeline)
     .map((timeline) => join(dataDir, "pg_wal", historyFileName(timeline)));
 }
 
-interface WalFolder {
+interface WalDirectory {
   readonly files: ReadonlySet<string>;
   /** Newest first, as in the history files. The last one is that of the control file's timeline, if it has no file. */
-  readonly histories: readonly (readonly Stretch[])[];
+  readonly histories: readonly (readonly TimelineRange[])[];
   readonly segmentBytes: number;
 }
 
-function readWalFolder(dataDir: string): WalFolder {
+function readWalDirectory(dataDir: string): WalDirectory {
   const walDir = join(dataDir, "pg_wal");
   const files = new Set(readdirSync(walDir));
-  const told = [...files]
+  const fromFiles = [...files]
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
     .map((name) => Number.parseInt(name, 16))
     .toSorted((a, b) => b - a)
@@ -48,12 +48,15 @@ function readWalFolder(dataDir: string): WalFolder {
   // Timeline 1 has no file, and a later one may have lost its file.
   const { timeline } = readControlFile(dataDir) ?? { timeline: 1 };
   const first = files.has(historyFileName(timeline)) ? [] : [parseHistory(timeline, "")];
-  return { files, histories: [...told, ...first], segmentBytes: segmentSize(walDir) };
+  return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir) };
 }
 
-function ownOf({ files, histories, segmentBytes }: WalFolder, end: Lsn): readonly Stretch[] {
-  const cut = histories.map((history) => cutHistory(history, end));
-  const isWritten = (history: readonly Stretch[]) =>
+function writtenHistoryOf(
+  { files, histories, segmentBytes }: WalDirectory,
+  end: Lsn,
+): readonly TimelineRange[] {
+  const cut = histories.map((history) => truncateHistory(history, end));
+  const isWritten = (history: readonly TimelineRange[]) =>
     files.has(segmentName(history.at(-1)?.timeline ?? 1, Math.max(0, end - 1), segmentBytes));
   return cut.find(isWritten) ?? cut[0] ?? [];
 }
@@ -66,7 +69,7 @@ export function readFork(dataDir: string, timeline: number): TimelineFork | null
 }
 
 /** The content of a history file for the fork's timeline; null: this member does not know the parent's history. */
-export function forkText(dataDir: string, { timeline, parent, at }: TimelineFork): string | null {
+export function historyFileForFork(dataDir: string, { timeline, parent, at }: TimelineFork): string | null {
   const before = historyText(join(dataDir, "pg_wal"), parent);
   if (before === "" && parent !== 1) return null;
   return `${before}${before === "" || before.endsWith("\n") ? "" : "\n"}${parent}\t${formatLsn(at)}\ttimeline ${timeline}, by the lease\n`;
@@ -90,7 +93,7 @@ function readHistoryFile(walDir: string, timeline: number): string {
 export class LocalTimeline {
   readonly #dataDir: string;
   #changedAt = -1n;
-  #folder: WalFolder | null = null;
+  #directory: WalDirectory | null = null;
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
@@ -99,14 +102,15 @@ export class LocalTimeline {
   /** `end`: the end of the member's WAL. */
   at(end: Lsn): number {
     const { mtimeNs } = statSync(join(this.#dataDir, "pg_wal"), { bigint: true });
-    if (this.#folder === null || mtimeNs !== this.#changedAt) this.#folder = readWalFolder(this.#dataDir);
+    if (this.#directory === null || mtimeNs !== this.#changedAt)
+      this.#directory = readWalDirectory(this.#dataDir);
     this.#changedAt = mtimeNs;
-    return ownOf(this.#folder, end).at(-1)?.timeline ?? 1;
+    return writtenHistoryOf(this.#directory, end).at(-1)?.timeline ?? 1;
   }
 }
 
 /** Reads the WAL in `walDir` along `history`, with one segment in memory at a time. */
-export function walAlong(walDir: string, history: readonly Stretch[]): WalSource {
+export function openWalSource(walDir: string, history: readonly TimelineRange[]): WalSource {
   const segmentBytes = segmentSize(walDir);
   let loaded: { readonly timeline: number; readonly begin: Lsn; readonly bytes: Buffer } | null = null;
   const timelineAt = (lsn: Lsn) =>
@@ -137,14 +141,14 @@ export function walAlong(walDir: string, history: readonly Stretch[]): WalSource
  * Reads [`from`, `end`) within one segment. It uses the last timeline's file, which also contains its parents' WAL in that
  * segment.
  */
-export function readEnd(walDir: string, history: readonly Stretch[], from: Lsn, end: Lsn): Buffer {
-  return walAlong(walDir, cutHistory(history, end).slice(-1)).read(from, end - from);
+export function readWalRange(walDir: string, history: readonly TimelineRange[], from: Lsn, end: Lsn): Buffer {
+  return openWalSource(walDir, truncateHistory(history, end).slice(-1)).read(from, end - from);
 }
 
 /** Timeline histories: which timeline wrote which part of a member's WAL, and where the histories of two members diverge. */
 
 /** A part of the WAL, from `begin` up to but not including `end`, and the timeline that wrote it. */
-export interface Stretch {
+export interface TimelineRange {
   readonly timeline: number;
   readonly begin: Lsn;
   readonly end: Lsn;
@@ -154,17 +158,17 @@ export interface Stretch {
  * `text`: the content of a history file, with a parent timeline, a switch point and a reason on each line; empty for timeline
  * 1. Oldest first.
  */
-export function parseHistory(timeline: number, text: string): readonly Stretch[] {
-  const stretches: Stretch[] = [];
+export function parseHistory(timeline: number, text: string): readonly TimelineRange[] {
+  const ranges: TimelineRange[] = [];
   let begin: Lsn = 0;
   for (const line of text.split("\n")) {
     const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
     if (!match) continue;
     const end = parseLsn(match[2] as string);
-    stretches.push({ timeline: Number(match[1]), begin, end });
+    ranges.push({ timeline: Number(match[1]), begin, end });
     begin = end;
   }
-  return [...stretches, { timeline, begin, end: Number.POSITIVE_INFINITY }];
+  return [...ranges, { timeline, begin, end: Number.POSITIVE_INFINITY }];
 }
 
 /** Derives the history file of `timeline` from `text`, the history file of a later timeline. */
@@ -177,30 +181,33 @@ export function historyOf(timeline: number, text: string): string {
 }
 
 /** The history of a member whose WAL ends at `end`, without timelines that it has no WAL of. */
-export function cutHistory(history: readonly Stretch[], end: Lsn): readonly Stretch[] {
+export function truncateHistory(history: readonly TimelineRange[], end: Lsn): readonly TimelineRange[] {
   return history
     .filter((each, index) => index === 0 || each.begin < end)
     .map((each) => ({ ...each, end: Math.min(each.end, end) }));
 }
 
-export interface Comparison {
+export interface HistoryComparison {
   /** The last timeline number that both histories share; null: none. */
-  readonly common: Stretch | null;
+  readonly common: TimelineRange | null;
   /** Where the histories diverge; null: `own` is part of `upstream`'s. */
   readonly forkedAt: Lsn | null;
 }
 
 /** Both histories end where the WAL of their member ends. */
-export function compareHistories(own: readonly Stretch[], upstream: readonly Stretch[]): Comparison {
-  let common: Stretch | null = null;
-  for (const [index, mine] of own.entries()) {
-    const theirs = upstream[index];
-    if (theirs === undefined || theirs.timeline !== mine.timeline || theirs.begin !== mine.begin)
-      return { common, forkedAt: Math.min(mine.begin, theirs?.begin ?? mine.begin) };
-    common = { ...mine, end: Math.min(mine.end, theirs.end) };
-    if (theirs.end < mine.end) return { common, forkedAt: theirs.end };
+export function compareHistories(
+  own: readonly TimelineRange[],
+  upstream: readonly TimelineRange[],
+): HistoryComparison {
+  let common: TimelineRange | null = null;
+  for (const [index, local] of own.entries()) {
+    const remote = upstream[index];
+    if (remote === undefined || remote.timeline !== local.timeline || remote.begin !== local.begin)
+      return { common, forkedAt: Math.min(local.begin, remote?.begin ?? local.begin) };
+    common = { ...local, end: Math.min(local.end, remote.end) };
+    if (remote.end < local.end) return { common, forkedAt: remote.end };
     // The member's history switches to another timeline, while the upstream's stays on this one beyond that point.
-    if (mine.end < theirs.end && index + 1 < own.length) return { common, forkedAt: mine.end };
+    if (local.end < remote.end && index + 1 < own.length) return { common, forkedAt: local.end };
   }
   return { common, forkedAt: null };
 }

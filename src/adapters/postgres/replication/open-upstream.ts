@@ -5,14 +5,14 @@ import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import { requireOwnSchema } from "../server/own-schema.ts";
 import { isRefusedLogin } from "../server/passwords.ts";
-import { adoptedDatabase, homes, isElsewhere } from "../server/storage/adopted-settings.ts";
+import { adoptedDatabase, isWrongDatabase, loginDatabases } from "../server/storage/adopted-settings.ts";
 import { ReplicationConnection } from "./replication.ts";
 
 const connectTimeoutMs = 3000;
 
 /** The replication client: a member's server, or a WAL copy. */
 export interface Follower {
-  readonly place: {
+  readonly context: {
     readonly conf: { readonly database: string };
     readonly secrets: { readonly replicator: string };
   };
@@ -29,23 +29,23 @@ export async function openUpstream(
   upstream: Upstream,
   signal: AbortSignal,
 ): Promise<ReplicationConnection> {
-  let because: unknown;
+  let failure: unknown;
   // A primary before 0.3 has Holdfast's tables only in the second database, and admits its standbys only there.
-  for (const database of homes(server.place.conf.database)) {
+  for (const database of loginDatabases(server.context.conf.database)) {
     try {
       return await openDatabase(server, upstream, database, signal);
     } catch (error) {
       signal.throwIfAborted();
       const { cause } = error as Error;
-      if (because === undefined || !isElsewhere(cause)) because = error;
-      if (!mayBeInNext(database, cause)) break;
+      if (failure === undefined || !isWrongDatabase(cause)) failure = error;
+      if (!shouldTryNextDatabase(database, cause)) break;
     }
   }
-  throw because;
+  throw failure;
 }
 
 /** Whether to try the next database. `cause` is the server's error, or undefined if the canary row has another epoch. */
-function mayBeInNext(database: string, cause: unknown): boolean {
+function shouldTryNextDatabase(database: string, cause: unknown): boolean {
   // Only later Holdfast versions update the canary in the first database.
   if (cause === undefined) return database === adoptedDatabase;
   return /^\d\w{4}$/.test(String((cause as { code?: unknown }).code));
@@ -65,16 +65,16 @@ async function openDatabase(
     tls: server.files.replicationTls,
   };
   const connection = await ReplicationConnection.open(target, "database", signal).catch(async (error) => {
-    const { replicator } = server.place.secrets;
+    const { replicator } = server.context.secrets;
     if (!isRefusedLogin((error as Error).cause) || server.files.replicatorPassword === replicator)
       throw error;
     // The passwords were rotated while this member was offline.
-    const again = await ReplicationConnection.open({ ...target, password: replicator }, "database", signal);
+    const retried = await ReplicationConnection.open({ ...target, password: replicator }, "database", signal);
     await server.files.useReplicatorPassword(replicator);
-    return again;
+    return retried;
   });
   try {
-    await requireLeader(connection, upstream);
+    await requirePrimary(connection, upstream);
     return connection;
   } catch (error) {
     connection.close();
@@ -83,24 +83,24 @@ async function openDatabase(
 }
 
 /** Requires the canary row of the epoch, which a primary writes before standbys may follow it. */
-async function requireLeader(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
+async function requirePrimary(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
   let missing: unknown;
-  const told = await connection
+  const canary = await connection
     .sql(`${requireOwnSchema} select pg_is_in_recovery() as standby, epoch, member from holdfast.epoch`)
     .then((rows) => rows[0])
     .catch((error: unknown) => {
-      if (!isElsewhere(error)) throw error;
+      if (!isWrongDatabase(error)) throw error;
       missing = error;
       return undefined;
     });
-  if (told !== undefined && told.standby === false && Number(told.epoch) === upstream.epoch) return;
-  const is =
-    told === undefined
+  if (canary !== undefined && canary.standby === false && Number(canary.epoch) === upstream.epoch) return;
+  const state =
+    canary === undefined
       ? "has no canary row"
-      : `is ${told.standby === true ? "a standby" : "a primary"} with the canary of epoch ${told.epoch} (${told.member})`;
+      : `is ${canary.standby === true ? "a standby" : "a primary"} with the canary of epoch ${canary.epoch} (${canary.member})`;
   throw new DatabaseError(
     "HOLDFAST_PG_UPSTREAM",
-    `${upstream.member} is not the primary of epoch ${upstream.epoch}: it ${is}; wait until it has committed`,
+    `${upstream.member} is not the primary of epoch ${upstream.epoch}: it ${state}; wait until it has committed`,
     { retryable: true, cause: missing },
   );
 }

@@ -2,15 +2,15 @@
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 
 /** Reports progress such as `40 % of 30 MiB`, at most once every `stepPercent`. */
-export function tellProgress(
+export function progressReporter(
   stepPercent: number,
-  tell: (text: string) => void,
+  report: (text: string) => void,
 ): (doneBytes: number, totalBytes: number) => void {
   let next = 0;
   return (doneBytes, totalBytes) => {
     const percent = totalBytes === 0 ? 0 : Math.min(100, Math.floor((100 * doneBytes) / totalBytes));
     if (percent < next) return;
     next = percent + stepPercent;
-    tell(`${percent} % of ${describeSize(totalBytes)}`);
+    report(`${percent} % of ${describeSize(totalBytes)}`);
   };
 }

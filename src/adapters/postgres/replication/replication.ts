@@ -138,7 +138,7 @@ export class ReplicationConnection {
    * Makes the member keep all WAL from now on, until this connection closes or `max_slot_wal_keep_size` is reached. A standby
    * that starts from a new copy needs the WAL that was written during the copy.
    */
-  async keepWal(): Promise<void> {
+  async reserveWal(): Promise<void> {
     const slot = `holdfast_seed_${randomBytes(6).toString("hex")}`;
     await this.sql(`CREATE_REPLICATION_SLOT ${slot} TEMPORARY PHYSICAL RESERVE_WAL`);
   }
@@ -146,9 +146,9 @@ export class ReplicationConnection {
   /** Runs one simple statement, in SQL (kind `database`) or in the replication protocol. */
   async sql(text: string, timeoutMs = this.#timeoutMs): Promise<readonly Record<string, unknown>[]> {
     // TCP alone would wait 15 minutes for a missing response.
-    let isLate = false;
-    const late = setTimeout(() => {
-      isLate = true;
+    let hasTimedOut = false;
+    const timer = setTimeout(() => {
+      hasTimedOut = true;
       destroy(this.#client);
     }, timeoutMs);
     try {
@@ -156,16 +156,18 @@ export class ReplicationConnection {
       return [await this.#client.query<Record<string, unknown>>(text)].flat().at(-1)?.rows ?? [];
     } catch (error) {
       this.#signal.throwIfAborted();
-      throw isLate ? new Error(`no answer within ${timeoutMs / 1000} s to ${text}`, { cause: error }) : error;
+      throw hasTimedOut
+        ? new Error(`no answer within ${timeoutMs / 1000} s to ${text}`, { cause: error })
+        : error;
     } finally {
-      clearTimeout(late);
+      clearTimeout(timer);
     }
   }
 
   /** Reads `bytes` of WAL of `timeline`, beginning at `from`. Rejects if the member has removed them. */
   async readWal(timeline: number, from: Lsn, bytes: number): Promise<Buffer> {
     const parts: Buffer[] = [];
-    let have = 0;
+    let readBytes = 0;
     let done: () => void = () => undefined;
     const enough = new Promise<void>((resolve) => {
       done = resolve;
@@ -176,8 +178,8 @@ export class ReplicationConnection {
         // XLogData: 'w', start, end, time (8 bytes each), then WAL.
         if (message[0] !== 0x77) return;
         parts.push(message.subarray(25));
-        have += message.length - 25;
-        if (bytes <= have) done();
+        readBytes += message.length - 25;
+        if (bytes <= readBytes) done();
       },
     });
     await Promise.race([enough, copy]);
@@ -235,7 +237,7 @@ interface CopyConnection extends NodeJS.EventEmitter {
   endCopyFrom(): void;
 }
 
-interface Wire {
+interface PgConnection {
   query(text: string): void;
   readonly stream: { pause(): void; resume(): void; destroy(): void };
 }
@@ -259,7 +261,7 @@ class CopyQuery {
   }
 
   submit(connection: unknown): void {
-    (connection as Wire).query(this.#text);
+    (connection as PgConnection).query(this.#text);
   }
 
   handleRowDescription(): void {
@@ -270,7 +272,7 @@ class CopyQuery {
     this.#sink.onRow(message.fields, this.#resultSet);
   }
 
-  handleCopyData(message: { readonly chunk: Buffer }, connection: Wire): void {
+  handleCopyData(message: { readonly chunk: Buffer }, connection: PgConnection): void {
     // The parser reuses its memory.
     const bytes = Buffer.from(message.chunk);
     this.#backlogBytes += bytes.length;

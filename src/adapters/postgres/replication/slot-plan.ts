@@ -31,7 +31,7 @@ export interface Slot extends PhysicalSlot {
 }
 
 /** A change to a slot. Only physical slots are created, and a new one retains nothing until a client uses it. */
-export interface SlotAct {
+export interface SlotChange {
   readonly kind: "make" | "drop" | "make-again";
   readonly name: string;
 }
@@ -52,60 +52,70 @@ export function slotRoleOf(epoch: number, isStandby: boolean, streams: boolean):
 /** Consumers stop waiting for a standby that has not used its slot for this long. */
 const awaitedForMs = 20_000;
 /** How long WAL and rows are kept for an absent standby; `wal_keep_size` then bounds what it can miss. */
-const keptForMs = 60_000;
+const retainedForMs = 60_000;
 
 /** Physical slot -> when it was first seen inactive. */
 export type IdleSlots = ReadonlyMap<string, InstantMs>;
 
 /**
- * Plans the slots of a primary that has logical slots. `others` are the slots of all other members, and `awaited` those that
+ * Plans the slots of a primary that has logical slots. `peerSlots` are the slots of all other members, and `awaited` those that
  * consumers wait for.
  */
-export function slotsForStandbys(
+export function planPrimarySlots(
   slots: readonly Slot[],
-  others: readonly string[],
+  peerSlots: readonly string[],
   before: IdleSlots,
   now: InstantMs,
-): { readonly acts: readonly SlotAct[]; readonly idle: IdleSlots; readonly awaited: ReadonlySet<string> } {
+): {
+  readonly changes: readonly SlotChange[];
+  readonly idle: IdleSlots;
+  readonly awaited: ReadonlySet<string>;
+} {
   const idle = new Map<string, InstantMs>();
   const awaited = new Set<string>();
-  const acts: SlotAct[] = [];
-  for (const name of others) {
-    const slot = physicalIn(slots, name);
+  const changes: SlotChange[] = [];
+  for (const name of peerSlots) {
+    const slot = findPhysical(slots, name);
     if (!slot?.isActive) idle.set(name, before.get(name) ?? now);
     const idleMs = now - (idle.get(name) ?? now);
     if (idleMs < awaitedForMs) awaited.add(name);
-    if (slot === undefined) acts.push({ kind: "make", name });
+    if (slot === undefined) changes.push({ kind: "make", name });
     // SLOT-4
-    else if (keepsInVain(slot) && (slot.status === "lost" || keptForMs < idleMs))
-      acts.push({ kind: "make-again", name });
+    else if (retainsWalWhileInactive(slot) && (slot.status === "lost" || retainedForMs < idleMs))
+      changes.push({ kind: "make-again", name });
   }
-  return { acts, idle, awaited };
+  return { changes, idle, awaited };
 }
 
 /** SLOT-1, SLOT-4. Plans the slots of a standby, which may be a former primary that still retains WAL for its old standbys. */
-export function slotsOfStandby(slots: readonly Slot[], others: readonly string[]): readonly SlotAct[] {
-  return others.flatMap((name): readonly SlotAct[] => {
-    const slot = physicalIn(slots, name);
+export function planStandbySlots(
+  slots: readonly Slot[],
+  peerSlots: readonly string[],
+): readonly SlotChange[] {
+  return peerSlots.flatMap((name): readonly SlotChange[] => {
+    const slot = findPhysical(slots, name);
     if (slot === undefined) return [{ kind: "make", name }];
-    return keepsInVain(slot) ? [{ kind: "make-again", name }] : [];
+    return retainsWalWhileInactive(slot) ? [{ kind: "make-again", name }] : [];
   });
 }
 
 /** Drops the standbys' physical slots, which are unnecessary when there is no logical slot. */
-export function slotsOfNobody(slots: readonly Slot[]): readonly SlotAct[] {
+export function planSlotCleanup(slots: readonly Slot[]): readonly SlotChange[] {
   return slots
     .filter(({ name, isLogical, isActive }) => !isLogical && !isActive && isOurSlot(name))
     .map(({ name }) => ({ kind: "drop", name }));
 }
 
-const physicalIn = (slots: readonly Slot[], name: string): Slot | undefined =>
+const findPhysical = (slots: readonly Slot[], name: string): Slot | undefined =>
   slots.find((slot) => !slot.isLogical && slot.name === name);
 
-const keepsInVain = ({ isActive, keepsFrom }: Slot): boolean => !isActive && keepsFrom !== null;
+const retainsWalWhileInactive = ({ isActive, keepsFrom }: Slot): boolean => !isActive && keepsFrom !== null;
 
-export async function changeSlots(server: Pick<Server, "query">, acts: readonly SlotAct[]): Promise<void> {
-  for (const { kind, name } of acts) {
+export async function changeSlots(
+  server: Pick<Server, "query">,
+  changes: readonly SlotChange[],
+): Promise<void> {
+  for (const { kind, name } of changes) {
     if (kind !== "make") await server.query("select pg_drop_replication_slot($1)", [name]);
     if (kind !== "drop") await server.query("select pg_create_physical_replication_slot($1)", [name]);
   }

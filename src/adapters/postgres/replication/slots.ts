@@ -1,7 +1,7 @@
 /**
  * Preserves logical replication slots across a change of primary, so that their consumers continue and miss no change.
  *
- * The slots are synchronized to standbys: by PostgreSQL 17 and later, otherwise by Holdfast (`slot-copies.ts`). That needs
+ * The slots are synchronized to standbys: by PostgreSQL 17 and later, otherwise by Holdfast (`logical-slot-sync.ts`). That needs
  * the settings below and physical slots (`slot-plan.ts`). Both exist only while the primary has a logical slot, so other
  * clusters have no overhead.
  *
@@ -18,25 +18,30 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { Remark } from "../../../core/model/remark.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
-import { Beside } from "../beside.ts";
+import { BackgroundTask } from "../background-task.ts";
 import type { Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import { archiveSlot, databaseIn, slotOf } from "../server/settings/slot-settings.ts";
-import type { MemberMemory } from "../server/storage/member-file.ts";
-import { MovingSlots, movingSlots } from "./moving-slots.ts";
-import { SlotCopies } from "./slot-copies.ts";
-import { SlotMarks } from "./slot-marks.ts";
+import type { MemberFileState } from "../server/storage/member-file.ts";
+import { inactiveSlotDiagnostic } from "./inactive-slots.ts";
+import { LogicalSlotSync } from "./logical-slot-sync.ts";
+import {
+  primaryOfEpoch,
+  publishSlots,
+  readPublishedInAgentDatabase,
+  readPublishedSlots,
+} from "./published-slots.ts";
+import { SlotFailoverFlags } from "./slot-failover-flag.ts";
 import {
   changeSlots,
   type IdleSlots,
+  planPrimarySlots,
+  planSlotCleanup,
+  planStandbySlots,
   type Slot,
   slotRoleOf,
-  slotsForStandbys,
-  slotsOfNobody,
-  slotsOfStandby,
 } from "./slot-plan.ts";
-import { leaderOf, readTold, readToldHere, tell } from "./told-slots.ts";
-import { unreadRemark } from "./unread-slots.ts";
+import { UserPhysicalSlots, userPhysicalSlots } from "./user-physical-slots.ts";
 
 interface Row {
   readonly version: number;
@@ -46,7 +51,7 @@ interface Row {
   readonly slots: readonly Slot[] | null;
 }
 
-const look: Prepared = {
+const slotsQuery: Prepared = {
   name: "slots",
   text: `
   select current_setting('server_version_num')::int as version, pg_is_in_recovery() as standby,
@@ -59,75 +64,75 @@ const look: Prepared = {
 };
 
 /** The first version with logical decoding on standbys, and with `pg_log_standby_snapshot`. */
-const serveOnStandbysFrom = 160_000;
-const copiedFrom = 170_000;
+const standbyDecodingVersion = 160_000;
+const nativeSyncVersion = 170_000;
 /** The most names in an agent's record and in messages. Further slots are only counted. */
 const namesMax = 10;
 
-const lookEveryMs = 3000;
-/** The faster polling interval while slots are synchronized after their creation or a promotion, for at most `soonForMs`. */
-const lookSoonMs = 1000;
-const soonForMs = 30_000;
+const pollEveryMs = 3000;
+/** The faster polling interval while slots are synchronized after their creation or a promotion, for at most `fastPollForMs`. */
+const fastPollEveryMs = 1000;
+const fastPollForMs = 30_000;
 /** A standby must reconnect to use its slot. This delay avoids doing so while a new primary's first commits wait for it. */
 const settledAfterMs = 2000;
 /** How long the agent speeds up synchronization after a slot is created or a standby is promoted. */
-const hurriedForMs = 120_000;
+const snapshotsForMs = 120_000;
 /** A standby that did not stream for this long may lack rows that its copies need. Its slot keeps them for longer. */
 const interruptedAfterMs = 20_000;
 /** A new primary has published its slot names within this time. */
-const toldAfterMs = 5000;
+const publishedWithinMs = 5000;
 /** Staggers the restarts of standbys. */
-const copyApartMs = 5000;
+const restartStaggerMs = 5000;
 /** Prevents a restart loop for a slot that the standby cannot synchronize. */
 const copyAgainAfterMs = 300_000;
 
 /** Matches a subscription's table synchronization slots. They exist only during the initial copy, which restarts if interrupted. */
-const isOfFirstCopy = (name: string) => /^pg_\d+_sync_\d+_\d+$/.test(name);
+const isTableSyncSlot = (name: string) => /^pg_\d+_sync_\d+_\d+$/.test(name);
 
 /** Slot state that is valid for one epoch only. */
-interface Tenure {
+interface EpochState {
   readonly epoch: Epoch;
   readonly since: InstantMs;
   idle: IdleSlots;
   /** The primary's logical slot names, and when they last changed; null if it has none. */
-  led: { readonly names: string; readonly since: InstantMs } | null;
+  primarySlots: { readonly names: string; readonly since: InstantMs } | null;
   /** All logical slots that the primary has had in this epoch. */
-  readonly followed: Set<string>;
+  readonly seenOnPrimary: Set<string>;
   /** Since when this standby has lacked slots that it could copy. */
-  lacksSince: InstantMs | null;
+  missingSince: InstantMs | null;
 }
 
-const beginTenure = (epoch: Epoch, since: InstantMs): Tenure => ({
+const initialState = (epoch: Epoch, since: InstantMs): EpochState => ({
   epoch,
   since,
   idle: new Map(),
-  led: null,
-  followed: new Set(),
-  lacksSince: null,
+  primarySlots: null,
+  seenOnPrimary: new Set(),
+  missingSince: null,
 });
 
 export class Slots {
   readonly #server: Server;
   readonly #now: () => InstantMs;
   readonly #closing = new AbortController();
-  readonly #own: SlotCopies;
-  readonly #moving: MovingSlots;
-  readonly #marks: SlotMarks;
-  #tenure = beginTenure(0, 0);
-  readonly #beside: Beside;
+  readonly #logicalSync: LogicalSlotSync;
+  readonly #userSlots: UserPhysicalSlots;
+  readonly #failoverFlags: SlotFailoverFlags;
+  #state = initialState(0, 0);
+  readonly #task: BackgroundTask;
   /** Since when this standby has not streamed. null: it streams. */
   #interruptedAt: InstantMs | null = null;
   /** Slot -> when this standby last restarted to copy it. */
   readonly #copiedAt = new Map<string, InstantMs>();
-  #complaint: string | undefined;
+  #lastError: string | undefined;
   /** The names as last found; none while the server is not running. */
-  #found: readonly string[] = [];
+  #localNames: readonly string[] = [];
   /** On a standby: the slot names that the primary last published. A local slot with such a name is a copy. */
-  #ofPrimary: readonly string[] = [];
+  #publishedNames: readonly string[] = [];
   /** Names of slots that were dropped here because a failover had made them useless. */
   lost: readonly string[] = [];
   /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
-  unread: Remark | null = null;
+  inactiveSlotDiagnostic: Remark | null = null;
   /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
   copies: readonly string[] | null = null;
   /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */
@@ -136,68 +141,72 @@ export class Slots {
   toCopy: { readonly upstream: Upstream; readonly names: readonly string[] } | null = null;
 
   constructor(server: Server, now: () => InstantMs = () => performance.now()) {
-    this.#beside = new Beside(now);
+    this.#task = new BackgroundTask(now);
     this.#server = server;
-    this.#own = new SlotCopies(server);
-    this.#moving = new MovingSlots(server);
-    this.#marks = new SlotMarks(server, this.#closing.signal);
+    this.#logicalSync = new LogicalSlotSync(server);
+    this.#userSlots = new UserPhysicalSlots(server);
+    this.#failoverFlags = new SlotFailoverFlags(server, this.#closing.signal);
     this.#now = now;
   }
 
   /** The member's own logical slots, excluding copies. */
   get known(): readonly string[] {
-    return this.#found.filter((name) => !this.#ofPrimary.includes(name));
+    return this.#localNames.filter((name) => !this.#publishedNames.includes(name));
   }
 
   /** Called with each inspection, and works in the background. `epoch` is the member's current epoch, or 0 if it has none. */
-  refresh({ epoch, role }: Pick<MemberMemory, "epoch" | "role">, streams: boolean, timeoutMs: number): void {
+  refresh(
+    { epoch, role }: Pick<MemberFileState, "epoch" | "role">,
+    streams: boolean,
+    timeoutMs: number,
+  ): void {
     const now = this.#now();
     if (streams && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
-      this.#own.forget();
+      this.#logicalSync.reset();
     this.#interruptedAt = streams ? null : (this.#interruptedAt ?? now);
-    if (epoch !== this.#tenure.epoch) {
-      this.#tenure = beginTenure(epoch, now);
+    if (epoch !== this.#state.epoch) {
+      this.#state = initialState(epoch, now);
       this.wanted = this.toCopy = null;
-      this.#moving.forget();
+      this.#userSlots.reset();
       // A sealed standby may be the next primary, and one that is being promoted has not settled its copies yet.
-      if (epoch !== 0 && role !== "primary") this.#own.forget();
+      if (epoch !== 0 && role !== "primary") this.#logicalSync.reset();
     }
-    const tenure = this.#tenure;
-    const isHurried = tenure.led !== null && now - tenure.led.since < soonForMs;
-    this.#beside.run(isHurried ? lookSoonMs : lookEveryMs, () =>
-      this.#look(tenure, timeoutMs).catch((error: unknown) => this.#complain(error)),
+    const state = this.#state;
+    const pollsFast = state.primarySlots !== null && now - state.primarySlots.since < fastPollForMs;
+    this.#task.run(pollsFast ? fastPollEveryMs : pollEveryMs, () =>
+      this.#reconcile(state, timeoutMs).catch((error: unknown) => this.#logError(error)),
     );
   }
 
   /** Logs each reason once, such as a limit or a missing privilege. Errors of a server that stops or is busy are expected. */
-  #complain(error: unknown): void {
+  #logError(error: unknown): void {
     const { code, message } = error as { readonly code?: unknown; readonly message?: string };
     const isRefusal = typeof code === "string" && /^(22|42501|53|0A|55000)/.test(code);
-    if (!isRefusal || message === this.#complaint) return;
-    this.#complaint = message;
-    this.#server.note(`standbys cannot keep copies of logical replication slots: ${message}`);
+    if (!isRefusal || message === this.#lastError) return;
+    this.#lastError = message;
+    this.#server.log(`standbys cannot keep copies of logical replication slots: ${message}`);
   }
 
   close(): void {
     this.#closing.abort(new Error("the agent lets go of the member"));
   }
 
-  async #look(tenure: Tenure, timeoutMs: number): Promise<void> {
-    const [row] = await this.#server.watch<Row>(look, timeoutMs);
+  async #reconcile(state: EpochState, timeoutMs: number): Promise<void> {
+    const [row] = await this.#server.watch<Row>(slotsQuery, timeoutMs);
     if (row === undefined) return;
-    const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isOfFirstCopy(name));
+    const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.
     const own = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
-    this.#found = own.map(({ name }) => name).slice(0, namesMax);
-    if (!row.standby) this.lost = this.#ofPrimary = [];
-    this.unread = row.standby ? null : unreadRemark(this.#server, slots);
-    const role = slotRoleOf(tenure.epoch, row.standby, row.follows);
+    this.#localNames = own.map(({ name }) => name).slice(0, namesMax);
+    if (!row.standby) this.lost = this.#publishedNames = [];
+    this.inactiveSlotDiagnostic = row.standby ? null : inactiveSlotDiagnostic(this.#server, slots);
+    const role = slotRoleOf(state.epoch, row.standby, row.follows);
     switch (role) {
       case "leads":
-        if (row.isLogical) await this.#lead(tenure, slots, row.version);
-        return this.#tell(tenure.epoch, slots);
+        if (row.isLogical) await this.#reconcilePrimary(state, slots, row.version);
+        return this.#publish(state.epoch, slots);
       case "follows":
-        return this.#follow(tenure, slots, row);
+        return this.#reconcileStandby(state, slots, row);
       case "waits":
         return;
       default:
@@ -205,88 +214,93 @@ export class Slots {
     }
   }
 
-  async #lead(tenure: Tenure, slots: readonly Slot[], version: number): Promise<void> {
+  async #reconcilePrimary(state: EpochState, slots: readonly Slot[], version: number): Promise<void> {
     this.copies = null;
     const logical = slots.filter(({ isLogical }) => isLogical);
-    const led = this.#hurry(tenure, logical);
-    if (led === null) return this.#forgetStandbys(tenure, slots);
-    const others = this.#others();
-    if (copiedFrom <= version && others.length > 0)
-      void this.#marks.markNext(logical).catch((error: unknown) => this.#complain(error));
+    const primarySlots = this.#trackPrimarySlots(state, logical);
+    if (primarySlots === null) return this.#dropStandbySlots(state, slots);
+    const peerSlots = this.#peerSlots();
+    if (nativeSyncVersion <= version && peerSlots.length > 0)
+      void this.#failoverFlags.enableNext(logical).catch((error: unknown) => this.#logError(error));
     const now = this.#now();
-    const { acts, idle, awaited } = slotsForStandbys(slots, others, tenure.idle, now);
-    tenure.idle = idle;
-    await changeSlots(this.#server, acts);
-    if (copiedFrom <= version) this.#awaitStandbys(tenure, awaited);
+    const { changes, idle, awaited } = planPrimarySlots(slots, peerSlots, state.idle, now);
+    state.idle = idle;
+    await changeSlots(this.#server, changes);
+    if (nativeSyncVersion <= version) this.#awaitStandbys(state, awaited);
     // A copy is complete when its slot has passed such a record, which PostgreSQL writes every 15 s, and not while it is idle.
-    if (now - led.since < hurriedForMs && serveOnStandbysFrom <= version)
+    if (now - primarySlots.since < snapshotsForMs && standbyDecodingVersion <= version)
       await this.#server.query("select pg_log_standby_snapshot()");
   }
 
   /** SLOT-3, MOVING-1 */
-  async #tell(epoch: Epoch, slots: readonly Slot[]): Promise<void> {
+  async #publish(epoch: Epoch, slots: readonly Slot[]): Promise<void> {
     const names = slots.filter(({ isLogical }) => isLogical).map(({ name }) => name);
-    const now = { epoch, slots: names, physical: movingSlots(slots) };
-    const before = await readToldHere(this.#server);
-    const isSilent = (before?.slots.length ?? 0) + (before?.physical.length ?? 0) === 0;
-    if (isSilent && names.length + now.physical.length === 0) return;
+    const current = { epoch, slots: names, physical: userPhysicalSlots(slots) };
+    const before = await readPublishedInAgentDatabase(this.#server);
+    const wasEmpty = (before?.slots.length ?? 0) + (before?.physical.length ?? 0) === 0;
+    if (wasEmpty && names.length + current.physical.length === 0) return;
     const isSame =
       before?.epoch === epoch &&
       before.slots.join() === names.join() &&
-      before.physical.join() === now.physical.join();
-    if (!isSame) await tell(this.#server, now);
+      before.physical.join() === current.physical.join();
+    if (!isSame) await publishSlots(this.#server, current);
   }
 
-  async #follow(tenure: Tenure, slots: readonly Slot[], { isLogical, version }: Row): Promise<void> {
-    const told = await readToldHere(this.#server);
-    if (told?.epoch === tenure.epoch) await this.#moving.follow(told.physical, slots);
-    this.copies = isLogical ? await this.#keepCopies(tenure, slots, version) : null;
+  async #reconcileStandby(
+    state: EpochState,
+    slots: readonly Slot[],
+    { isLogical, version }: Row,
+  ): Promise<void> {
+    const published = await readPublishedInAgentDatabase(this.#server);
+    if (published?.epoch === state.epoch) await this.#userSlots.sync(published.physical, slots);
+    this.copies = isLogical ? await this.#syncLogicalSlots(state, slots, version) : null;
     // Drop the copies of slots that a user has dropped on the primary.
-    await this.#dropKnown((name) => tenure.followed.has(name));
-    if (serveOnStandbysFrom <= version || this.#now() - tenure.since < toldAfterMs) return;
-    const lost = await this.#dropKnown(() => true);
+    await this.#dropLocal((name) => state.seenOnPrimary.has(name));
+    if (standbyDecodingVersion <= version || this.#now() - state.since < publishedWithinMs) return;
+    const lost = await this.#dropLocal(() => true);
     this.lost = [...new Set([...this.lost, ...lost])].slice(0, namesMax);
   }
 
-  async #dropKnown(isDropped: (name: string) => boolean): Promise<readonly string[]> {
-    const dropped = this.#found.filter(isDropped);
+  async #dropLocal(isDropped: (name: string) => boolean): Promise<readonly string[]> {
+    const dropped = this.#localNames.filter(isDropped);
     await this.#drop(dropped);
-    this.#found = this.#found.filter((name) => !dropped.includes(name));
+    this.#localNames = this.#localNames.filter((name) => !dropped.includes(name));
     return dropped;
   }
 
   /** Resolves with the names of the complete copies, or null if the primary has no logical slots. */
-  async #keepCopies(
-    tenure: Tenure,
+  async #syncLogicalSlots(
+    state: EpochState,
     slots: readonly Slot[],
     version: number,
   ): Promise<readonly string[] | null> {
-    const leader = await readTold(this.#server, tenure.epoch);
-    const names = leader?.epoch === tenure.epoch ? leader.slots : [];
-    if (leader?.epoch === tenure.epoch || toldAfterMs <= this.#now() - tenure.since) this.#ofPrimary = names;
-    this.#hurry(
-      tenure,
+    const published = await readPublishedSlots(this.#server, state.epoch);
+    const names = published?.epoch === state.epoch ? published.slots : [];
+    if (published?.epoch === state.epoch || publishedWithinMs <= this.#now() - state.since)
+      this.#publishedNames = names;
+    this.#trackPrimarySlots(
+      state,
       names.map((name) => ({ name })),
     );
-    if (leader === null || names.length === 0) {
-      this.#want(tenure, "");
-      await this.#forgetStandbys(tenure, slots);
+    if (published === null || names.length === 0) {
+      this.#requestSlot(state, "");
+      await this.#dropStandbySlots(state, slots);
       return null;
     }
-    await changeSlots(this.#server, slotsOfStandby(slots, this.#others()));
-    this.#found = this.#found.filter((name) => !names.includes(name));
-    for (const name of names) tenure.followed.add(name);
+    await changeSlots(this.#server, planStandbySlots(slots, this.#peerSlots()));
+    this.#localNames = this.#localNames.filter((name) => !names.includes(name));
+    for (const name of names) state.seenOnPrimary.add(name);
     const copies =
-      copiedFrom <= version
-        ? await this.#copiesOfServer(slots, names)
-        : await this.#copiesOfOwn(tenure, names);
-    if (settledAfterMs < this.#now() - tenure.since)
-      this.#want(tenure, slotOf(this.#server.place.conf.member.name), leader.database);
+      nativeSyncVersion <= version
+        ? await this.#syncNatively(slots, names)
+        : await this.#syncByAgent(state, names);
+    if (settledAfterMs < this.#now() - state.since)
+      this.#requestSlot(state, slotOf(this.#server.context.conf.member.name), published.database);
     return copies.slice(0, namesMax);
   }
 
-  async #copiesOfServer(slots: readonly Slot[], names: readonly string[]): Promise<readonly string[]> {
-    this.#server.files.standbySlots = new Set(this.#others());
+  async #syncNatively(slots: readonly Slot[], names: readonly string[]): Promise<readonly string[]> {
+    this.#server.files.standbySlots = new Set(this.#peerSlots());
     const logical = slots.filter(({ isLogical }) => isLogical);
     // SLOT-3
     const blocking = logical.filter(({ name, synced }) => synced !== true && names.includes(name));
@@ -297,60 +311,65 @@ export class Slots {
   }
 
   /** Holdfast's own slot synchronization, for PostgreSQL before 17. */
-  async #copiesOfOwn(tenure: Tenure, names: readonly string[]): Promise<readonly string[]> {
-    const { store, member } = this.#server.place.conf;
-    const leader = await leaderOf(this.#server, tenure.epoch);
-    const primary = store.members.find(({ name }) => name === leader);
+  async #syncByAgent(state: EpochState, names: readonly string[]): Promise<readonly string[]> {
+    const { store, member } = this.#server.context.conf;
+    const primaryName = await primaryOfEpoch(this.#server, state.epoch);
+    const primary = store.members.find(({ name }) => name === primaryName);
     if (primary === undefined) return [];
     const { conninfo, slot } = this.#server.files.role();
     // The standby was sealed or promoted after this check began.
     if (conninfo === "") return this.copies ?? [];
     // The primary retains no catalog rows for this standby until the standby uses its physical slot.
-    if (slot !== slotOf(member.name)) this.#own.forget();
-    const upstream = { member: primary.name, address: primary.address, epoch: tenure.epoch };
-    const copies = await this.#own.keep(upstream, names, this.#closing.signal);
+    if (slot !== slotOf(member.name)) this.#logicalSync.reset();
+    const upstream = { member: primary.name, address: primary.address, epoch: state.epoch };
+    const copies = await this.#logicalSync.sync(upstream, names, this.#closing.signal);
     const now = this.#now();
-    const missing = this.#own.missing.filter(
+    const missing = this.#logicalSync.missing.filter(
       (name) => copyAgainAfterMs < now - (this.#copiedAt.get(name) ?? Number.NEGATIVE_INFINITY),
     );
-    tenure.lacksSince = missing.length === 0 ? null : (tenure.lacksSince ?? now);
+    state.missingSince = missing.length === 0 ? null : (state.missingSince ?? now);
     const standbys = store.members.filter((one) => one !== primary);
-    const turn = standbys.findIndex(({ name }) => name === member.name);
-    if (tenure.lacksSince !== null && turn * copyApartMs <= now - tenure.lacksSince) {
+    const restartIndex = standbys.findIndex(({ name }) => name === member.name);
+    if (state.missingSince !== null && restartIndex * restartStaggerMs <= now - state.missingSince) {
       this.toCopy = { upstream, names: missing };
-      tenure.lacksSince = null;
+      state.missingSince = null;
       for (const name of missing) this.#copiedAt.set(name, now);
     }
     return copies;
   }
 
-  #hurry(tenure: Tenure, slots: readonly { readonly name: string }[]): Tenure["led"] {
+  #trackPrimarySlots(
+    state: EpochState,
+    slots: readonly { readonly name: string }[],
+  ): EpochState["primarySlots"] {
     const names = slots.map(({ name }) => name).join();
-    if (names !== (tenure.led?.names ?? "")) tenure.led = names === "" ? null : { names, since: this.#now() };
-    return tenure.led;
+    if (names !== (state.primarySlots?.names ?? ""))
+      state.primarySlots = names === "" ? null : { names, since: this.#now() };
+    return state.primarySlots;
   }
 
-  #want({ epoch }: Tenure, slot: string, database = ""): void {
-    const is = this.#server.files.role();
-    const isRight = (is.slot ?? "") === slot && (slot === "" || databaseIn(is.conninfo) === database);
+  #requestSlot({ epoch }: EpochState, slot: string, database = ""): void {
+    const current = this.#server.files.role();
+    const isRight =
+      (current.slot ?? "") === slot && (slot === "" || databaseIn(current.conninfo) === database);
     this.wanted = isRight ? null : { epoch, slot, database };
   }
 
-  #awaitStandbys({ epoch }: Tenure, awaited: ReadonlySet<string>): void {
+  #awaitStandbys({ epoch }: EpochState, awaited: ReadonlySet<string>): void {
     const before = this.#server.files.standbySlots;
     if (before.size === awaited.size && [...awaited].every((name) => before.has(name))) return;
     this.#server.files.standbySlots = awaited;
     this.wanted = { epoch, slot: "", database: "" };
   }
 
-  async #forgetStandbys(tenure: Tenure, slots: readonly Slot[]): Promise<void> {
-    if (this.#server.files.standbySlots.size > 0) this.#awaitStandbys(tenure, new Set());
-    await changeSlots(this.#server, slotsOfNobody(slots));
+  async #dropStandbySlots(state: EpochState, slots: readonly Slot[]): Promise<void> {
+    if (this.#server.files.standbySlots.size > 0) this.#awaitStandbys(state, new Set());
+    await changeSlots(this.#server, planSlotCleanup(slots));
   }
 
   /** Names of the physical slots of all other members. */
-  #others(): readonly string[] {
-    const { store, member } = this.#server.place.conf;
+  #peerSlots(): readonly string[] {
+    const { store, member } = this.#server.context.conf;
     return store.members.filter(({ name }) => name !== member.name).map(({ name }) => slotOf(name));
   }
 

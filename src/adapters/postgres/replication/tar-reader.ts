@@ -22,14 +22,14 @@ export class TarReader {
   #leftBytes = 0;
   #paddingBytes = 0;
   #inEntry = false;
-  #takenBytes = 0;
+  #receivedBytes = 0;
   /** The offset of the first incomplete entry. */
-  wholeBytes = 0;
+  resumeOffset = 0;
 
   /** The events that `chunk` completes, in order. Throws a RangeError if the data is not tar. */
   *read(chunk: Buffer): Generator<TarEvent> {
     let data = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    this.#takenBytes += chunk.length;
+    this.#receivedBytes += chunk.length;
     this.#rest = Buffer.alloc(0);
     for (;;) {
       if (this.#leftBytes > 0) {
@@ -54,7 +54,7 @@ export class TarReader {
         this.#rest = Buffer.from(data);
         return;
       }
-      this.wholeBytes = this.#takenBytes - data.length;
+      this.resumeOffset = this.#receivedBytes - data.length;
       const header = data.subarray(0, blockBytes);
       data = data.subarray(blockBytes);
       // Two empty blocks end an archive; PostgreSQL's backup has one or none.
@@ -68,7 +68,7 @@ export class TarReader {
   }
 
   /** False if the archive ended within an entry. */
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return this.#leftBytes === 0 && this.#paddingBytes === 0 && this.#rest.length === 0;
   }
 }

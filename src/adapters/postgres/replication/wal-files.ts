@@ -47,10 +47,10 @@ export function readRecordEnd(dataDir: string, timeline: number, lsn: Lsn): Lsn 
   let left = Math.ceil(readSegment(walDir, timeline, lsn, 4, segmentBytes).readUInt32LE(0) / 8) * 8;
   let at = lsn;
   for (;;) {
-    const room = pageBytes - (at % pageBytes);
-    if (left <= room) return at + left;
-    left -= room;
-    at += room;
+    const available = pageBytes - (at % pageBytes);
+    if (left <= available) return at + left;
+    left -= available;
+    at += available;
     at += at % segmentBytes === 0 ? longHeaderBytes : shortHeaderBytes;
   }
 }
@@ -82,7 +82,7 @@ export class RecordEnds {
     if (this.#ends.at(-1) !== end) this.#ends = [...this.#ends, end].slice(-endsMax);
   }
 
-  forget(): void {
+  reset(): void {
     this.#ends = [];
   }
 

@@ -6,12 +6,12 @@ import { headerBytes, type Message, message } from "../../../host/postgres-messa
 export type WalMessage = Pick<Message, "type" | "bytes">;
 
 /** XLogData: 'd', length, 'w', begin, end, time; then WAL. */
-export const walAt = headerBytes + 25;
+export const walOffset = headerBytes + 25;
 /** The size that PostgreSQL itself uses. */
-const sentBytes = 128 * 1024;
+const messageMaxBytes = 128 * 1024;
 
 /** The end of a standby's WAL, which determines what its receiver will request. */
-export interface OwnEnd {
+export interface LocalWalEnd {
   readonly timeline: number;
   /** The start of its last segment, where its receiver's request begins. */
   readonly segment: Lsn;
@@ -29,25 +29,25 @@ export function isWal({ bytes }: WalMessage): boolean {
 }
 
 /** The part of a message beyond `end`; null: there is none. */
-export function walFrom(each: WalMessage, end: Lsn): WalMessage | null {
-  if (!isWal(each)) return each;
-  const begin = Number(each.bytes.readBigUInt64BE(headerBytes + 1));
-  if (end <= begin) return each;
-  const wal = each.bytes.subarray(walAt + (end - begin));
+export function walFrom(received: WalMessage, end: Lsn): WalMessage | null {
+  if (!isWal(received)) return received;
+  const begin = Number(received.bytes.readBigUInt64BE(headerBytes + 1));
+  if (end <= begin) return received;
+  const wal = received.bytes.subarray(walOffset + (end - begin));
   if (wal.length === 0) return null;
-  const head = Buffer.from(each.bytes.subarray(headerBytes, walAt));
+  const head = Buffer.from(received.bytes.subarray(headerBytes, walOffset));
   head.writeBigUInt64BE(BigInt(end), 1);
-  return { type: each.type, bytes: message(each.type, Buffer.concat([head, wal])) };
+  return { type: received.type, bytes: message(received.type, Buffer.concat([head, wal])) };
 }
 
 /** The standby's own WAL in the messages that an upstream would send. */
-export function* ownMessages({ segment, end, wal }: OwnEnd): Generator<Buffer> {
+export function* localWalMessages({ segment, end, wal }: LocalWalEnd): Generator<Buffer> {
   if (wal.length !== end - segment) throw new Error("its own WAL is not whole");
-  for (let at = 0; at < wal.length; at += sentBytes) {
-    const head = Buffer.alloc(walAt - headerBytes);
+  for (let at = 0; at < wal.length; at += messageMaxBytes) {
+    const head = Buffer.alloc(walOffset - headerBytes);
     head.write("w", "latin1");
     head.writeBigUInt64BE(BigInt(segment + at), 1);
     head.writeBigUInt64BE(BigInt(end), 9);
-    yield message("d", Buffer.concat([head, wal.subarray(at, at + sentBytes)]));
+    yield message("d", Buffer.concat([head, wal.subarray(at, at + messageMaxBytes)]));
   }
 }

@@ -55,8 +55,8 @@ function skipContinued(source: WalSource, page: Lsn, header: PageHeader): Lsn | 
   let at = page;
   let current: PageHeader | null = header;
   while (current !== null) {
-    const room = pageBytes - current.bytes;
-    if (current.continuedBytes <= room) {
+    const available = pageBytes - current.bytes;
+    if (current.continuedBytes <= available) {
       const end = at + current.bytes + align(current.continuedBytes);
       return end % pageBytes === 0 ? findFirstRecord(source, end) : end;
     }
@@ -103,7 +103,7 @@ export function isEndOfWal(source: WalSource, at: Lsn, end: Lsn): boolean {
 function readRecord(source: WalSource, start: Lsn): WalRecord | null {
   let at = start;
   const parts: Buffer[] = [];
-  let have = 0;
+  let readBytes = 0;
   let total = 0;
   let major = 0;
   for (;;) {
@@ -114,14 +114,14 @@ function readRecord(source: WalSource, start: Lsn): WalRecord | null {
     major = header.major;
     if (inPage === 0) {
       // PostgreSQL crashed while writing the previous record, and resumed on this page after recovery.
-      if (have > 0 && header.overwrites) return readRecord(source, page);
+      if (readBytes > 0 && header.overwrites) return readRecord(source, page);
       // The WAL also ends if a page does not continue the record before it.
-      if (have > 0 && (!header.continues || header.continuedBytes !== total - have)) return null;
+      if (readBytes > 0 && (!header.continues || header.continuedBytes !== total - readBytes)) return null;
       at += header.bytes;
-      if (have === 0) start = at;
+      if (readBytes === 0) start = at;
     } else if (inPage < header.bytes) return null;
-    const room = page + pageBytes - at;
-    const want = total === 0 ? room : Math.min(room, total - have);
+    const available = page + pageBytes - at;
+    const want = total === 0 ? available : Math.min(available, total - readBytes);
     const bytes = source.read(at, want);
     if (bytes.length === 0) return null;
     if (total === 0) {
@@ -130,11 +130,11 @@ function readRecord(source: WalSource, start: Lsn): WalRecord | null {
       total = bytes.readUInt32LE(0);
       if (total < recordHeaderBytes || recordMaxBytes < total) return null;
     }
-    const part = bytes.subarray(0, Math.min(bytes.length, total - have));
+    const part = bytes.subarray(0, Math.min(bytes.length, total - readBytes));
     parts.push(part);
-    have += part.length;
+    readBytes += part.length;
     at += part.length;
-    if (have === total) break;
+    if (readBytes === total) break;
     if (bytes.length < want) return null;
   }
   const bytes = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
@@ -197,7 +197,7 @@ const commitPrepared = 0x30;
 const abortPrepared = 0x40;
 
 /** PREPARE TRANSACTION and ROLLBACK PREPARED: they are acknowledged like commits. */
-export function isOfTwoPhases({ resourceManager, info }: WalRecord): boolean {
+export function isTwoPhaseRecord({ resourceManager, info }: WalRecord): boolean {
   return resourceManager === transactionManager && [prepare, abortPrepared].includes(info & 0x70);
 }
 

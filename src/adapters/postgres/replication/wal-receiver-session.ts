@@ -8,14 +8,14 @@ export class WalReceiverSession {
   readonly #reader = new MessageReader();
   #messages: Message[] = [];
   #wake: () => void = () => undefined;
-  #first: Buffer | null = Buffer.alloc(0);
+  #startupBytes: Buffer | null = Buffer.alloc(0);
   #upstream: Socket | null = null;
 
   constructor(receiver: Socket) {
     this.#receiver = receiver;
     receiver.on("data", (chunk: Buffer) => {
       try {
-        this.#take(chunk);
+        this.#onData(chunk);
       } catch {
         receiver.destroy();
       }
@@ -23,18 +23,18 @@ export class WalReceiverSession {
     receiver.on("close", () => this.#wake());
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     if (this.#upstream !== null) {
       this.#upstream.write(chunk);
       return;
     }
     let rest = chunk;
-    if (this.#first !== null) {
+    if (this.#startupBytes !== null) {
       // The first packet has no type byte.
-      const bytes = Buffer.concat([this.#first, chunk]);
-      this.#first = bytes;
+      const bytes = Buffer.concat([this.#startupBytes, chunk]);
+      this.#startupBytes = bytes;
       if (bytes.length < 4 || bytes.length < bytes.readUInt32BE(0)) return;
-      this.#first = null;
+      this.#startupBytes = null;
       rest = bytes.subarray(bytes.readUInt32BE(0));
     }
     this.#messages.push(...this.#reader.read(rest));
@@ -42,13 +42,13 @@ export class WalReceiverSession {
   }
 
   async startUp(): Promise<void> {
-    while (this.#first !== null) await this.#more();
+    while (this.#startupBytes !== null) await this.#waitForData();
   }
 
   async query(): Promise<string> {
     for (;;) {
-      const said = await this.#next();
-      if (said.type === "Q") return said.body.toString("utf8", 0, said.body.length - 1);
+      const received = await this.#next();
+      if (received.type === "Q") return received.body.toString("utf8", 0, received.body.length - 1);
     }
   }
 
@@ -57,20 +57,20 @@ export class WalReceiverSession {
   }
 
   /** Messages after the last request are forwarded first. */
-  passTo(upstream: Socket): void {
+  forwardTo(upstream: Socket): void {
     this.#upstream = upstream;
     upstream.write(Buffer.concat([...this.#messages.map(({ bytes }) => bytes), this.#reader.rest]));
   }
 
   async #next(): Promise<Message> {
     for (;;) {
-      const said = this.#messages.shift();
-      if (said) return said;
-      await this.#more();
+      const received = this.#messages.shift();
+      if (received) return received;
+      await this.#waitForData();
     }
   }
 
-  async #more(): Promise<void> {
+  async #waitForData(): Promise<void> {
     if (this.#receiver.destroyed) throw new Error("the receiver left");
     await new Promise<void>((resolve) => {
       this.#wake = resolve;

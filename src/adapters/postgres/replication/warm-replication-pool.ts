@@ -5,7 +5,7 @@ import type { Epoch, MemberName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import type { Upstream } from "../../../ports/database.ts";
-import { replayedBy } from "../server/checks/standby-status.ts";
+import { readReplayedLsn } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import { standbyName } from "../server/settings/settings.ts";
 import { readOwnHistory } from "./local-timeline.ts";
@@ -13,7 +13,7 @@ import { readSegment, segmentSize } from "./wal-files.ts";
 import { WarmReplication } from "./warm-replication.ts";
 
 /** The minimum round-trip time for a warm connection. To a nearer member, a WAL receiver connects faster than an agent decides. */
-const farMs: SpanMs = 10;
+const roundTripMinMs: SpanMs = 10;
 const connectTimeoutMs = 3000;
 /**
  * Pause after a lost connection, doubled each time up to the maximum; and the pause before the distance of a near member is
@@ -21,7 +21,7 @@ const connectTimeoutMs = 3000;
  */
 const retryMs = 500;
 const retryMaxMs = 30_000;
-const nearAgainMs = 60_000;
+const remeasureAfterMs = 60_000;
 
 export class WarmReplicationPool {
   readonly #server: Server;
@@ -30,7 +30,7 @@ export class WarmReplicationPool {
   #stopping = new AbortController();
   readonly #ready = new Map<MemberName, WarmReplication>();
   /** The connection that the receiver uses. It stays open while others are prepared for the next failover. */
-  #carrying: WarmReplication | null = null;
+  #inUse: WarmReplication | null = null;
 
   constructor(server: Server) {
     this.#server = server;
@@ -40,19 +40,19 @@ export class WarmReplicationPool {
    * Prepares connections to all members except `upstream` (empty: unknown), which the standby follows in `epoch`. They use the
    * standby's name for the next epoch.
    */
-  keep(epoch: Epoch, upstream: MemberName): void {
+  maintain(epoch: Epoch, upstream: MemberName): void {
     if (this.#epoch === epoch && this.#upstream === upstream) return;
     this.#drop();
     this.#epoch = epoch;
     this.#upstream = upstream;
-    const { conf } = this.#server.place;
+    const { conf } = this.#server.context;
     for (const member of conf.store.members)
       if (member.name !== conf.member.name && member.name !== upstream && member.promotable)
-        void this.#keepTo(member, epoch + 1, this.#stopping.signal).catch(() => undefined);
+        void this.#maintainConnection(member, epoch + 1, this.#stopping.signal).catch(() => undefined);
   }
 
-  async #keepTo(member: Member, epoch: Epoch, signal: AbortSignal): Promise<void> {
-    const { conf } = this.#server.place;
+  async #maintainConnection(member: Member, epoch: Epoch, signal: AbortSignal): Promise<void> {
+    const { conf } = this.#server.context;
     const name = standbyName(conf.member.name, epoch);
     let waitMs = retryMs;
     while (!signal.aborted) {
@@ -65,16 +65,16 @@ export class WarmReplicationPool {
           timeoutMs: connectTimeoutMs,
           tls: this.#server.files.replicationTls,
         };
-        const one = await WarmReplication.open(target, name, signal);
-        const isFar = farMs <= (await one.roundTrip());
+        const connection = await WarmReplication.open(target, name, signal);
+        const isFar = roundTripMinMs <= (await connection.roundTrip());
         if (isFar && !signal.aborted) {
-          this.#ready.set(member.name, one);
+          this.#ready.set(member.name, connection);
           waitMs = retryMs;
-          await one.closed();
-          if (this.#ready.get(member.name) === one) this.#ready.delete(member.name);
+          await connection.closed();
+          if (this.#ready.get(member.name) === connection) this.#ready.delete(member.name);
         } else {
-          one.close();
-          waitMs = nearAgainMs;
+          connection.close();
+          waitMs = remeasureAfterMs;
         }
       } catch {
         // The member may be down for hours, and other parts of the agent report that.
@@ -88,32 +88,33 @@ export class WarmReplicationPool {
    * Called when `upstream` has claimed the lease, but has not committed it. Its WAL may be read, but not passed on yet
    * (WARM-1).
    */
-  async expect(upstream: Upstream): Promise<void> {
-    const one = this.#ready.get(upstream.member);
-    if (one === undefined || upstream.epoch !== this.#epoch + 1) return;
+  async prefetchFrom(upstream: Upstream): Promise<void> {
+    const connection = this.#ready.get(upstream.member);
+    if (connection === undefined || upstream.epoch !== this.#epoch + 1) return;
     const { dataDir } = this.#server;
-    const end = await replayedBy(this.#server);
+    const end = await readReplayedLsn(this.#server);
     const timeline = readOwnHistory(dataDir, end).at(-1)?.timeline ?? 1;
     const walDir = join(dataDir, "pg_wal");
     const segmentBytes = segmentSize(walDir);
     const segment = end - (end % segmentBytes);
     const wal = readSegment(walDir, timeline, segment, end - segment, segmentBytes);
-    one.runAhead({ timeline, segment, end, wal });
+    connection.prefetch({ timeline, segment, end, wal });
   }
 
   /** The connection that is prefetching WAL from `upstream`, if there is one. The caller must use it or close it. */
   take(upstream: Upstream): WarmReplication | null {
-    const one = this.#ready.get(upstream.member);
-    if (one === undefined || upstream.epoch !== this.#epoch + 1 || !one.isAhead) return null;
+    const connection = this.#ready.get(upstream.member);
+    if (connection === undefined || upstream.epoch !== this.#epoch + 1 || !connection.isPrefetching)
+      return null;
     this.#ready.delete(upstream.member);
-    this.#carrying = one;
-    return one;
+    this.#inUse = connection;
+    return connection;
   }
 
   #drop(): void {
     this.#stopping.abort();
     this.#stopping = new AbortController();
-    for (const one of this.#ready.values()) one.close();
+    for (const connection of this.#ready.values()) connection.close();
     this.#ready.clear();
     this.#epoch = 0;
     this.#upstream = "";
@@ -122,7 +123,7 @@ export class WarmReplicationPool {
   /** Called when the member is no longer a standby. */
   close(): void {
     this.#drop();
-    this.#carrying?.close();
-    this.#carrying = null;
+    this.#inUse?.close();
+    this.#inUse = null;
   }
 }

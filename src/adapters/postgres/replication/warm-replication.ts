@@ -26,17 +26,24 @@ import { destroy } from "../server/session.ts";
 import { parseHistory } from "./local-timeline.ts";
 import { fieldsOf, textRow } from "./messages.ts";
 import { type ReplicationTarget, replicationClient } from "./replication.ts";
-import { isWal, type OwnEnd, ownMessages, type WalMessage, walAt, walFrom } from "./wal-messages.ts";
+import {
+  isWal,
+  type LocalWalEnd,
+  localWalMessages,
+  type WalMessage,
+  walFrom,
+  walOffset,
+} from "./wal-messages.ts";
 import { WalReceiverSession } from "./wal-receiver-session.ts";
 
 /** How often the upstream is polled for its promotion, after it has claimed the lease. */
-const askEveryMs = 20;
+const pollEveryMs = 20;
 /** The maximum number of outstanding requests. */
-const questionsMax = 32;
+const pendingRequestsMax = 32;
 /** How long a connection that runs ahead waits for a promotion before it closes. */
-const aheadMaxMs = 10_000;
+const prefetchMaxMs = 10_000;
 /** The limit for buffered WAL. Above it, the socket is paused. */
-const heldMaxBytes = 32 * 1024 * 1024;
+const bufferedMaxBytes = 32 * 1024 * 1024;
 /**
  * How much WAL that the standby already has is requested again, and dropped. It speeds the connection up: after an idle time,
  * TCP sends some 14 KB in a round trip and twice as much in the next, but the first commits after a promotion are larger, since
@@ -50,8 +57,8 @@ const readyWithinMs = 1000;
  * receiver connects directly.
  */
 const quietMs = 500;
-const carriedAtLeastMs = 5000;
-const carriedAtMostMs = 60_000;
+const relayMinMs = 5000;
+const relayMaxMs = 60_000;
 /** The port in the socket's file name. */
 const socketPort = 1;
 
@@ -68,14 +75,14 @@ export class WarmReplication {
   readonly #reader = new MessageReader();
   /** Outstanding responses, in order. */
   readonly #replies: Reply[] = [];
-  #asking: NodeJS.Timeout | undefined;
-  #inVain: NodeJS.Timeout | undefined;
-  #from: OwnEnd | null = null;
+  #pollTimer: NodeJS.Timeout | undefined;
+  #prefetchTimer: NodeJS.Timeout | undefined;
+  #localEnd: LocalWalEnd | null = null;
   /**
    * The standby's own WAL in messages for its receiver. They are built in advance, because every commit waits for that
    * receiver.
    */
-  #own: readonly Buffer[] = [];
+  #localMessages: readonly Buffer[] = [];
   #systemId = "";
   #timeline = 0;
   #history: Buffer | null = null;
@@ -83,12 +90,12 @@ export class WarmReplication {
   /** The CopyBothResponse and the stream after it. */
   #start: Buffer | null = null;
   /** Whether the WAL that arrives now is new to the standby. */
-  #isWarm = false;
-  #held: WalMessage[] = [];
-  #heldBytes = 0;
-  #takes: (chunk: Buffer) => void = (chunk) => this.#read(chunk);
+  #hasNewWal = false;
+  #buffered: WalMessage[] = [];
+  #bufferedBytes = 0;
+  #onData: (chunk: Buffer) => void = (chunk) => this.#read(chunk);
   #isClosed = false;
-  readonly #closing: (() => void)[] = [];
+  readonly #closeListeners: (() => void)[] = [];
   readonly #waiting: (() => void)[] = [];
 
   private constructor(client: Client, socket: Socket, parameters: Buffer) {
@@ -99,7 +106,7 @@ export class WarmReplication {
     socket.removeAllListeners("data");
     socket.on("data", (chunk: Buffer) => {
       try {
-        this.#takes(chunk);
+        this.#onData(chunk);
       } catch {
         this.close();
       }
@@ -114,8 +121,8 @@ export class WarmReplication {
     const parameters: Buffer[] = [];
     connection.on(
       "parameterStatus",
-      (said: { readonly parameterName: string; readonly parameterValue: string }) =>
-        parameters.push(message("S", Buffer.from(`${said.parameterName}\0${said.parameterValue}\0`))),
+      (received: { readonly parameterName: string; readonly parameterValue: string }) =>
+        parameters.push(message("S", Buffer.from(`${received.parameterName}\0${received.parameterValue}\0`))),
     );
     const abort = () => destroy(client);
     signal.addEventListener("abort", abort);
@@ -133,114 +140,114 @@ export class WarmReplication {
 
   /** Measures the round-trip time of one request. */
   async roundTrip(): Promise<SpanMs> {
-    const askedAt = performance.now();
+    const sentAt = performance.now();
     await new Promise<void>((resolve, reject) => {
-      this.#closing.push(() => reject(new Error("the connection was lost")));
+      this.#closeListeners.push(() => reject(new Error("the connection was lost")));
       this.#waiting.push(resolve);
-      this.#ask("identify", "IDENTIFY_SYSTEM");
+      this.#request("identify", "IDENTIFY_SYSTEM");
     });
-    return performance.now() - askedAt;
+    return performance.now() - sentAt;
   }
 
   async closed(): Promise<void> {
-    if (!this.#isClosed) await new Promise<void>((resolve) => this.#closing.push(resolve));
+    if (!this.#isClosed) await new Promise<void>((resolve) => this.#closeListeners.push(resolve));
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    clearInterval(this.#asking);
-    clearTimeout(this.#inVain);
-    this.#held = [];
-    this.#own = [];
+    clearInterval(this.#pollTimer);
+    clearTimeout(this.#prefetchTimer);
+    this.#buffered = [];
+    this.#localMessages = [];
     destroy(this.#client);
-    for (const tell of this.#closing.splice(0)) tell();
+    for (const listener of this.#closeListeners.splice(0)) listener();
   }
 
   /**
    * Called when the upstream has claimed the lease. It is often promoted by the time that the request arrives, and then has the
    * next timeline. So that timeline is requested at once; if it is too early, this costs a line in the upstream's log.
    */
-  runAhead(from: OwnEnd): void {
-    if (this.#from !== null || this.#isClosed) return;
-    this.#own = [...ownMessages(from)];
-    this.#from = from;
-    this.#inVain = setTimeout(() => this.close(), aheadMaxMs);
-    this.#askForStream(from.timeline + 1);
+  prefetch(from: LocalWalEnd): void {
+    if (this.#localEnd !== null || this.#isClosed) return;
+    this.#localMessages = [...localWalMessages(from)];
+    this.#localEnd = from;
+    this.#prefetchTimer = setTimeout(() => this.close(), prefetchMaxMs);
+    this.#requestStream(from.timeline + 1);
   }
 
-  #askForStream(timeline: number): void {
-    const { segment, end } = this.#from as OwnEnd;
+  #requestStream(timeline: number): void {
+    const { segment, end } = this.#localEnd as LocalWalEnd;
     this.#timeline = timeline;
-    this.#ask("history", `TIMELINE_HISTORY ${timeline}`);
+    this.#request("history", `TIMELINE_HISTORY ${timeline}`);
     // The first segment of the new timeline is the one that contains the fork.
     const from = Math.max(segment, end - warmUpBytes);
-    this.#ask("start", `START_REPLICATION ${formatLsn(from)} TIMELINE ${timeline}`);
+    this.#request("start", `START_REPLICATION ${formatLsn(from)} TIMELINE ${timeline}`);
   }
 
   /** Polls IDENTIFY_SYSTEM after a premature request. The response shows the new timeline as soon as the upstream is promoted. */
-  #askAgain(): void {
+  #pollForPromotion(): void {
     this.#timeline = 0;
     this.#history = null;
-    this.#asking = setInterval(() => {
-      if (this.#replies.length < questionsMax) this.#ask("identify", "IDENTIFY_SYSTEM");
-    }, askEveryMs);
-    this.#ask("identify", "IDENTIFY_SYSTEM");
+    this.#pollTimer = setInterval(() => {
+      if (this.#replies.length < pendingRequestsMax) this.#request("identify", "IDENTIFY_SYSTEM");
+    }, pollEveryMs);
+    this.#request("identify", "IDENTIFY_SYSTEM");
   }
 
-  get isAhead(): boolean {
-    return this.#from !== null && !this.#isClosed;
+  get isPrefetching(): boolean {
+    return this.#localEnd !== null && !this.#isClosed;
   }
 
-  #ask(to: Reply["to"], text: string): void {
+  #request(to: Reply["to"], text: string): void {
     this.#replies.push({ to, parts: [], isRefused: false });
     this.#socket.write(message("Q", Buffer.from(`${text}\0`)));
   }
 
   #read(chunk: Buffer): void {
     for (const each of this.#reader.read(chunk)) {
-      if (this.#start !== null) this.#hold(each);
-      else this.#hear(each);
+      if (this.#start !== null) this.#buffer(each);
+      else this.#onResponse(each);
     }
   }
 
-  #hear(said: Message): void {
+  #onResponse(received: Message): void {
     const reply = this.#replies[0];
-    if (reply === undefined || said.type === "N") return;
-    if (said.type === "E") {
+    if (reply === undefined || received.type === "N") return;
+    if (received.type === "E") {
       reply.isRefused = true;
       return;
     }
-    reply.parts.push(said.bytes);
-    if (said.type === "W" && reply.to === "start") {
-      this.#start = said.bytes;
+    reply.parts.push(received.bytes);
+    if (received.type === "W" && reply.to === "start") {
+      this.#start = received.bytes;
       this.#wake();
     }
-    if (said.type === "D" && reply.to === "identify") this.#learn(fieldsOf(said));
-    if (said.type === "D" && reply.to === "history") this.#historyText = fieldsOf(said)[1] ?? "";
-    if (said.type !== "Z") return;
+    if (received.type === "D" && reply.to === "identify") this.#onIdentity(fieldsOf(received));
+    if (received.type === "D" && reply.to === "history") this.#historyText = fieldsOf(received)[1] ?? "";
+    if (received.type !== "Z") return;
     this.#replies.shift();
     if (reply.to === "history" && !reply.isRefused) this.#history = Buffer.concat(reply.parts);
-    if (reply.to === "start" && this.#asking !== undefined) throw new Error("the upstream refused");
-    if (reply.to === "start") this.#askAgain();
-    if (reply.to === "identify" && this.#from === null) this.#wake();
+    if (reply.to === "start" && this.#pollTimer !== undefined) throw new Error("the upstream refused");
+    if (reply.to === "start") this.#pollForPromotion();
+    if (reply.to === "identify" && this.#localEnd === null) this.#wake();
   }
 
-  #learn([systemId, timeline]: readonly (string | null)[]): void {
+  #onIdentity([systemId, timeline]: readonly (string | null)[]): void {
     this.#systemId = systemId ?? "";
-    if (this.#from === null || this.#timeline > 0 || Number(timeline) <= this.#from.timeline) return;
-    clearInterval(this.#asking);
-    this.#askForStream(Number(timeline));
+    if (this.#localEnd === null || this.#timeline > 0 || Number(timeline) <= this.#localEnd.timeline) return;
+    clearInterval(this.#pollTimer);
+    this.#requestStream(Number(timeline));
   }
 
-  #hold(said: Message): void {
-    const { end } = this.#from as OwnEnd;
-    const each = walFrom(said, end);
+  #buffer(received: Message): void {
+    const { end } = this.#localEnd as LocalWalEnd;
+    const each = walFrom(received, end);
     if (each === null) return;
-    this.#isWarm ||= isWal(said);
-    this.#held.push(each);
-    this.#heldBytes += each.bytes.length;
-    if (heldMaxBytes < this.#heldBytes) this.#socket.pause();
+    this.#hasNewWal ||= isWal(received);
+    this.#buffered.push(each);
+    this.#bufferedBytes += each.bytes.length;
+    if (bufferedMaxBytes < this.#bufferedBytes) this.#socket.pause();
     this.#wake();
   }
 
@@ -252,8 +259,8 @@ export class WarmReplication {
    * Opens a Unix socket for one connection from the standby's receiver. When the receiver reconnects, the socket is gone, so
    * it tries the next host in its connection string. Only the standby's OS user may access the directory.
    */
-  async offer(folder: string, account: OsUser): Promise<Address> {
-    const path = join(folder, `.s.PGSQL.${socketPort}`);
+  async listenForReceiver(directory: string, account: OsUser): Promise<Address> {
+    const path = join(directory, `.s.PGSQL.${socketPort}`);
     await rm(path, { force: true });
     const server = createServer((receiver) => {
       server.close();
@@ -262,44 +269,44 @@ export class WarmReplication {
         this.close();
       });
     });
-    this.#closing.push(() => server.close());
+    this.#closeListeners.push(() => server.close());
     server.listen(path);
     await once(server, "listening");
     if (account.switches) await chown(path, account.uid, account.gid);
-    return { host: folder, port: socketPort };
+    return { host: directory, port: socketPort };
   }
 
   /** Replays the upstream's responses to the receiver up to the start of the stream, then relays in both directions. */
   async #serve(receiver: Socket): Promise<void> {
     receiver.on("error", () => undefined);
     receiver.on("close", () => this.close());
-    this.#closing.push(() => receiver.destroy());
-    const asked = new WalReceiverSession(receiver);
-    await asked.startUp();
+    this.#closeListeners.push(() => receiver.destroy());
+    const session = new WalReceiverSession(receiver);
+    await session.startUp();
     const ok = message("R", Buffer.alloc(4));
     const key = message("K", Buffer.alloc(8));
     receiver.write(Buffer.concat([ok, this.#parameters, key, readyForQuery]));
     for (;;) {
-      const text = await asked.query();
-      const told = /^TIMELINE_HISTORY (\d+)/.exec(text);
+      const text = await session.query();
+      const history = /^TIMELINE_HISTORY (\d+)/.exec(text);
       const start = /^START_REPLICATION (?:PHYSICAL )?([0-9A-F]+\/[0-9A-F]+) TIMELINE (\d+)/.exec(text);
       await this.#until(() => this.#start !== null);
       // The connection may have closed during the wait.
       if (this.#isClosed) throw new Error("the upstream is gone");
       if (text.startsWith("IDENTIFY_SYSTEM")) receiver.write(this.#identity());
-      else if (told && Number(told[1]) === this.#timeline) receiver.write(this.#require(this.#history));
+      else if (history && Number(history[1]) === this.#timeline) receiver.write(this.#require(this.#history));
       else if (start) {
         const lsn = parseLsn(start[1] as string);
-        const from = this.#from;
+        const from = this.#localEnd;
         const fork = parseHistory(this.#timeline, this.#historyText).at(-2);
         if (from === null || lsn !== from.segment || fork === undefined || fork.end < from.end)
           throw new Error("it asks for what was not taken");
-        await this.#until(() => this.#isWarm);
+        await this.#until(() => this.#hasNewWal);
         receiver.write(this.#require(this.#start));
-        for (const each of this.#own) receiver.write(each);
-        if (Number(start[2]) === this.#timeline) return this.#pass(receiver, asked);
+        for (const each of this.#localMessages) receiver.write(each);
+        if (Number(start[2]) === this.#timeline) return this.#relay(receiver, session);
         if (Number(start[2]) !== fork.timeline) throw new Error("the promotion began elsewhere");
-        await this.#endOldTimeline(receiver, asked, from.end, fork.end);
+        await this.#endOldTimeline(receiver, session, from.end, fork.end);
       } else throw new Error("it asks for what was not foreseen");
     }
   }
@@ -308,65 +315,65 @@ export class WarmReplication {
    * A standby that lacks the end of its current timeline requests that first. The held WAL contains those bytes, because the
    * WAL of a new timeline before the fork is that of the old one.
    */
-  async #endOldTimeline(receiver: Socket, asked: WalReceiverSession, from: Lsn, end: Lsn): Promise<void> {
+  async #endOldTimeline(receiver: Socket, session: WalReceiverSession, from: Lsn, end: Lsn): Promise<void> {
     let at = from;
     for (let next = 0; at < end; next++) {
-      await this.#until(() => next < this.#held.length);
-      const held = this.#held[next] as WalMessage;
-      const { bytes } = held;
-      if (!isWal(held)) continue;
-      const body = bytes.subarray(headerBytes, Math.min(bytes.length, walAt + (end - at)));
+      await this.#until(() => next < this.#buffered.length);
+      const buffered = this.#buffered[next] as WalMessage;
+      const { bytes } = buffered;
+      if (!isWal(buffered)) continue;
+      const body = bytes.subarray(headerBytes, Math.min(bytes.length, walOffset + (end - at)));
       receiver.write(message("d", body));
-      at += body.length + headerBytes - walAt;
+      at += body.length + headerBytes - walOffset;
     }
     receiver.write(message("c"));
-    await asked.copyDone();
+    await session.copyDone();
     if (this.#isClosed) throw new Error("the upstream is gone");
     const next = { next_tli: String(this.#timeline), next_tli_startpos: formatLsn(end) };
     const done = message("C", Buffer.from("START_STREAMING\0"));
     receiver.write(Buffer.concat([textRow(next), done, done, readyForQuery]));
   }
 
-  #pass(receiver: Socket, asked: WalReceiverSession): void {
-    clearTimeout(this.#inVain);
+  #relay(receiver: Socket, session: WalReceiverSession): void {
+    clearTimeout(this.#prefetchTimer);
     const since = performance.now();
     let lastAt = since;
-    this.#takes = (chunk) => {
+    this.#onData = (chunk) => {
       // A message without WAL is a keepalive, and no commit waits for it.
       if (chunk.length > 64) lastAt = performance.now();
       if (!receiver.write(chunk)) this.#socket.pause();
     };
     receiver.on("drain", () => this.#socket.resume());
-    receiver.write(Buffer.concat([...this.#held.map(({ bytes }) => bytes), this.#reader.rest]));
-    this.#held = [];
-    this.#own = [];
-    asked.passTo(this.#socket);
+    receiver.write(Buffer.concat([...this.#buffered.map(({ bytes }) => bytes), this.#reader.rest]));
+    this.#buffered = [];
+    this.#localMessages = [];
+    session.forwardTo(this.#socket);
     this.#socket.resume();
-    const leaving = setInterval(() => {
+    const closeTimer = setInterval(() => {
       const now = performance.now();
-      const isQuiet = lastAt + quietMs < now && since + carriedAtLeastMs < now;
-      if (isQuiet || since + carriedAtMostMs < now) this.close();
+      const isQuiet = lastAt + quietMs < now && since + relayMinMs < now;
+      if (isQuiet || since + relayMaxMs < now) this.close();
     }, quietMs / 5);
-    leaving.unref();
-    this.#closing.push(() => clearInterval(leaving));
+    closeTimer.unref();
+    this.#closeListeners.push(() => clearInterval(closeTimer));
   }
 
   /** Rejects if the response does not arrive in time, or the connection has closed. */
-  async #until(isThere: () => boolean): Promise<void> {
-    const over = AbortSignal.timeout(readyWithinMs);
-    while (!isThere()) {
-      if (this.#isClosed || over.aborted) throw new Error("the upstream has not said it in time");
+  async #until(isReady: () => boolean): Promise<void> {
+    const timeout = AbortSignal.timeout(readyWithinMs);
+    while (!isReady()) {
+      if (this.#isClosed || timeout.aborted) throw new Error("the upstream has not said it in time");
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
-        this.#closing.push(resolve);
-        over.addEventListener("abort", () => resolve(), { once: true });
+        this.#closeListeners.push(resolve);
+        timeout.addEventListener("abort", () => resolve(), { once: true });
       });
     }
   }
 
   /** Builds the IDENTIFY_SYSTEM response, because the upstream's own may predate its promotion. */
   #identity(): Buffer {
-    const { end } = this.#from as OwnEnd;
+    const { end } = this.#localEnd as LocalWalEnd;
     const row = { systemid: this.#systemId, timeline: String(this.#timeline), xlogpos: formatLsn(end) };
     return Buffer.concat([textRow(row), message("C", Buffer.from("IDENTIFY_SYSTEM\0")), readyForQuery]);
   }

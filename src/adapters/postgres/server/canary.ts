@@ -35,7 +35,7 @@ export async function repairReplicator(server: Server): Promise<void> {
 }
 
 /** What pg_rewind needs on its source: functions in the database that it connects to, and a login without the settings of all roles. */
-const forRewind = `
+const rewindGrants = `
   alter role replicator set role from current;
   ${withoutPreloads}
   grant execute on function pg_ls_dir(text, boolean, boolean) to replicator;
@@ -58,7 +58,7 @@ export function canarySchema(appRole: string | null): string {
       at timestamptz not null default clock_timestamp()
     );
     revoke all on schema holdfast from public;
-    ${forRewind}
+    ${rewindGrants}
     do ${quoteBody(`
     declare reader name;
     begin
@@ -71,58 +71,61 @@ export function canarySchema(appRole: string | null): string {
     reset session_replication_role;`;
 }
 
-export type Ask = <R extends QueryResultRow>(
+export type RunQuery = <R extends QueryResultRow>(
   text: string,
   values?: readonly unknown[],
 ) => Promise<readonly R[]>;
 
 /** Opens a session in the application database, for the canary's copy; null if agents already use that database (CANARY-2). */
-export function openCopy(server: Server): Session | null {
-  const { database } = server.place.conf;
+export function openAppSession(server: Server): Session | null {
+  const { database } = server.context.conf;
   return database === adoptedDatabase ? null : server.openSession("holdfast-canary", database);
 }
 
 /** Short, because a promotion waits for this query and must not stall on an unhealthy application database. */
-const copyWithinMs = 1000;
+const appQueryTimeoutMs = 1000;
 
-/** Runs `act` in the application database, best effort. Resolves with null on failure. */
-export async function alsoInCopy<T>(
+/** Runs `action` in the application database, best effort. Resolves with null on failure. */
+export async function tryInAppDatabase<T>(
   server: Server,
-  act: (ask: Ask) => Promise<T>,
-  copy = openCopy(server),
+  action: (query: RunQuery) => Promise<T>,
+  appSession = openAppSession(server),
 ): Promise<T | null> {
-  if (copy === null) return null;
+  if (appSession === null) return null;
   try {
-    return await act((text, values = []) => copy.query(text, values, copyWithinMs));
+    return await action((text, values = []) => appSession.query(text, values, appQueryTimeoutMs));
   } catch {
     return null;
   } finally {
-    copy.close();
+    appSession.close();
   }
 }
 
-/** Commits the row locally, without waiting for a standby. `copy`: a session that was opened in advance. */
+/** Commits the row locally, without waiting for a standby. `inAppDatabase`: a session that was opened in advance. */
 export async function writeCanary(
   server: Server,
   epoch: Epoch,
   member: MemberName,
-  copy = openCopy(server),
+  appSession = openAppSession(server),
 ): Promise<void> {
-  const { appRole } = server.place.conf;
-  const write = (ask: Ask) =>
-    ask(
+  const { appRole } = server.context.conf;
+  const write = (query: RunQuery) =>
+    query(
       `${requireOwnSchema}
        insert into holdfast.epoch (epoch, member) values (${epoch}, ${quoteText(member)})
        on conflict (singleton) do update set epoch = excluded.epoch, member = excluded.member, at = clock_timestamp()
        where holdfast.epoch.epoch < excluded.epoch or holdfast.epoch.member = excluded.member`,
     );
-  const ensure = (ask: Ask) =>
-    write(ask).catch(async (error: unknown) => {
+  const ensure = (query: RunQuery) =>
+    write(query).catch(async (error: unknown) => {
       if (!isMissing(error)) throw error;
-      await ask(canarySchema(appRole));
-      await write(ask);
+      await query(canarySchema(appRole));
+      await write(query);
     });
-  await Promise.all([ensure((text, values) => server.query(text, values)), alsoInCopy(server, ensure, copy)]);
+  await Promise.all([
+    ensure((text, values) => server.query(text, values)),
+    tryInAppDatabase(server, ensure, appSession),
+  ]);
 }
 
 interface Canary {
@@ -131,7 +134,7 @@ interface Canary {
 }
 
 /** Writes the row on a running primary if it is missing, because an earlier Holdfast version promoted the member (CANARY-2). */
-export async function completeCanary(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
+export async function ensureCanary(server: Server, epoch: Epoch, member: MemberName): Promise<void> {
   const [row] = await server.query(
     `select where to_regclass('holdfast.epoch') is null or not ${hasOwnSchema}`,
   );
@@ -139,23 +142,25 @@ export async function completeCanary(server: Server, epoch: Epoch, member: Membe
 }
 
 /**
- * Reads the row as far as the member has replayed; null if there is none yet. If its epoch is below `atLeast`, also reads the
+ * Reads the row as far as the member has replayed; null if there is none yet. If its epoch is below `minEpoch`, also reads the
  * copy, which is the only row that earlier Holdfast versions update.
  */
-export async function readCanary(server: Server, atLeast: Epoch = 0): Promise<Canary | null> {
-  const read = async (ask: Ask): Promise<Canary | null> => {
-    const [row] = await ask<{ epoch: string; member: string }>(
+export async function readCanary(server: Server, minEpoch: Epoch = 0): Promise<Canary | null> {
+  const read = async (query: RunQuery): Promise<Canary | null> => {
+    const [row] = await query<{ epoch: string; member: string }>(
       `${requireOwnSchema} select epoch, member from holdfast.epoch`,
     );
     return row === undefined ? null : { epoch: Number(row.epoch), member: row.member };
   };
-  const own = await read((text) => server.query(text)).catch((error: unknown) => {
+  const inAgentDatabase = await read((text) => server.query(text)).catch((error: unknown) => {
     if (!isMissing(error)) throw error;
     return null;
   });
-  if (own !== null && atLeast <= own.epoch) return own;
-  const copy = await alsoInCopy(server, read);
-  return copy !== null && (own === null || own.epoch < copy.epoch) ? copy : own;
+  if (inAgentDatabase !== null && minEpoch <= inAgentDatabase.epoch) return inAgentDatabase;
+  const inAppDatabase = await tryInAppDatabase(server, read);
+  return inAppDatabase !== null && (inAgentDatabase === null || inAgentDatabase.epoch < inAppDatabase.epoch)
+    ? inAppDatabase
+    : inAgentDatabase;
 }
 
 /** 42P01: no such table, 3F000: no such schema. */

@@ -8,10 +8,10 @@ import { StallDetector } from "./process/starting.ts";
 import type { Server } from "./server.ts";
 
 /** The agent runs no other operation during one call, such as a change of the commit quorum. */
-const callMs: SpanMs = 1000;
+const waitPerCallMs: SpanMs = 1000;
 const stalledAfterMs: SpanMs = 30_000;
 /** An older result belongs to a change that was cancelled. */
-const resultKeptMs: SpanMs = 10_000;
+const resultTtlMs: SpanMs = 10_000;
 const shortMs: SpanMs = 1000;
 /** The duration of a smaller checkpoint is the disk's latency, which another one would not reduce. */
 const smallBytes = 16 * 2 ** 20;
@@ -39,12 +39,12 @@ export class MemberCheckpoints implements Checkpoints {
   }
 
   async flush(): Promise<Result> {
-    if (this.#run && this.#run.polledAt + resultKeptMs < performance.now()) this.close();
+    if (this.#run && this.#run.polledAt + resultTtlMs < performance.now()) this.close();
     this.#run ??= this.#start();
     const run = this.#run;
     run.polledAt = performance.now();
-    const result = await Promise.race([run.result, sleep(callMs, null, { ref: false })]);
-    if (result === null && !run.stall.isOver()) return { kind: "succeeded", isDone: false };
+    const result = await Promise.race([run.result, sleep(waitPerCallMs, null, { ref: false })]);
+    if (result === null && !run.stall.isStalled()) return { kind: "succeeded", isDone: false };
     this.close();
     return (
       result ?? { kind: "failed", because: `the checkpoint made no progress for ${stalledAfterMs / 1000} s` }

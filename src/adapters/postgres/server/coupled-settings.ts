@@ -20,7 +20,7 @@ const defaultsOf = (major: number): CoupledSettings => ({
  * `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
  * floating-point format. Version 19 has moved them all by 8 bytes.
  */
-export function readNeeded(dataDir: string): CoupledSettings | null {
+export function readRequiredSettings(dataDir: string): CoupledSettings | null {
   let bytes: Buffer;
   try {
     bytes = readFileSync(join(dataDir, "global", "pg_control"));
@@ -39,30 +39,36 @@ export function readNeeded(dataDir: string): CoupledSettings | null {
   };
 }
 
-/** The higher of both, for each setting. `more` may lack some. */
-export function highest(
-  one: CoupledSettings | null,
-  more: Readonly<Record<string, number>> = {},
+/** The higher of both, for each setting. `minimums` may lack some. */
+export function maxSettings(
+  base: CoupledSettings | null,
+  minimums: Readonly<Record<string, number>> = {},
 ): CoupledSettings {
-  const values = coupledNames.map((name) => [name, Math.max(one?.[name] ?? 0, more[name] ?? 0)]);
+  const values = coupledNames.map((name) => [name, Math.max(base?.[name] ?? 0, minimums[name] ?? 0)]);
   return Object.fromEntries(values) as CoupledSettings;
 }
 
-export interface TooLow {
+export interface LowSetting {
   readonly name: string;
-  readonly is: number;
+  readonly current: number;
   readonly needed: number;
 }
 
-export function tooLow(is: CoupledSettings, needed: CoupledSettings | null): readonly TooLow[] {
+export function findLowSettings(
+  current: CoupledSettings,
+  needed: CoupledSettings | null,
+): readonly LowSetting[] {
   if (needed === null) return [];
   return coupledNames
-    .filter((name) => is[name] < needed[name])
-    .map((name) => ({ name, is: is[name], needed: needed[name] }));
+    .filter((name) => current[name] < needed[name])
+    .map((name) => ({ name, current: current[name], needed: needed[name] }));
 }
 
 /** The values that a server would start with: those of its configuration, or the defaults. */
-export function configured(settings: Readonly<Record<string, string>>, major: number): CoupledSettings {
+export function configuredSettings(
+  settings: Readonly<Record<string, string>>,
+  major: number,
+): CoupledSettings {
   const defaults = defaultsOf(major);
   const values = coupledNames.map((name) => {
     const given = Number(settings[name] ?? "");

@@ -10,10 +10,16 @@ import type { OsUser } from "./os-user.ts";
 import { runTool } from "./process/postmaster.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
-import { type ConfPlace, defaultsFile, frozenNames } from "./settings/settings.ts";
+import { defaultsFile, frozenNames, type ServerConfig } from "./settings/settings.ts";
 import { type AdoptedSettings, adoptedDatabase, adoptedFile } from "./storage/adopted-settings.ts";
-import { closeWork, dropUnfinished, exchange, isMountPoint, openWork } from "./storage/data-directory.ts";
-import { makePrivateFolder, writeDurable } from "./storage/durable-file.ts";
+import {
+  closeStaging,
+  dropUnfinished,
+  isMountPoint,
+  openStaging,
+  swapInStaged,
+} from "./storage/data-directory.ts";
+import { makePrivateDirectory, writeDurable } from "./storage/durable-file.ts";
 import { type MemberFile, newIncarnation } from "./storage/member-file.ts";
 
 export async function initializeMember(
@@ -22,24 +28,24 @@ export async function initializeMember(
   epoch: Epoch,
   signal: AbortSignal,
 ): Promise<Incarnation> {
-  const { binaries, account, conf, secrets, stateDir } = server.place;
+  const { binaries, account, conf, secrets, stateDir } = server.context;
   const { dataDir } = server;
-  if (epoch < file.memory.floor)
+  if (epoch < file.state.floor)
     throw new DatabaseError(
       "HOLDFAST_PG_EPOCH",
-      `cannot initialize ${conf.member.name} in epoch ${epoch}: its floor is ${file.memory.floor}`,
+      `cannot initialize ${conf.member.name} in epoch ${epoch}: its floor is ${file.state.floor}`,
     );
-  const work = await openWork(file, dataDir, account);
-  if (file.memory.unfinished !== "") await dropUnfinished(file, dataDir, work, null);
+  const staging = await openStaging(file, dataDir, account);
+  if (file.state.unfinished !== "") await dropUnfinished(file, dataDir, staging, null);
   // Holdfast makes these directories, because PostgreSQL's user may not write to the parent.
-  for (const folder of work.wal ? [work.made, work.wal.made] : [work.made])
-    await makePrivateFolder(folder, account);
+  for (const directory of staging.wal ? [staging.staged, staging.wal.staged] : [staging.staged])
+    await makePrivateDirectory(directory, account);
   const passwordFile = join(stateDir, "initdb.password");
   await writeDurable(passwordFile, `${secrets.admin}\n`, account);
   try {
     const args = [
       "-D",
-      work.made,
+      staging.staged,
       "-U",
       "holdfast",
       "--pwfile",
@@ -48,17 +54,17 @@ export async function initializeMember(
       "scram-sha-256",
       "-E",
       "UTF8",
-      ...(work.wal ? ["--waldir", work.wal.made] : []),
+      ...(staging.wal ? ["--waldir", staging.wal.staged] : []),
     ];
     const { locale } = conf.store;
-    const initdb = (words: readonly string[]) =>
+    const initdb = (localeOptions: readonly string[]) =>
       runTool({
         binaries,
         account,
         program: binaries.initdb,
         // A promotion copies and syncs the segment that it begins in. That took 80 ms of a switchover with 16 MB, 30 ms with 4
         // MB, and no less with 1 MB (medians of five).
-        args: [...args, ...words, "--data-checksums", "--no-instructions", "--wal-segsize=4"],
+        args: [...args, ...localeOptions, "--data-checksums", "--no-instructions", "--wal-segsize=4"],
         cwd: stateDir,
         signal,
       });
@@ -67,22 +73,23 @@ export async function initializeMember(
       const isRequired = locale?.provider === "builtin" && binaries.major < 17;
       if (isRequired || !wanted.includes(unicodeCtype) || !/invalid locale name/.test(error.message))
         throw error;
-      server.note(
+      server.log(
         "this system has no locale C.UTF-8, so text search and case conversion may handle only ASCII letters",
       );
-      await initdb(wanted.filter((word) => word !== unicodeCtype));
+      await initdb(wanted.filter((option) => option !== unicodeCtype));
     });
   } finally {
     await rm(passwordFile, { force: true });
   }
-  await keepSearchDefault(work.made, account);
-  const own = ownPlace(conf);
-  if (own) await writeDurable(join(work.made, adoptedFile), `${JSON.stringify(own, null, 2)}\n`, account);
+  await keepSearchDefault(staging.staged, account);
+  const layout = customLayout(conf);
+  if (layout)
+    await writeDurable(join(staging.staged, adoptedFile), `${JSON.stringify(layout, null, 2)}\n`, account);
   const incarnation = newIncarnation();
-  await file.mark(work.made, incarnation);
+  await file.writeMarker(staging.staged, incarnation);
   await file.update({ unfinished: "initialize", floor: epoch, sealedBasis: 0, sealedPosition: 0 });
-  await exchange(dataDir, work, signal);
-  await closeWork(dataDir);
+  await swapInStaged(dataDir, staging, signal);
+  await closeStaging(dataDir);
   await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
   await server.start(signal);
   await createRoles(server);
@@ -106,7 +113,7 @@ async function keepSearchDefault(dataDir: string, account: OsUser): Promise<void
 }
 
 /** null: the cluster gets the default database and role, because the topology names no others. */
-function ownPlace({ store, database, appRole }: ConfPlace): AdoptedSettings | null {
+function customLayout({ store, database, appRole }: ServerConfig): AdoptedSettings | null {
   const { hasDatabase, hasRole } = defaultsOf(store);
   if (hasDatabase && hasRole) return null;
   return {
@@ -121,10 +128,10 @@ function ownPlace({ store, database, appRole }: ConfPlace): AdoptedSettings | nu
 }
 
 /** Keeps objects that an operator creates as this role, without naming a schema, out of Holdfast's schema. */
-export const outsideOwnSchema = "alter role holdfast set search_path = public;";
+export const publicSearchPathSql = "alter role holdfast set search_path = public;";
 
 /** A login trigger that writes would refuse the standbys' role, which owns nothing and may write nothing. */
-export const freeFromTriggers = `
+export const disableLoginTriggersSql = `
   do ${quoteBody(`begin
     if 170000 <= current_setting('server_version_num')::int then
       alter role replicator set event_triggers = off;
@@ -132,35 +139,35 @@ export const freeFromTriggers = `
   end`)};`;
 
 async function createRoles(server: Server): Promise<void> {
-  const { conf, secrets } = server.place;
+  const { conf, secrets } = server.context;
   const app = conf.appRole === null ? null : quoteIdentifier(conf.appRole);
   const database = quoteIdentifier(conf.database);
   const isDefault = conf.database !== adoptedDatabase;
-  const first = server.openSession("holdfast-initialize", "postgres");
+  const postgresSession = server.openSession("holdfast-initialize", "postgres");
   try {
     const statements = [
       `create role replicator login replication password ${quoteText(secrets.replicator)}`,
       // For the checkpoint on the source after its promotion. Without it, pg_rewind sees the previous timeline.
       "grant pg_checkpoint to replicator",
-      freeFromTriggers,
-      outsideOwnSchema,
+      disableLoginTriggersSql,
+      publicSearchPathSql,
       ...(app === null ? [] : [`create role ${app} login password ${quoteText(secrets.app)}`]),
       ...(isDefault ? [`create database ${database} template template0 encoding 'UTF8'`] : []),
     ];
-    for (const statement of statements) await first.query(statement, [], 30_000);
+    for (const statement of statements) await postgresSession.query(statement, [], 30_000);
   } finally {
-    first.close();
+    postgresSession.close();
   }
-  const rights =
+  const grants =
     app === null || !isDefault
       ? ""
       : `grant connect, create, temporary on database ${database} to ${app};
          grant usage, create on schema public to ${app};`;
-  const inside = server.openSession("holdfast-initialize", conf.database);
+  const appSession = server.openSession("holdfast-initialize", conf.database);
   try {
-    await inside.query(
+    await appSession.query(
       `revoke all on database ${database} from public;
-     ${rights}
+     ${grants}
      -- PostgreSQL reports a commit as successful even if its wait for synchronous replication was cancelled.
      revoke execute on function pg_cancel_backend(integer) from public;
      revoke execute on function pg_terminate_backend(integer, bigint) from public;
@@ -169,7 +176,7 @@ async function createRoles(server: Server): Promise<void> {
       30_000,
     );
   } finally {
-    inside.close();
+    appSession.close();
   }
 }
 
@@ -182,17 +189,17 @@ const unicodeCtype = "--lc-ctype=C.UTF-8";
  * differ between their versions. PostgreSQL 17 and later have both built in. In older versions, the system's C.UTF-8 knows
  * upper and lower case, but does not affect the order.
  */
-export function localeArguments(wish: LocaleSpec | undefined, major: number): readonly string[] {
-  const { provider, name } = wish ?? { provider: "builtin", name: "C.UTF-8" };
+export function localeArguments(locale: LocaleSpec | undefined, major: number): readonly string[] {
+  const { provider, name } = locale ?? { provider: "builtin", name: "C.UTF-8" };
   if (provider === "libc") return [`--locale=${name}`];
   if (provider === "icu")
     return ["--locale=C", unicodeCtype, "--locale-provider=icu", `--icu-locale=${name}`];
   if (name === "C") return ["--no-locale"];
-  const needs = name === "C.UTF-8" ? 15 : 18;
-  if (major < needs)
+  const requiredMajor = name === "C.UTF-8" ? 15 : 18;
+  if (major < requiredMajor)
     throw new DatabaseError(
       "HOLDFAST_PG_SETTING",
-      `PostgreSQL ${major} has no builtin locale ${name}: it came with ${needs}; take C.UTF-8`,
+      `PostgreSQL ${major} has no builtin locale ${name}: it came with ${requiredMajor}; take C.UTF-8`,
     );
   return major < 17
     ? ["--locale=C", unicodeCtype]

@@ -35,31 +35,31 @@ export function findOsUser(wanted: string | undefined, passwd = readAccounts()):
 }
 
 /** The command prefix with which an operator runs a program as this user. On hosts without sudo, operators work as root. */
-export function typedAs({ name }: Pick<OsUser, "name">): string {
+export function runAsPrefix({ name }: Pick<OsUser, "name">): string {
   const hasSudo = (process.env.PATH ?? "")
     .split(delimiter)
-    .some((folder) => existsSync(join(folder, "sudo")));
+    .some((directory) => existsSync(join(directory, "sudo")));
   return hasSudo ? `sudo -u ${name}` : `runuser -u ${name} --`;
 }
 
 /** The first parent of `path` that the account cannot enter; null if it can reach `path`. */
-export function findBarrier(path: string, account: OsUser): string | null {
+export function findInaccessibleParent(path: string, account: OsUser): string | null {
   if (!account.switches) return null;
   const parents: string[] = [];
   for (let at = dirname(resolve(path)); ; at = dirname(at)) {
     parents.unshift(at);
     if (at === dirname(at)) break;
   }
-  for (const folder of parents) {
+  for (const directory of parents) {
     let stat: ReturnType<typeof statSync>;
     try {
-      stat = statSync(folder);
+      stat = statSync(directory);
     } catch {
       // The directory does not exist yet. Its permissions are set when it is made.
       return null;
     }
     const bit = stat.uid === account.uid ? 0o100 : stat.gid === account.gid ? 0o010 : 0o001;
-    if ((stat.mode & bit) === 0) return folder;
+    if ((stat.mode & bit) === 0) return directory;
   }
   return null;
 }

@@ -27,7 +27,7 @@ export function isRefusedLogin(error: unknown): boolean {
   return code === "28P01" || code === "28000";
 }
 
-const lookAtVerifiers: Prepared = {
+const verifiersQuery: Prepared = {
   name: "passwords",
   text: "select rolname as role, rolpassword as verifier from pg_authid where rolcanlogin and rolpassword is not null",
 };
@@ -37,8 +37,8 @@ const matchedOn = new WeakMap<Server, Map<string, string>>();
 
 /** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */
 export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
-  const { conf, secrets } = server.place;
-  const rows = await server.watch<{ role: string; verifier: string }>(lookAtVerifiers, timeoutMs);
+  const { conf, secrets } = server.context;
+  const rows = await server.watch<{ role: string; verifier: string }>(verifiersQuery, timeoutMs);
   const matched = matchedOn.get(server) ?? new Map<string, string>();
   matchedOn.set(server, matched);
   const has = async (role: string, password: string, isNeeded = false) => {
@@ -49,15 +49,15 @@ export async function comparePasswords(server: Server, timeoutMs: number): Promi
     matched.set(role, pair);
     return true;
   };
-  const isNew = await has("replicator", secrets.replicator);
-  if (isNew && server.files.replicatorPassword !== secrets.replicator)
+  const isReplicatorCurrent = await has("replicator", secrets.replicator);
+  if (isReplicatorCurrent && server.files.replicatorPassword !== secrets.replicator)
     await server.files.useReplicatorPassword(secrets.replicator);
   const { appRole } = conf;
   const logins = appRole === null ? [] : loginsOf(appRole, secrets);
   if (appRole !== null && logins.length > 1) await admitSecondLogin(server, appRole);
-  const isMade = rows.some(({ role }) => role === appRole);
-  const fitting = await Promise.all(logins.map(([role, password]) => has(role, password, isMade)));
-  return !(isNew && (await has("holdfast", secrets.admin)) && !fitting.includes(false));
+  const hasAppRole = rows.some(({ role }) => role === appRole);
+  const matches = await Promise.all(logins.map(([role, password]) => has(role, password, hasAppRole)));
+  return !(isReplicatorCurrent && (await has("holdfast", secrets.admin)) && !matches.includes(false));
 }
 
 /** Roles that the application logs in as, each with its password. */
@@ -68,12 +68,12 @@ function loginsOf(appRole: string, { app, app_b }: Secrets): readonly (readonly 
 /** A server that an older version has started accepts only one login role. */
 async function admitSecondLogin(server: Server, appRole: string): Promise<void> {
   const text = readFileSync(join(server.dataDir, "pg_hba.conf"), "utf8");
-  if (!text.includes(quoteIdentifier(secondLogin(appRole)))) await server.files.letAgentIn();
+  if (!text.includes(quoteIdentifier(secondLogin(appRole)))) await server.files.rewriteAccessFiles();
 }
 
 /** Changes the passwords on the primary. The statements contain verifiers instead of passwords, so they may appear in a log. */
 export async function renewPasswords(server: Server): Promise<void> {
-  const { conf, secrets } = server.place;
+  const { conf, secrets } = server.context;
   const { appRole } = conf;
   const logins = appRole === null ? [] : loginsOf(appRole, secrets);
   const roles = {
@@ -84,7 +84,7 @@ export async function renewPasswords(server: Server): Promise<void> {
   };
   if (appRole !== null && logins.length > 1) {
     await admitSecondLogin(server, appRole);
-    await server.query(alike(appRole, secondLogin(appRole)));
+    await server.query(mirrorRoleSql(appRole, secondLogin(appRole)));
   }
   const rows = await server.query<{ role: string; verifier: string | null }>(
     "select rolname as role, rolpassword as verifier from pg_authid",
@@ -102,9 +102,9 @@ export async function renewPasswords(server: Server): Promise<void> {
   await server.query(statements.join(";\n"));
   await server.files.useReplicatorPassword(secrets.replicator);
   const names = logins.map(([role]) => role).join(" or ");
-  const whom =
+  const loginNote =
     names === "" ? "" : `: new logins as ${names} need the password from there, and open sessions stay`;
-  server.note(`the passwords in postgres.json are now valid${whom}`);
+  server.log(`the passwords in postgres.json are now valid${loginNote}`);
 }
 
 /**
@@ -112,7 +112,7 @@ export async function renewPasswords(server: Server): Promise<void> {
  * either belong to both. Role settings apply only to the role that logs in, so they are copied, each as PostgreSQL itself reads
  * it.
  */
-export function alike(first: string, second: string): string {
+export function mirrorRoleSql(first: string, second: string): string {
   const [role, other] = [first, second].map(quoteText);
   return `do ${quoteBody(`
   declare
@@ -153,7 +153,7 @@ export function alike(first: string, second: string): string {
   end`)}`;
 }
 
-const lookAtSessions: Prepared = {
+const sessionsQuery: Prepared = {
   name: "logins",
   text: `select pg_is_in_recovery() as standby,
     (select json_object_agg(role, sessions) from
@@ -162,23 +162,23 @@ const lookAtSessions: Prepared = {
 };
 
 /** Shows operators which login the services use, while they move services from one login to the other. */
-export async function lookAtLogins(
+export async function inspectLogins(
   server: Server,
   timeoutMs: number,
 ): Promise<Omit<MemberLogins, "member" | "dataStore">> {
-  const { conf } = server.place;
+  const { conf } = server.context;
   const { appRole } = conf;
   const isInForce = !(await comparePasswords(server, timeoutMs));
   const [row] = await server.watch<{
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
     able: readonly string[] | null;
-  }>(lookAtSessions, timeoutMs);
+  }>(sessionsQuery, timeoutMs);
   const isPrimary = row?.standby === false;
   const sessionsOf = (role: string) => row?.sessions?.[role] ?? 0;
   const named = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondOf(name)]);
-  const able = named.filter((role) => row?.able?.includes(role));
-  const roles = { roleSessions: Object.fromEntries(able.map((role) => [role, sessionsOf(role)])) };
+  const withLogin = named.filter((role) => row?.able?.includes(role));
+  const roles = { roleSessions: Object.fromEntries(withLogin.map((role) => [role, sessionsOf(role)])) };
   if (appRole === null) return { isPrimary, isInForce, sessions: null, ...roles };
   const sessions = { app: sessionsOf(appRole), app_b: sessionsOf(secondLogin(appRole)) };
   return { isPrimary, isInForce, sessions, ...roles };
@@ -215,7 +215,7 @@ async function keysOf(password: string, salt: Buffer, count: number) {
 /** Password verifiers from PostgreSQL, with which edges log in for clients whose sessions move (`edge/sql/handover/login.ts`). */
 
 /** RFC 5803: `SCRAM-SHA-256$ITERATIONS:SALT$StoredKey:ServerKey`. Sessions of superusers and replication roles never move. */
-const lookAtKeys: Prepared = {
+const keysQuery: Prepared = {
   name: "stored-keys",
   text: `select rolname as role, split_part(rolpassword, '$', 3) as keys from pg_authid
     where rolcanlogin and not rolsuper and not rolreplication and rolpassword like 'SCRAM-SHA-256$%'`,
@@ -223,7 +223,7 @@ const lookAtKeys: Prepared = {
 
 /** Reads the SCRAM keys of all roles whose sessions can move. A standby returns the same keys as its primary. */
 export async function roleKeysOf(server: Server, timeoutMs: number): Promise<RoleKeys> {
-  const rows = await server.watch<{ role: string; keys: string }>(lookAtKeys, timeoutMs);
+  const rows = await server.watch<{ role: string; keys: string }>(keysQuery, timeoutMs);
   const part = (at: number) =>
     Object.fromEntries(rows.map(({ role, keys }) => [role, keys.split(":")[at] ?? ""]));
   return { storedKeys: part(0), serverKeys: part(1) };

@@ -7,34 +7,34 @@ import type { QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { DatabaseError } from "../database-error.ts";
 import { agentOptions } from "./client.ts";
-import { findPostmaster, treePlace } from "./process/postmaster.ts";
-import { endTree, findTree, killOrphans } from "./process/process-tree.ts";
-import { RecoveryStuck, startUntilReady, type Upstreams } from "./process/starting.ts";
+import { findPostmaster, treePathsOf } from "./process/postmaster.ts";
+import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
+import { RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
 import { shutDownData } from "./process/stopping.ts";
 import { type Prepared, Session } from "./session.ts";
-import { startsWithMore } from "./settings/configuration.ts";
-import { endDistrusted } from "./settings/member-tls.ts";
+import { startsWithRaisedSettings } from "./settings/configuration.ts";
+import { terminateUntrusted } from "./settings/member-tls.ts";
 import { isLogPlain, plainLog } from "./settings/plain-log.ts";
-import { ServerFiles, type ServerPlace } from "./settings/server-files.ts";
+import { type ServerContext, ServerFiles } from "./settings/server-files.ts";
 import type { Settings } from "./settings/settings.ts";
-import { homes } from "./storage/adopted-settings.ts";
+import { loginDatabases } from "./storage/adopted-settings.ts";
 import { writeDurable } from "./storage/durable-file.ts";
-import { refuseMissing } from "./storage/tablespaces.ts";
+import { requireTablespaceData } from "./storage/tablespaces.ts";
 
 /**
  * Retry for a minute: a server that is unresponsive for longer has other problems. The next certificate change or agent start
  * retries.
  */
-const distrustingTries = 12;
-const distrustingEveryMs: SpanMs = 5000;
+const terminateUntrustedTries = 12;
+const terminateUntrustedEveryMs: SpanMs = 5000;
 /** The timeout of one administrative statement. A healthy server responds in a millisecond. */
 const statementTimeoutMs = 2000;
 /** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
 const checkpointWithinMs: SpanMs = 3_600_000;
 /** An inspection query that has no response after this time is considered lost. */
-const lateLookMs: SpanMs = 1000;
+const inspectionLostAfterMs: SpanMs = 1000;
 
-import { hasLostRights } from "./process/unanswered.ts";
+import { hasLostPrivileges } from "./process/connection-errors.ts";
 
 export type Watch = Server["watch"];
 
@@ -48,22 +48,28 @@ export class Server {
   readonly #watch: Session;
   #child: ChildProcess | null = null;
   #isStopping = false;
-  #distrusting: Promise<void> = Promise.resolve();
+  #terminatingUntrusted: Promise<void> = Promise.resolve();
   /** Why the log is not written to the configured destination; empty if it is. */
-  #misplacedLog = "";
+  #logProblem = "";
   /** Settled when all processes of the last server are gone. Operations on the member wait for it. */
-  cleared: Promise<unknown> = Promise.resolve();
-  /** Before PostgreSQL 17, on a standby: the copies of logical slots that are complete (`slot-copies.ts`). */
+  cleanup: Promise<unknown> = Promise.resolve();
+  /** Before PostgreSQL 17, on a standby: the copies of logical slots that are complete (`logical-slot-sync.ts`). */
   slotCopies: ReadonlySet<string> = new Set();
   /** Called when the server has died, or has closed the connection of `inspect`. */
   onLost: () => void = () => undefined;
 
-  constructor(place: ServerPlace) {
-    this.files = new ServerFiles(place);
-    this.dataDir = place.conf.member.dataDir;
-    this.logFile = join(place.stateDir, "postgresql.log");
+  constructor(context: ServerContext) {
+    this.files = new ServerFiles(context);
+    this.dataDir = context.conf.member.dataDir;
+    this.logFile = join(context.stateDir, "postgresql.log");
     this.#session = this.openSession("holdfast-agent");
-    this.#watch = this.openSession("holdfast-watch", undefined, "", () => this.onLost(), lateLookMs);
+    this.#watch = this.openSession(
+      "holdfast-watch",
+      undefined,
+      "",
+      () => this.onLost(),
+      inspectionLostAfterMs,
+    );
   }
 
   /** If `database` is omitted, the session uses the first database that accepts the agent (CANARY-1). */
@@ -72,21 +78,21 @@ export class Server {
     database?: string,
     options = "",
     onLost?: () => void,
-    patienceMs?: SpanMs,
+    dropAfterMs?: SpanMs,
     user = "holdfast",
   ): Session {
-    const ways = () =>
-      (database === undefined ? homes(this.place.conf.database) : [database]).map((one) => ({
-        ...this.wayTo(one, user),
+    const candidates = () =>
+      (database === undefined ? loginDatabases(this.context.conf.database) : [database]).map((one) => ({
+        ...this.connectionOptions(one, user),
         application_name: name,
-        options: `${agentOptions(this.place.binaries.major)} ${options}`,
+        options: `${agentOptions(this.context.binaries.major)} ${options}`,
       }));
-    return new Session(ways, onLost, patienceMs);
+    return new Session(candidates, onLost, dropAfterMs);
   }
 
   /** How the agent logs in, as the superuser unless another role is named. */
-  wayTo(database: string, user = "holdfast") {
-    const { conf, secrets } = this.place;
+  connectionOptions(database: string, user = "holdfast") {
+    const { conf, secrets } = this.context;
     return { host: conf.socketDir, port: conf.member.address.port, user, password: secrets.admin, database };
   }
 
@@ -102,7 +108,7 @@ export class Server {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
     return this.#watch.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
-      if (hasLostRights(error)) this.#watch.drop();
+      if (hasLostPrivileges(error)) this.#watch.drop();
       throw error;
     });
   }
@@ -126,12 +132,12 @@ export class Server {
   }
 
   hasProcesses(): boolean {
-    return findPostmaster(this.dataDir) !== null || findTree(treePlace(this.dataDir)).length > 0;
+    return findPostmaster(this.dataDir) !== null || findTree(treePathsOf(this.dataDir)).length > 0;
   }
 
   /** Whether processes without a postmaster are left. No server can start beside them. */
   hasOrphans(): boolean {
-    const tree = findTree(treePlace(this.dataDir));
+    const tree = findTree(treePathsOf(this.dataDir));
     return tree.length > 0 && !tree.some((each) => each.isPostmaster);
   }
 
@@ -139,34 +145,36 @@ export class Server {
     return this.#isStopping;
   }
 
-  get place(): ServerPlace {
-    return this.files.place;
+  get context(): ServerContext {
+    return this.files.context;
   }
 
   get refused(): string {
-    return [this.place.refused, this.#misplacedLog].filter(Boolean).join("; ");
+    return [this.context.refused, this.#logProblem].filter(Boolean).join("; ");
   }
 
-  note(text: string): void {
-    this.files.note(text);
+  log(text: string): void {
+    this.files.log(text);
   }
 
   /** Applies the current settings and certificates to a running server. */
   async renewSettings(): Promise<void> {
     await this.files.renew();
-    this.#distrusting = this.#distrusting.then(() => this.#endDistrusted()).catch(() => undefined);
+    this.#terminatingUntrusted = this.#terminatingUntrusted
+      .then(() => this.#terminateUntrusted())
+      .catch(() => undefined);
   }
 
   /** Terminates connections with untrusted certificates. Runs in the background, because it waits for standbys to reconnect. */
-  async #endDistrusted(): Promise<void> {
-    for (let left = distrustingTries; left > 0 && this.hasProcesses(); left--) {
-      const { conf, trust } = this.place;
+  async #terminateUntrusted(): Promise<void> {
+    for (let left = terminateUntrustedTries; left > 0 && this.hasProcesses(); left--) {
+      const { conf, trust } = this.context;
       if (!conf.tls || !trust?.credentials) return;
       const session = this.openSession("holdfast-trust");
       try {
-        return await endDistrusted(session, conf.tls, trust.credentials.texts);
+        return await terminateUntrusted(session, conf.tls, trust.credentials.texts);
       } catch {
-        await sleep(distrustingEveryMs, undefined, { ref: false });
+        await sleep(terminateUntrustedEveryMs, undefined, { ref: false });
       } finally {
         session.close();
       }
@@ -174,72 +182,73 @@ export class Server {
   }
 
   /** Starts the server after its files were prepared; resolves when it accepts connections. */
-  async start(signal: AbortSignal, upstreams: Upstreams = "following"): Promise<void> {
-    const { place } = this;
-    const { member, store, overrides } = place.conf;
-    await refuseMissing(this.dataDir, member.name);
-    const kept = join(place.stateDir, "settings.json");
-    const given = JSON.stringify(overrides);
-    const before = existsSync(kept) ? readFileSync(kept, "utf8") : given;
+  async start(signal: AbortSignal, mode: StartMode = "following"): Promise<void> {
+    const { context } = this;
+    const { member, store, overrides } = context.conf;
+    await requireTablespaceData(this.dataDir, member.name);
+    const lastGoodFile = join(context.stateDir, "settings.json");
+    const current = JSON.stringify(overrides);
+    const before = existsSync(lastGoodFile) ? readFileSync(lastGoodFile, "utf8") : current;
     try {
-      await this.#start(signal, upstreams);
+      await this.#start(signal, mode);
     } catch (error) {
       const isRefusal = error instanceof DatabaseError && !(error instanceof RecoveryStuck);
       // PostgreSQL does not start with a line that it cannot read.
       if (isRefusal && /pg_hba\.conf/.test(error.message) && store.hba?.length) {
         const { hba: _hba, ...others } = store;
         const refused = `${member.name} did not start with the rules of DataStore/${store.name} spec.hba, and runs without them: ${error.message}`;
-        await this.files.fallBack({ conf: { ...place.conf, store: others }, refused }, refused);
-        return this.start(signal, upstreams);
+        await this.files.fallBack({ conf: { ...context.conf, store: others }, refused }, refused);
+        return this.start(signal, mode);
       }
       if (!isRefusal || this.hasProcesses()) throw error;
       // A host that is too small for the settings that other members want still runs its standby, with lower values. The
       // primary must not exceed them (COUPLED-2).
-      if (this.files.roleOnDisk() === "standby" && startsWithMore(place)) {
+      if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
         const text = `${member.name} does not start with as much as other members want, and starts with less: ${error.message}`;
         await this.files.fallBack({ atLeast: undefined }, text);
-        return this.start(signal, upstreams);
+        return this.start(signal, mode);
       }
       // The host has the memory, but does not give it to one process.
-      if (place.conf.sized && /shared memory/.test(error.message)) {
-        const { sized: _sized, ...conf } = place.conf;
+      if (context.conf.sized && /shared memory/.test(error.message)) {
+        const { sized: _sized, ...conf } = context.conf;
         const text = `${member.name} starts with little memory, because this host gives it no more: ${error.message}`;
         await this.files.fallBack({ conf }, text);
-        return this.start(signal, upstreams);
+        return this.start(signal, mode);
       }
-      if (before === given) throw error;
+      if (before === current) throw error;
       // Some faults, such as too little memory or a missing file, only show at a start, and must not cost a region its member.
       const refused = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
-      const conf = { ...place.conf, overrides: JSON.parse(before) as Settings };
+      const conf = { ...context.conf, overrides: JSON.parse(before) as Settings };
       await this.files.fallBack({ conf, refused }, refused);
-      return this.#start(signal, upstreams).catch(() => {
+      return this.#start(signal, mode).catch(() => {
         // The settings were not the reason.
-        this.files.undo(place);
+        this.files.undo(context);
         throw error;
       });
     }
-    if (before !== given || !existsSync(kept)) await writeDurable(kept, given, place.account);
+    if (before !== current || !existsSync(lastGoodFile))
+      await writeDurable(lastGoodFile, current, context.account);
   }
 
   /** A failed start may log elsewhere, or in another language. Then a second attempt with plain logging captures the reason. */
-  async #start(signal: AbortSignal, upstreams: Upstreams): Promise<void> {
-    const { conf } = this.place;
-    this.#misplacedLog = "";
+  async #start(signal: AbortSignal, mode: StartMode): Promise<void> {
+    const { conf } = this.context;
+    this.#logProblem = "";
     try {
-      await this.#launch(signal, upstreams);
+      await this.#launch(signal, mode);
     } catch (error) {
-      const hasSaid = !(error instanceof DatabaseError) || error instanceof RecoveryStuck;
-      if (signal.aborted || hasSaid || isLogPlain(conf)) throw error;
+      const hasKnownCause = !(error instanceof DatabaseError) || error instanceof RecoveryStuck;
+      if (signal.aborted || hasKnownCause || isLogPlain(conf)) throw error;
       // The logging collector may still be running.
-      await this.end(signal);
-      await this.#launch(signal, upstreams, plainLog);
-      this.#misplacedLog = `${conf.member.name} did not start with the settings of its log, and writes it to ${this.logFile} until its next start: ${error.message}`;
-      this.note(this.#misplacedLog);
+      await this.kill(signal);
+      await this.#launch(signal, mode, plainLog);
+      this.#logProblem = `${conf.member.name} did not start with the settings of its log, and writes it to ${this.logFile} until its next start: ${error.message}`;
+      this.log(this.#logProblem);
     }
   }
 
-  async #launch(signal: AbortSignal, upstreams: Upstreams, settings?: Settings): Promise<void> {
-    const { binaries, account, conf } = this.place;
+  async #launch(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
+    const { binaries, account, conf } = this.context;
     const { dataDir, logFile } = this;
     signal.throwIfAborted();
     this.#session.drop();
@@ -247,18 +256,18 @@ export class Server {
     const { socketDir, member } = conf;
     const onLaunched = (child: ChildProcess) => {
       this.#child = child;
-      child.once("exit", () => this.#postmasterEnded(child));
+      child.once("exit", () => this.#onPostmasterExit(child));
     };
     const launch = { binaries, account, dataDir, logFile, socketDir, port: member.address.port, settings };
-    if (await startUntilReady({ ...launch, member: member.name, upstreams, onLaunched }, signal)) return;
-    await this.end(signal);
+    if (await startUntilReady({ ...launch, member: member.name, mode, onLaunched }, signal)) return;
+    await this.kill(signal);
     throw new RecoveryStuck(member.name);
   }
 
-  #postmasterEnded(child: ChildProcess): void {
+  #onPostmasterExit(child: ChildProcess): void {
     if (this.#child !== child || this.#isStopping) return;
     try {
-      killOrphans(treePlace(this.dataDir));
+      killOrphans(treePathsOf(this.dataDir));
     } catch {
       // The operation that stops the member reports the error; here no caller waits for it.
     }
@@ -282,7 +291,7 @@ export class Server {
   /** Fast shutdown; resolves when no process is left. */
   async stopFast(signal: AbortSignal): Promise<void> {
     await this.shutDown(signal);
-    await this.end(signal);
+    await this.kill(signal);
   }
 
   /**
@@ -301,14 +310,14 @@ export class Server {
 
   /**
    * Kills the processes that `shutDown` has left, in the background, so that other hosts can proceed. Local operations await
-   * `cleared`.
+   * `cleanup`.
    */
-  clearAway(): void {
-    this.cleared = this.end(AbortSignal.timeout(5000)).catch(() => undefined);
+  killInBackground(): void {
+    this.cleanup = this.kill(AbortSignal.timeout(5000)).catch(() => undefined);
   }
 
-  async end(signal: AbortSignal): Promise<number> {
-    const { ended } = await endTree(treePlace(this.dataDir), signal);
+  async kill(signal: AbortSignal): Promise<number> {
+    const { ended } = await killTree(treePathsOf(this.dataDir), signal);
     this.#isStopping = false;
     this.#session.drop();
     this.#watch.drop();
@@ -317,7 +326,7 @@ export class Server {
   }
 
   /** Closes the session for operations, which may not be needed for a while. */
-  rest(): void {
+  closeIdleSession(): void {
     this.#session.drop();
   }
 

@@ -13,33 +13,33 @@ export interface Prepared {
 }
 
 export class Session {
-  readonly #ways: () => readonly PrivilegedConfig[];
+  readonly #candidates: () => readonly PrivilegedConfig[];
   #client: Promise<Client> | null = null;
   #open: Client | null = null;
   readonly #onLost: () => void;
-  readonly #patienceMs: SpanMs;
+  readonly #dropAfterMs: SpanMs;
   /** When the oldest unanswered query was sent. */
-  #askedAt: number | null = null;
-  #answered: Promise<unknown> = Promise.resolve();
+  #pendingSince: number | null = null;
+  #queue: Promise<unknown> = Promise.resolve();
 
   /**
-   * `ways` returns the connection options to try, in order: the next is used if a database is missing or disallows
-   * connections. `onLost` is called when the server closes an open connection. `patienceMs` is how long a read-only query may
+   * `candidates` returns the connection options to try, in order: the next is used if a database is missing or disallows
+   * connections. `onLost` is called when the server closes an open connection. `dropAfterMs` is how long a read-only query may
    * overrun before its connection is closed: on a busy host, reconnecting takes longer than any query, and would time out
    * too.
    */
   constructor(
-    ways: () => readonly PrivilegedConfig[],
+    candidates: () => readonly PrivilegedConfig[],
     onLost: () => void = () => undefined,
-    patienceMs: SpanMs = 0,
+    dropAfterMs: SpanMs = 0,
   ) {
     this.#onLost = onLost;
-    this.#patienceMs = patienceMs;
-    this.#ways = ways;
+    this.#dropAfterMs = dropAfterMs;
+    this.#candidates = candidates;
   }
 
   /**
-   * Resolves with the rows of the last statement, or rejects on timeout. After `patienceMs` the connection is closed too,
+   * Resolves with the rows of the last statement, or rejects on timeout. After `dropAfterMs` the connection is closed too,
    * because its state is unknown.
    */
   async query<R extends QueryResultRow>(
@@ -47,41 +47,42 @@ export class Session {
     values: readonly unknown[],
     timeoutMs: number,
   ): Promise<readonly R[]> {
-    let isLate = false;
+    let hasTimedOut = false;
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
+    const timeout = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
-        isLate = true;
+        hasTimedOut = true;
         reject(new Error(`no answer after ${timeoutMs} ms`));
       }, timeoutMs);
     });
-    const ask = async (): Promise<readonly R[]> => {
-      this.#askedAt ??= performance.now();
-      this.#client ??= this.#connect(Math.max(timeoutMs, this.#patienceMs));
+    const run = async (): Promise<readonly R[]> => {
+      this.#pendingSince ??= performance.now();
+      this.#client ??= this.#connect(Math.max(timeoutMs, this.#dropAfterMs));
       const client = await this.#client;
-      const answer = this.#answered.then(async () => {
-        if (isLate) throw new Error("its caller has given up");
+      const result = this.#queue.then(async () => {
+        if (hasTimedOut) throw new Error("its caller has given up");
         const config = typeof statement === "string" ? { text: statement } : statement;
         try {
           return await client.query<R>(values.length === 0 ? config : { ...config, values: [...values] });
         } finally {
-          this.#askedAt = null;
+          this.#pendingSince = null;
         }
       });
       // Queries run one at a time.
-      this.#answered = answer.catch(() => undefined);
+      this.#queue = result.catch(() => undefined);
       // Several statements give one result each.
-      return [await answer].flat().at(-1)?.rows ?? [];
+      return [await result].flat().at(-1)?.rows ?? [];
     };
     try {
-      return await Promise.race([ask(), late]);
+      return await Promise.race([run(), timeout]);
     } catch (error) {
       // An error with an SQLSTATE below class 57 proves that the connection works. But 42704 may mean that the session's role
       // is gone: releasing a cluster drops it, and the next adoption recreates it. Such a session cannot see other backends.
       const code = (error as { code?: unknown }).code;
-      const sound = typeof code === "string" && /^[0-4][0-9A-Z]{4}$/.test(code) && code !== "42704";
-      const silentMs = performance.now() - (this.#askedAt ?? performance.now());
-      if (!sound && !(isLate && silentMs < this.#patienceMs)) this.drop();
+      const isConnectionUsable =
+        typeof code === "string" && /^[0-4][0-9A-Z]{4}$/.test(code) && code !== "42704";
+      const silentMs = performance.now() - (this.#pendingSince ?? performance.now());
+      if (!isConnectionUsable && !(hasTimedOut && silentMs < this.#dropAfterMs)) this.drop();
       throw error;
     } finally {
       clearTimeout(timer);
@@ -93,31 +94,32 @@ export class Session {
     return (this.#open as (Client & { processID?: number }) | null)?.processID ?? null;
   }
 
-  async #connect(timeoutMs: number, [way, ...others] = this.#ways()): Promise<Client> {
+  async #connect(timeoutMs: number, [candidate, ...others] = this.#candidates()): Promise<Client> {
     const client = privilegedClient({
       application_name: "holdfast",
-      ...way,
+      ...candidate,
       keepAlive: true,
       connectionTimeoutMillis: timeoutMs,
     });
     this.#open = client;
     let wasOpen = false;
-    const forget = () => {
+    const onClosed = () => {
       if (this.#open !== client) return;
       this.#open = null;
       this.#client = null;
       if (wasOpen) this.#onLost();
     };
-    client.on("error", forget);
-    client.on("end", forget);
+    client.on("error", onClosed);
+    client.on("end", onClosed);
     try {
       await client.connect();
       wasOpen = true;
     } catch (error) {
       destroy(client);
-      const isWanted = this.#open === client;
-      if (isWanted && 0 < others.length && isShut(error)) return this.#connect(timeoutMs, others);
-      forget();
+      const isCurrent = this.#open === client;
+      if (isCurrent && 0 < others.length && isDatabaseUnavailable(error))
+        return this.#connect(timeoutMs, others);
+      onClosed();
       throw error;
     }
     return client;
@@ -128,8 +130,8 @@ export class Session {
     const pending = this.#client;
     this.#open = null;
     this.#client = null;
-    this.#askedAt = null;
-    this.#answered = Promise.resolve();
+    this.#pendingSince = null;
+    this.#queue = Promise.resolve();
     // The connection may still be opening; its result no longer matters.
     pending?.catch(() => undefined);
     if (client !== null) destroy(client);
@@ -141,7 +143,7 @@ export class Session {
 }
 
 /** Whether the database is missing (3D000) or does not allow connections (55000). */
-function isShut(error: unknown): boolean {
+function isDatabaseUnavailable(error: unknown): boolean {
   return ["3D000", "55000"].includes(String((error as { code?: unknown }).code));
 }
 

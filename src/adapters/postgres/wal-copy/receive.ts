@@ -6,7 +6,7 @@
  */
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import type { Stretch } from "../replication/local-timeline.ts";
+import type { TimelineRange } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
 import type { WalFolder } from "./wal-folder.ts";
 
@@ -35,7 +35,7 @@ export class WalReceiver {
   }
 
   /** Receives along `history`, whose last timeline is that of the primary. Rejects when the connection ends. */
-  async run(history: readonly Stretch[]): Promise<never> {
+  async run(history: readonly TimelineRange[]): Promise<never> {
     const asking = setInterval(() => {
       const now = performance.now();
       if (silentMs < now - Math.min(this.#heardAt, this.#writingSince ?? now)) {

@@ -26,12 +26,12 @@ import type { Database, Outcome, Upstream } from "../../../ports/database.ts";
 import type { WalPiece } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
 import { Operations } from "../operations.ts";
-import { compareHistories, cutHistory, parseHistory } from "../replication/local-timeline.ts";
+import { compareHistories, parseHistory, truncateHistory } from "../replication/local-timeline.ts";
 import { type Follower, openUpstream } from "../replication/open-upstream.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import { StallDetector } from "../server/process/starting.ts";
 import { standbyName } from "../server/settings/settings.ts";
-import { DiskSpace } from "../server/storage/disk-trouble.ts";
+import { DiskSpace } from "../server/storage/disk-health.ts";
 import { until } from "../until.ts";
 import { WalReceiver } from "./receive.ts";
 import { WalFolder } from "./wal-folder.ts";
@@ -115,7 +115,7 @@ class WalCopyDatabase implements Database {
         files.replicatorPassword = password;
       },
     };
-    this.#follower = { place: { conf: { database: defaultDatabase }, secrets }, files };
+    this.#follower = { context: { conf: { database: defaultDatabase }, secrets }, files };
   }
 
   inspect(): Promise<MemberInspection> {
@@ -138,7 +138,7 @@ class WalCopyDatabase implements Database {
   #tidy(): void {
     if (performance.now() < this.#tidiedAt + tidyEveryMs) return;
     this.#tidiedAt = performance.now();
-    this.#space.look();
+    this.#space.refresh();
     if (this.#receiver === null) return;
     const isLow = (this.#space.found.freePercent ?? 100) < lowFreePercent;
     const position = isLow ? this.#folder.end : this.#request.neededFrom();
@@ -206,7 +206,7 @@ class WalCopyDatabase implements Database {
     const progress = new StallDetector(standstillMs, () => String(this.#folder.end));
     await until(
       () => {
-        if (progress.isOver())
+        if (progress.isStalled())
           throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#problem || "no WAL comes");
         return goal <= this.#folder.end ? true : undefined;
       },
@@ -250,8 +250,8 @@ class WalCopyDatabase implements Database {
     const { incarnation, systemId, timeline, history } = this.#memory;
     const folder = this.#folder;
     if (incarnation === null || systemId !== theirs.systemId) return false;
-    const own = cutHistory(parseHistory(timeline, history), folder.end);
-    const other = cutHistory(
+    const own = truncateHistory(parseHistory(timeline, history), folder.end);
+    const other = truncateHistory(
       parseHistory(theirs.timeline, theirs.history),
       Math.max(theirs.position, folder.end),
     );
@@ -277,7 +277,7 @@ class WalCopyDatabase implements Database {
 
   /** Until the signal aborts. Connects again as a standby does. */
   async #receive(upstream: Upstream, signal: AbortSignal): Promise<void> {
-    const { place, files } = this.#follower;
+    const { context, files } = this.#follower;
     const { timeline, history } = this.#memory;
     const name = standbyName(this.#request.walCopy.name, upstream.epoch);
     this.#wasInVain = false;
@@ -286,7 +286,7 @@ class WalCopyDatabase implements Database {
       try {
         const target = {
           ...{ address: upstream.address, password: files.replicatorPassword, name },
-          ...{ database: place.conf.database, timeoutMs: connectWithinMs, tls: files.replicationTls },
+          ...{ database: context.conf.database, timeoutMs: connectWithinMs, tls: files.replicationTls },
         };
         connection = await ReplicationConnection.open(target, "physical", signal);
         const now = await connection.identify();

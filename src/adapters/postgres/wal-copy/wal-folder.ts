@@ -7,7 +7,7 @@ import { type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
-import { syncFolder } from "../server/storage/durable-file.ts";
+import { syncDirectory } from "../server/storage/durable-file.ts";
 
 const pageBytes = 8192;
 const fileName = (begin: Lsn) => `${begin.toString(16).toUpperCase().padStart(16, "0")}.wal`;
@@ -41,7 +41,7 @@ export class WalFolder {
   static async empty(path: string, segmentBytes: number, begin: Lsn): Promise<WalFolder> {
     await mkdir(path, { recursive: true, mode: 0o700 });
     for (const each of await startsIn(path)) await rm(join(path, fileName(each)), { force: true });
-    await syncFolder(path);
+    await syncDirectory(path);
     return new WalFolder(path, segmentBytes, begin, begin);
   }
 
@@ -66,7 +66,7 @@ export class WalFolder {
     const isNew = (await stat(path).catch(() => null)) === null;
     const file = await open(path, isNew ? "w" : "r+", 0o600);
     this.#open = { begin, file };
-    if (isNew) await syncFolder(this.path);
+    if (isNew) await syncDirectory(this.path);
     return file;
   }
 
@@ -79,7 +79,7 @@ export class WalFolder {
       if (end <= begin && begin !== this.begins) await rm(path);
       else if (end < begin + this.segmentBytes) await truncate(path, end - begin);
     }
-    await syncFolder(this.path);
+    await syncDirectory(this.path);
     this.end = end;
   }
 

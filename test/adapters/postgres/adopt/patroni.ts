@@ -18,7 +18,7 @@ import { promisify } from "node:util";
 import { stringify } from "yaml";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
-import { endTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
 
 export const hasPatroni = existsSync("/usr/bin/patroni") && process.getuid?.() === 0;
@@ -143,7 +143,7 @@ export class Patroni implements AsyncDisposable {
     for (const child of this.#running) child.kill("SIGKILL");
     for (const index of [0, 1]) {
       const dataDir = join(this.root, `pg-${index}`, "data");
-      await endTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
+      await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
     }
     rmSync(this.root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
   }

@@ -19,7 +19,7 @@ import {
   restoreBeside,
   returnKept,
 } from "../../../../src/adapters/postgres/archive/restored.ts";
-import { keptFile } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
+import { beforeRestoreMarker } from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { setAside } from "../../../../src/adapters/postgres/server/storage/data-directory.ts";
 
@@ -64,7 +64,7 @@ for (const wal of [false, true])
     for (const path of ["PG_VERSION", "base/1/1259", "global/pg_control"])
       assert.equal(readFileSync(join(data, path), "utf8"), path);
     assert.equal(readFileSync(join(data, "pg_wal", segment), "utf8"), wal ? segment : `pg_wal/${segment}`);
-    assert.ok(existsSync(join(data, keptFile)), "it can come back");
+    assert.ok(existsSync(join(data, beforeRestoreMarker)), "it can come back");
     assert.ok(!existsSync(join(stateDir, "restored.json")));
     assert.deepEqual(readdirSync(dataDir).sort(), wal ? ["notes.txt", "pg_wal"] : ["notes.txt"]);
   });
@@ -82,7 +82,7 @@ test("RESTORE-6: data is set aside also if the first attempt was interrupted", a
 test("what an earlier restore has set aside does not undo the last one, which another member carried out", async (t) => {
   const { member, stateDir, data } = interrupted(t, "in", false);
   rmSync(join(stateDir, "restored.json"));
-  writeFileSync(join(data, keptFile), JSON.stringify({ request: "earlier", epoch: 17 }));
+  writeFileSync(join(data, beforeRestoreMarker), JSON.stringify({ request: "earlier", epoch: 17 }));
   writeFileSync(join(data, "PG_VERSION"), "15\n");
   const control = Buffer.alloc(8192);
   control.writeBigUInt64LE(7n, 0);

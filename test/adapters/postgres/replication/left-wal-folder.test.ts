@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { keepLeftWal } from "../../../../src/adapters/postgres/replication/left-wal.ts";
+import { saveUnarchivedWal } from "../../../../src/adapters/postgres/replication/unarchived-wal.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
 
 const segment = "000000010000000000000003";
@@ -22,6 +22,6 @@ test("unarchived WAL is saved even if the disk that held earlier unarchived WAL 
   const overrides = { archive_mode: "on", archive_command: "true" };
   const conf = { overrides, store: {}, member: {} };
   const account = { uid, gid, name, switches: false };
-  await keepLeftWal({ dataDir, place: { stateDir, account, conf } } as unknown as Server);
+  await saveUnarchivedWal({ dataDir, context: { stateDir, account, conf } } as unknown as Server);
   assert.deepEqual(readdirSync(join(stateDir, "unarchived", "pg_wal")).sort(), [segment, "archive_status"]);
 });

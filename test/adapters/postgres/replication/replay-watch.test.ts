@@ -10,7 +10,7 @@ test("the first write after a quiet hour is not an hour behind", async () => {
   const quiet = { behindBytes: 0, isPaused: false, replayedMsAgo: 3_600_000 };
   const written = { ...quiet, behindBytes: 848 };
   const known = watch();
-  assert.equal(await known.look(quiet, 1000), undefined);
-  assert.ok(((await known.look(written, 1000))?.behindMs ?? Number.NaN) < 60_000);
-  assert.equal((await watch().look(written, 1000))?.behindMs, 3_600_000, "it was never seen up to date");
+  assert.equal(await known.check(quiet, 1000), undefined);
+  assert.ok(((await known.check(written, 1000))?.behindMs ?? Number.NaN) < 60_000);
+  assert.equal((await watch().check(written, 1000))?.behindMs, 3_600_000, "it was never seen up to date");
 });

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  planPrimarySlots,
+  planSlotCleanup,
+  planStandbySlots,
   type Slot,
   slotRoleOf,
-  slotsForStandbys,
-  slotsOfNobody,
-  slotsOfStandby,
 } from "../../../../src/adapters/postgres/replication/slot-plan.ts";
 import { Slots } from "../../../../src/adapters/postgres/replication/slots.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
@@ -27,24 +27,28 @@ const others = [near, far];
 
 test("SLOT-1, SLOT-4: a primary creates slots for its standbys, and recreates the slot of an absent one", () => {
   const at = (now: number, slots: readonly Slot[], idle = new Map<string, number>()) => {
-    const { acts, awaited, ...plan } = slotsForStandbys(slots, others, idle, now);
-    return { acts: acts.map(({ kind, name }) => `${kind} ${name}`), awaited: [...awaited], idle: plan.idle };
+    const { changes, awaited, ...plan } = planPrimarySlots(slots, others, idle, now);
+    return {
+      changes: changes.map(({ kind, name }) => `${kind} ${name}`),
+      awaited: [...awaited],
+      idle: plan.idle,
+    };
   };
   const first = at(1000, [slot(near, { isActive: true })]);
-  assert.deepEqual(first, { acts: [`make ${far}`], awaited: others, idle: new Map([[far, 1000]]) });
+  assert.deepEqual(first, { changes: [`make ${far}`], awaited: others, idle: new Map([[far, 1000]]) });
   const slots = [slot(near, { isActive: true }), slot(far)];
   const idle = new Map([[far, 1000]]);
-  assert.deepEqual(at(21_000, slots, idle), { acts: [], awaited: [near], idle });
-  assert.deepEqual(at(61_001, slots, idle).acts, [`make-again ${far}`]);
-  assert.deepEqual(at(2000, [slot(near), slot(far, { status: "lost" })]).acts, [`make-again ${far}`]);
-  assert.deepEqual(at(90_000, [slot(near), slot(far, { keepsFrom: null })], idle).acts, []);
+  assert.deepEqual(at(21_000, slots, idle), { changes: [], awaited: [near], idle });
+  assert.deepEqual(at(61_001, slots, idle).changes, [`make-again ${far}`]);
+  assert.deepEqual(at(2000, [slot(near), slot(far, { status: "lost" })]).changes, [`make-again ${far}`]);
+  assert.deepEqual(at(90_000, [slot(near), slot(far, { keepsFrom: null })], idle).changes, []);
 });
 
 test("a standby's physical slots retain no WAL, and are dropped when there is no logical slot", () => {
-  assert.deepEqual(slotsOfStandby([slot(near), slot(far, { keepsFrom: null })], others), [
+  assert.deepEqual(planStandbySlots([slot(near), slot(far, { keepsFrom: null })], others), [
     { kind: "make-again", name: near },
   ]);
-  assert.deepEqual(slotsOfNobody([slot(near), slot(far, { isActive: true }), slot("barman")]), [
+  assert.deepEqual(planSlotCleanup([slot(near), slot(far, { isActive: true }), slot("barman")]), [
     { kind: "drop", name: near },
   ]);
 });
@@ -64,7 +68,7 @@ test("slot polling returns to its normal rate when the primary's last logical sl
     },
     query: () => Promise.reject(new Error("it answers looks alone")),
     standbySlots: new Set(),
-    place: { conf: { store: { members: [{ name: "one" }] }, member: { name: "one" } } },
+    context: { conf: { store: { members: [{ name: "one" }] }, member: { name: "one" } } },
   };
   const slots = new Slots(server as unknown as Server, () => now);
   for (; now <= 30_000; now += 1000) {

@@ -42,7 +42,7 @@ void test("an archive yields the same files however it is split into chunks", ()
         ["base/block", 512, true],
         ["base/odd", 1300, true],
       ]);
-      assert.equal(reader.isWhole, true);
+      assert.equal(reader.isComplete, true);
     }),
   );
 });
@@ -50,6 +50,6 @@ void test("an archive yields the same files however it is split into chunks", ()
 void test("a truncated archive is incomplete, and data that is not tar is rejected", () => {
   const reader = new TarReader();
   assert.equal([...reader.read(archive().subarray(0, 512 + 512 + 100))].length > 0, true);
-  assert.equal(reader.isWhole, false);
+  assert.equal(reader.isComplete, false);
   assert.throws(() => [...new TarReader().read(Buffer.alloc(1024, 7))], RangeError);
 });

@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { test } from "node:test";
 import {
   compareHistories,
-  cutHistory,
   historyOf,
   parseHistory,
-  readEnd,
+  readWalRange,
+  truncateHistory,
 } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
 
 const history = (timeline: number, switches: readonly (readonly [number, string])[], end: number) =>
-  cutHistory(
+  truncateHistory(
     parseHistory(
       timeline,
       switches.map(([parent, at]) => `${parent}\t0/${at}\tno recovery target specified\n`).join("\n"),
@@ -95,6 +95,6 @@ void test("the WAL tail is read from the last timeline's segment, including its 
   writeFileSync(join(folder, segment(1)), `${"a".repeat(0x300)}${"x".repeat(0x500)}`);
   writeFileSync(join(folder, segment(2)), `${"a".repeat(0x300)}${"b".repeat(0x500)}`);
   const own = history(2, [[1, "300"]], 0x400);
-  assert.equal(readEnd(folder, own, 0x2fe, 0x302).toString(), "aabb");
-  assert.equal(readEnd(folder, own, 0x2fe, 0x300).toString(), "aa");
+  assert.equal(readWalRange(folder, own, 0x2fe, 0x302).toString(), "aabb");
+  assert.equal(readWalRange(folder, own, 0x2fe, 0x300).toString(), "aa");
 });

@@ -2,19 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  ownMessages,
+  localWalMessages,
   type WalMessage,
-  walAt,
   walFrom,
+  walOffset,
 } from "../../../../src/adapters/postgres/replication/wal-messages.ts";
 
 const wal = Buffer.from("0123456789");
-const [bytes] = ownMessages({ timeline: 1, segment: 100, end: 110, wal });
+const [bytes] = localWalMessages({ timeline: 1, segment: 100, end: 110, wal });
 const sent: WalMessage = { type: "d", bytes: bytes as Buffer };
 
 void test("a message that overlaps the standby's WAL is trimmed, and gets a new start LSN", () => {
   const cut = walFrom(sent, 107) as WalMessage;
-  assert.equal(cut.bytes.subarray(walAt).toString(), "789");
+  assert.equal(cut.bytes.subarray(walOffset).toString(), "789");
   assert.equal(cut.bytes.readBigUInt64BE(6), 107n);
   assert.equal(cut.bytes.readUInt32BE(1), cut.bytes.length - 1);
 });

@@ -1,7 +1,7 @@
 /** Tests which startup errors of PostgreSQL 15 to 18 indicate corrupt data. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { namesDamage } from "../../../../src/adapters/postgres/server/storage/damage.ts";
+import { indicatesCorruption } from "../../../../src/adapters/postgres/server/storage/corruption.ts";
 
 test("data corruption is distinguished from host and configuration errors", () => {
   const damaged = [
@@ -26,6 +26,6 @@ test("data corruption is distinguished from host and configuration errors", () =
     "FATAL:  database files are incompatible with server; DETAIL:  The data directory was initialized by PostgreSQL version 15, which is not compatible with this version 17.2.",
     'FATAL:  could not create lock file "/tmp/.s.PGSQL.5432.lock": Address already in use',
   ];
-  for (const said of damaged) assert.equal(namesDamage(said), true, said);
-  for (const said of whole) assert.equal(namesDamage(said), false, said);
+  for (const said of damaged) assert.equal(indicatesCorruption(said), true, said);
+  for (const said of whole) assert.equal(indicatesCorruption(said), false, said);
 });

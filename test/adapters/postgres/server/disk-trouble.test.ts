@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { DatabaseError } from "../../../../src/adapters/postgres/database-error.ts";
-import { DiskTrouble, isIoError } from "../../../../src/adapters/postgres/server/storage/disk-trouble.ts";
+import { DiskErrorBackoff, isIoError } from "../../../../src/adapters/postgres/server/storage/disk-health.ts";
 
 const minuteMs = 60_000;
 
@@ -14,7 +14,7 @@ class Setting implements Disposable {
   at = 0;
   tries = 0;
   fails: Error | null = null;
-  readonly trouble = new DiskTrouble({
+  readonly trouble = new DiskErrorBackoff({
     member: "pg-a",
     stateDir: this.stateDir,
     account: { name: "me", uid: 0, gid: 0, switches: false },

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { decideOrder, forgetOrders } from "../../../../src/adapters/postgres/server/storage/handover.ts";
+import { decideOrder, removeOrders } from "../../../../src/adapters/postgres/server/storage/handover.ts";
 
 test("concurrent decisions on a handover order agree on the first one (HANDOVER-3)", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-order-"));
@@ -16,7 +16,7 @@ test("concurrent decisions on a handover order agree on the first one (HANDOVER-
       const [agent, person] = await Promise.all(order % 2 === 0 ? both : both.toReversed());
       assert.equal(agent, person);
     }
-    await forgetOrders(folder);
+    await removeOrders(folder);
     assert.deepEqual(readdirSync(folder), []);
   } finally {
     rmSync(folder, { recursive: true });

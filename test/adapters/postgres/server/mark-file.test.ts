@@ -4,7 +4,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { readMark } from "../../../../src/adapters/postgres/server/storage/durable-file.ts";
+import { readMarker } from "../../../../src/adapters/postgres/server/storage/durable-file.ts";
 
 test("a marker that changes twice within one tick of the filesystem's clock is never read stale", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-mark-"));
@@ -13,7 +13,7 @@ test("a marker that changes twice within one tick of the filesystem's clock is n
     for (let turn = 0; turn < 200; turn++) {
       writeFileSync(`${path}.new`, JSON.stringify({ turn }));
       renameSync(`${path}.new`, path);
-      assert.deepEqual(readMark(path, "it counts"), { turn });
+      assert.deepEqual(readMarker(path, "it counts"), { turn });
     }
   } finally {
     rmSync(folder, { recursive: true, force: true });

@@ -28,7 +28,7 @@ const tls = (isRequired: boolean): MemberTls => ({
   authoritiesFile: "/data/authorities.pem",
   revokedFile: "/data/revoked.pem",
   retiredFile: "/data/retired.pem",
-  ...{ isAnyRevoked: false, isNamed: true },
+  ...{ isAnyRevoked: false, hasReplicatorCn: true },
   isRequired,
 });
 
@@ -60,7 +60,7 @@ test("an empty CRL file is not configured, because PostgreSQL would not start wi
       gid: process.getgid?.() ?? 0,
       switches: false,
     };
-    const place = { stateDir, account, isTheirs: false };
+    const place = { stateDir, account, isUserManaged: false };
     const written = await writeMemberTls(new LiveTrust(new Credentials(texts)), place);
     assert.ok(written);
     return serverTls(written);

@@ -1,13 +1,13 @@
 /** Tests the generated configuration. PostgreSQL queries DNS only for host names that the agent could not resolve. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { givenSettings } from "../../../../src/adapters/postgres/server/settings/given-settings.ts";
 import {
-  type ConfPlace,
   conninfo,
   hbaConf,
+  type ServerConfig,
   staticConf,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
+import { mergeUserSettings } from "../../../../src/adapters/postgres/server/settings/user-settings.ts";
 
 const member = (name: string, host: string) => ({
   name,
@@ -19,9 +19,9 @@ const member = (name: string, host: string) => ({
 });
 const west = member("pg-west", "west.test");
 const north = member("pg-north", "10.3.0.7");
-const place: ConfPlace = {
+const place: ServerConfig = {
   member: west,
-  store: { name: "orders-db", members: [west, north] } as unknown as ConfPlace["store"],
+  store: { name: "orders-db", members: [west, north] } as unknown as ServerConfig["store"],
   socketDir: "/data/socket",
   database: "orders",
   appRole: "app",
@@ -31,18 +31,21 @@ const place: ConfPlace = {
 const upstream = { member: "pg-west", address: west.address, epoch: 3 };
 
 test("a standby connects to the resolved address without a DNS query", () => {
-  const told = conninfo(place, upstream, "/data/pass", { first: null, found: ["10.1.0.7"] });
+  const told = conninfo(place, upstream, "/data/pass", { preferred: null, resolved: ["10.1.0.7"] });
   assert.match(told, /^host='west\.test' port='5432' hostaddr='10\.1\.0\.7' /);
 });
 
 test("every address of a host is tried", () => {
-  const told = conninfo(place, upstream, "/data/pass", { first: null, found: ["10.1.0.7", "fd00::7"] });
+  const told = conninfo(place, upstream, "/data/pass", {
+    preferred: null,
+    resolved: ["10.1.0.7", "fd00::7"],
+  });
   assert.match(told, /^host='west\.test,west\.test' port='5432,5432' hostaddr='10\.1\.0\.7,fd00::7' /);
 });
 
 test("a temporary address is tried before the upstream's own", () => {
-  const first = { host: "127.0.0.1", port: 6000 };
-  const told = conninfo(place, upstream, "/data/pass", { first, found: ["10.1.0.7"] });
+  const preferred = { host: "127.0.0.1", port: 6000 };
+  const told = conninfo(place, upstream, "/data/pass", { preferred, resolved: ["10.1.0.7"] });
   assert.match(told, /^host='127\.0\.0\.1,west\.test' port='6000,5432' hostaddr=',10\.1\.0\.7' /);
 });
 
@@ -80,7 +83,7 @@ test("a topology's hba rules follow Holdfast's, and admit no client as an agent 
 
 test("the settings of an agent win over those of the topology", () => {
   const said = { settings: { work_mem: "5MB", jit: "off" }, preload: ["auto_explain", "pg_stat_statements"] };
-  assert.deepEqual(givenSettings(said, { Work_Mem: "9MB" }), {
+  assert.deepEqual(mergeUserSettings(said, { Work_Mem: "9MB" }), {
     work_mem: "9MB",
     jit: "off",
     shared_preload_libraries: "auto_explain, pg_stat_statements",

@@ -8,7 +8,7 @@ import {
   roleConf,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
 import {
-  roleIn,
+  parseRoleFile,
   slotOf,
   slotSettings,
   withSlot,
@@ -38,10 +38,10 @@ test("SLOT-2: consumers wait for synchronous standbys, for all while frozen, and
 test("role settings survive a round trip, and adding or removing a slot changes nothing else", () => {
   const role = { conninfo: "host='a''b' passfile='/x \\\\ y'", syncNames: frozenNames };
   const written = (one: RoleSettings) => roleConf(one) + slotSettings(one, known, 17);
-  assert.deepEqual(roleIn(written(role)), { ...role, slot: "" });
+  assert.deepEqual(parseRoleFile(written(role)), { ...role, slot: "" });
   const using = withSlot(role, b, "my shop");
   assert.equal(using.conninfo, `${role.conninfo} dbname='my shop'`);
-  assert.deepEqual(roleIn(written(using)), using);
+  assert.deepEqual(parseRoleFile(written(using)), using);
   assert.deepEqual(withSlot(using, b, "my shop"), using);
   assert.match(written(using), /^hot_standby_feedback = on\nsync_replication_slots = on$/m);
   assert.doesNotMatch(written(withSlot(using, "", "my shop")), /slot|feedback/);

@@ -16,7 +16,7 @@ import { test } from "node:test";
 import {
   clearTablespaces,
   foreignTablespaces,
-  keepTablespaces,
+  moveTablespacesOut,
   tablespacesOf,
 } from "../../../../src/adapters/postgres/server/storage/tablespaces.ts";
 
@@ -61,12 +61,12 @@ test("data that was set aside keeps its tablespaces when its member is reseeded"
 
 test("released data keeps its tablespaces when the state directory is removed, even after an interruption", async () => {
   using at = makeFolders();
-  await keepTablespaces(at.dataDir, at.stateDir, account);
+  await moveTablespacesOut(at.dataDir, at.stateDir, account);
   // Simulate an interruption: the tablespace was moved, but its link was not updated.
   const link = join(at.links, "16400");
   rmSync(link);
   symlinkSync(join(tablespacesOf(at.stateDir, "new"), "16400"), link);
-  await keepTablespaces(at.dataDir, at.stateDir, account);
+  await moveTablespacesOut(at.dataDir, at.stateDir, account);
   rmSync(at.stateDir, { recursive: true });
   assert.equal(readFileSync(join(link, "rows"), "utf8"), "all of them");
   assert.equal(readlinkSync(join(at.links, "16500")), at.own);

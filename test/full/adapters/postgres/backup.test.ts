@@ -28,7 +28,7 @@ import { after, before, test } from "node:test";
 import { testBackup } from "../../../../src/adapters/postgres/backup/restore-test.ts";
 import { clearUnfinished, findBackup, listBackups } from "../../../../src/adapters/postgres/backup/shelf.ts";
 import { takeBackup } from "../../../../src/adapters/postgres/backup/take.ts";
-import { endTree, findTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { findTree, killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import type { BackupTest, StoredBackup } from "../../../../src/core/model/database/backup.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { within } from "../../../contract/database.ts";
@@ -375,5 +375,5 @@ test("what killed processes left is no backup, and goes with the next", { timeou
     `.20261122T023000Z.taking-${process.ppid}`,
     ".somebody-elses",
   ]);
-  await endTree({ dataDir: folder, pidFile: join(folder, "postmaster.pid") }, within(1000));
+  await killTree({ dataDir: folder, pidFile: join(folder, "postmaster.pid") }, within(1000));
 });

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
-import { couldHaveMade, endTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { couldHaveCreated, killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findSegment } from "../../../../src/adapters/postgres/server/process/shared-memory.ts";
 import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../contract/database.ts";
@@ -26,9 +26,13 @@ test("a server starts though each of its lock files names a living process of th
   const kept = [join(dataDir, "postmaster.pid"), lock].map(
     (path) => [path, readFileSync(path, "utf8")] as const,
   );
-  await endTree(lab.treePlace("pg-a"), within(5000));
+  await killTree(lab.treePlace("pg-a"), within(5000));
   const { switches, uid, gid } = findOsUser(undefined);
-  const stranger = spawn("sleep", ["60"], { cwd: "/", stdio: "ignore", ...(switches ? { uid, gid } : {}) });
+  const stranger = spawn("sleep", ["60"], {
+    cwd: "/",
+    stdio: "ignore",
+    ...(switches ? { uid, gid } : {}),
+  });
   try {
     for (const [path, text] of kept) writeFileSync(path, text.replace(/^\d+/, String(stranger.pid)));
     ok(await database.startSealed({ basis: 1 }, within(20_000)));
@@ -56,8 +60,8 @@ test("a segment of shared memory is given back by whoever made it, and by nobody
 test("whoever began after a file was made has not made it", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-boot-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  assert.equal(couldHaveMade(process.ppid, folder), true);
-  assert.equal(couldHaveMade(process.pid, folder), true);
-  assert.equal(couldHaveMade(4_194_305, folder), false);
-  if (process.platform === "linux") assert.equal(couldHaveMade(process.pid, "/usr"), false);
+  assert.equal(couldHaveCreated(process.ppid, folder), true);
+  assert.equal(couldHaveCreated(process.pid, folder), true);
+  assert.equal(couldHaveCreated(4_194_305, folder), false);
+  if (process.platform === "linux") assert.equal(couldHaveCreated(process.pid, "/usr"), false);
 });

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { endTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { breakDisk, makeDisk, removeDisksBelow } from "../../../../src/lab/net/disk.ts";
 import { wrapPostgres } from "../../../../src/lab/net/wall-clock.ts";
 import type { Database } from "../../../../src/ports/database.ts";
@@ -127,7 +127,7 @@ test("a standby whose disk fails is not copied to, and streams again when the di
       assert.ok(performance.now() < until, "it does not come back");
     assert.equal((await standby.inspect(1000)).streaming, true);
   } finally {
-    await endTree(lab.treePlace("pg-b"), within(10_000));
+    await killTree(lab.treePlace("pg-b"), within(10_000));
     removeDisksBelow(lab.root);
   }
 });

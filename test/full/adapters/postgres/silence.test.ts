@@ -8,8 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { rewindSource } from "../../../../src/adapters/postgres/changes/rewind.ts";
-import { openBoundedRelay } from "../../../../src/adapters/postgres/replication/bounded-relay.ts";
 import { ReplicationConnection } from "../../../../src/adapters/postgres/replication/replication.ts";
+import { openThrottledRelay } from "../../../../src/adapters/postgres/replication/throttled-relay.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
@@ -87,7 +87,7 @@ test("so does a connection for replication, before and during a base backup", {
 });
 
 test("so does the relay that bounds a rewind", { skip: withoutProc }, async () => {
-  const relay = await openBoundedRelay(address, 1_000_000);
+  const relay = await openThrottledRelay(address, 1_000_000);
   const client = connect(relay.address);
   try {
     await itAsksSoon();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openStore } from "../../../../src/adapters/adapters.ts";
-import { endTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { loadTopology } from "../../../../src/cli/topology/topology-file.ts";
 import { checkHistory } from "../../../../src/lab/history/history.ts";
 import { readHistoryFile } from "../../../../src/lab/history/history-file.ts";
@@ -59,7 +59,7 @@ test("the history of clients whose primary crashed is valid, and shows that it c
   });
   // The middle of the run, not a wait for something.
   await sleep(3000);
-  await endTree({ dataDir, pidFile: `${dataDir}/postmaster.pid` }, AbortSignal.timeout(5000));
+  await killTree({ dataDir, pidFile: `${dataDir}/postmaster.pid` }, AbortSignal.timeout(5000));
   const result = await running;
   history = result.history;
   assert.deepEqual(result.problems, []);

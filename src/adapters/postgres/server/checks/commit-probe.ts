@@ -5,7 +5,7 @@
 import type { Lsn } from "../../../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../../../core/model/database/storage.ts";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
-import { Beside } from "../../beside.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
 import type { Prepared, Session } from "../session.ts";
 
@@ -21,7 +21,7 @@ const walWaiters: Prepared = {
 
 export class CommitProbe {
   readonly #server: Server;
-  readonly #beside = new Beside();
+  readonly #task = new BackgroundTask();
   #session: Session | null = null;
   #flushed: Lsn = 0;
   #flushedAt: InstantMs = 0;
@@ -33,7 +33,7 @@ export class CommitProbe {
   }
 
   /** Called with each inspection of a primary, and never waits. True: a test commit is pending. */
-  look(wal: { readonly flushed: Lsn; readonly inserted: Lsn }, isSyncOverdue: boolean): boolean {
+  check(wal: { readonly flushed: Lsn; readonly inserted: Lsn }, isSyncOverdue: boolean): boolean {
     const now = performance.now();
     if (wal.flushed !== this.#flushed) {
       this.#flushed = wal.flushed;
@@ -43,7 +43,7 @@ export class CommitProbe {
     const isSuspect = isSyncOverdue || wal.flushed < wal.inserted;
     if (!isSuspect) this.#isPending = false;
     else if (this.#flushedAt + syncOverdueMs <= now)
-      this.#beside.run(everyMs, () => this.#commit(isSyncOverdue));
+      this.#task.run(everyMs, () => this.#commit(isSyncOverdue));
     return this.#isPending;
   }
 

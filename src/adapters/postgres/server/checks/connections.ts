@@ -7,7 +7,7 @@ import type { Prepared } from "../session.ts";
 const everyMs: SpanMs = 5000;
 
 /** PostgreSQL reserves connections for superusers, and from version 16 on for `pg_use_reserved_connections`. */
-const count: Prepared = {
+const countQuery: Prepared = {
   name: "connections",
   text: `
   select (select count(*)::int from pg_stat_activity where backend_type = 'client backend') as taken,
@@ -24,9 +24,9 @@ export class ConnectionsWatch {
     this.#server = server;
   }
 
-  async look(timeoutMs: number): Promise<void> {
+  async refresh(timeoutMs: number): Promise<void> {
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
-    [this.count] = await this.#server.watch<ConnectionCount>(count, timeoutMs);
+    [this.count] = await this.#server.watch<ConnectionCount>(countQuery, timeoutMs);
   }
 }

@@ -2,7 +2,7 @@
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 
-const lookAtArchiver: Prepared = {
+const archiverQuery: Prepared = {
   name: "archiver",
   text: `select last_failed_wal as file, to_char(last_failed_time at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at
     from pg_stat_archiver
@@ -10,8 +10,8 @@ const lookAtArchiver: Prepared = {
 };
 
 /** A one-sentence warning; empty if the last file was archived, or archiving is off. */
-export async function failedArchiving(server: Server, timeoutMs: number): Promise<string> {
-  const [last] = await server.watch<{ file: string; at: string }>(lookAtArchiver, timeoutMs);
+export async function archivingWarning(server: Server, timeoutMs: number): Promise<string> {
+  const [last] = await server.watch<{ file: string; at: string }>(archiverQuery, timeoutMs);
   if (last === undefined) return "";
   return `archive_command or archive_library has failed for the WAL file ${last.file} (${last.at} UTC): PostgreSQL keeps all WAL until it succeeds, which can fill the disk; the reason is in ${server.logFile}`;
 }

@@ -4,17 +4,17 @@ import type { Member } from "../../../../core/model/topology.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 
-const lookAtInstalled: Prepared = {
+const installedQuery: Prepared = {
   name: "installed-extensions",
   text: "select name::text as name from pg_available_extensions()",
 };
 
 /** A warning in one sentence; empty: all are installed, or the topology names none. */
 export async function missingExtensions(server: Server, timeoutMs: number): Promise<string> {
-  const { member, store } = server.place.conf;
+  const { member, store } = server.context.conf;
   const wanted = extensionsOf(store);
   if (wanted.length === 0) return "";
-  const installed = await server.watch<{ name: string }>(lookAtInstalled, timeoutMs);
+  const installed = await server.watch<{ name: string }>(installedQuery, timeoutMs);
   return describeMissing(
     member,
     wanted.filter((one) => !installed.some(({ name }) => name === one)),

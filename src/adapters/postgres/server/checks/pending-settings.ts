@@ -4,17 +4,17 @@ import {
   coupledNames,
   type PendingSetting,
 } from "../../../../core/model/database/postgres.ts";
-import { readNeeded } from "../coupled-settings.ts";
+import { readRequiredSettings } from "../coupled-settings.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
-import { coupledOf } from "../settings/settings.ts";
+import { coupledSettingsOf } from "../settings/settings.ts";
 
 interface Row extends PendingSetting {
   readonly pending: boolean;
 }
 
 /** The file is read only if a setting is pending. If several lines set it, the last one counts. */
-const lookAtPending: Prepared = {
+const pendingQuery: Prepared = {
   name: "pending-settings",
   text: `
   select s.name, current_setting(s.name) as is, s.pending_restart as pending,
@@ -25,32 +25,34 @@ const lookAtPending: Prepared = {
   order by s.name limit 20`,
 };
 
-export interface SettingsInForce {
+export interface EffectiveSettings {
   /** Settings that wait for a restart. */
   readonly pending: readonly PendingSetting[];
   readonly coupled: CoupledReport;
 }
 
-export async function settingsInForce(
+export async function readEffectiveSettings(
   server: Server,
   role: "standby" | "primary",
   timeoutMs: number,
-): Promise<SettingsInForce> {
-  const rows = await server.watch<Row>(lookAtPending, timeoutMs);
+): Promise<EffectiveSettings> {
+  const rows = await server.watch<Row>(pendingQuery, timeoutMs);
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
-  return { pending: [...pending, ...toLower(server, role, rows)], coupled: coupledIn(server, rows) };
+  return { pending: [...pending, ...loweredByRestart(server, role, rows)], coupled: coupledIn(server, rows) };
 }
 
 function coupledIn(server: Server, rows: readonly Row[]): CoupledReport {
-  const wanted = coupledOf(server.place);
+  const wanted = coupledSettingsOf(server.context);
   const each = coupledNames.map((name) => {
     const has = Number(rows.find((row) => row.name === name)?.is ?? wanted[name]);
     return { name, has, wants: wanted[name] };
   });
-  const other = each.filter(({ has, wants }) => has !== wants);
+  const differing = each.filter(({ has, wants }) => has !== wants);
   return {
     has: Object.fromEntries(each.map(({ name, has }) => [name, has])),
-    ...(0 < other.length && { wants: Object.fromEntries(other.map(({ name, wants }) => [name, wants])) }),
+    ...(0 < differing.length && {
+      wants: Object.fromEntries(differing.map(({ name, wants }) => [name, wants])),
+    }),
   };
 }
 
@@ -58,13 +60,13 @@ function coupledIn(server: Server, rows: readonly Row[]): CoupledReport {
  * Coupled settings that a restart would lower. This server has raised them only for its primary, and its file keeps the raised
  * number until the next start.
  */
-function toLower(
+function loweredByRestart(
   server: Server,
   role: "standby" | "primary",
   rows: readonly Row[],
 ): readonly PendingSetting[] {
-  const wanted = coupledOf(server.place);
-  const needed = role === "primary" ? wanted : readNeeded(server.dataDir);
+  const wanted = coupledSettingsOf(server.context);
+  const needed = role === "primary" ? wanted : readRequiredSettings(server.dataDir);
   return coupledNames.flatMap((name) => {
     const row = rows.find((one) => one.name === name && !one.pending);
     const will = Math.max(wanted[name], needed?.[name] ?? Number.POSITIVE_INFINITY);

@@ -5,8 +5,8 @@ import type { RegionName } from "../../../../core/model/id.ts";
 import type { Topology } from "../../../../core/model/topology.ts";
 import { findOsUser } from "../os-user.ts";
 import { findBinaries, majorOf } from "../process/binaries.ts";
-import { findRefused, givenSettings } from "../settings/given-settings.ts";
 import type { Settings } from "../settings/settings.ts";
+import { findRefused, mergeUserSettings } from "../settings/user-settings.ts";
 
 /** `settings`: for this host alone. */
 export interface HostOptions {
@@ -26,9 +26,9 @@ export async function findRefusedSettings(
       const account = findOsUser(runAs);
       try {
         const binaries = await findBinaries({ binDir, account, major: majorOf(member.dataDir) });
-        const settings = givenSettings(store, own);
-        const { told } = await findRefused({ member, settings, store }, { binaries, account });
-        refused.push(...told);
+        const settings = mergeUserSettings(store, own);
+        const { messages } = await findRefused({ member, settings, store }, { binaries, account });
+        refused.push(...messages);
       } catch {
         // The check of the host's requirements reports missing programs.
       }

@@ -5,11 +5,11 @@ import { messageOf } from "../../../../core/model/error-code.ts";
 import { replacedProgramsKey, type UpdateState } from "../../../../core/model/package-update.ts";
 import type { Remark } from "../../../../core/model/remark.ts";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
-import { Beside } from "../../beside.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import { majorOf } from "../process/binaries.ts";
 import type { Server } from "../server.ts";
-import { missingLibraries } from "../settings/given-settings.ts";
-import { givenIn } from "../settings/settings.ts";
+import { userSettingsOf } from "../settings/settings.ts";
+import { missingLibraries } from "../settings/user-settings.ts";
 
 const checkEveryMs: SpanMs = 5000;
 /** A package manager replaces one package after the other. */
@@ -18,24 +18,24 @@ const settledAfterMs: SpanMs = 60_000;
 export class ReplacedPrograms {
   readonly #server: Server;
   readonly #now: () => InstantMs;
-  readonly #beside: Beside;
-  #found: { readonly pid: number; readonly remark: Remark } | null = null;
+  readonly #task: BackgroundTask;
+  #found: { readonly pid: number; readonly diagnostic: Remark } | null = null;
   #change = { files: "", at: 0 };
   #test = { problem: "", dueAt: 0 };
 
   constructor(server: Server, now: () => InstantMs) {
     this.#server = server;
     this.#now = now;
-    this.#beside = new Beside(now);
+    this.#task = new BackgroundTask(now);
   }
 
   /** The latest result for this postmaster. The check runs in the background. */
-  remarkOn(pid: number): Remark | null {
-    this.#beside.run(checkEveryMs, async () => {
-      const remark = await this.#check(pid);
-      this.#found = remark && { pid, remark };
+  diagnosticFor(pid: number): Remark | null {
+    this.#task.run(checkEveryMs, async () => {
+      const diagnostic = await this.#check(pid);
+      this.#found = diagnostic && { pid, diagnostic };
     });
-    return this.#found?.pid === pid ? this.#found.remark : null;
+    return this.#found?.pid === pid ? this.#found.diagnostic : null;
   }
 
   async #check(pid: number): Promise<Remark | null> {
@@ -48,27 +48,27 @@ export class ReplacedPrograms {
       this.#test = { problem: await this.#whyUnusable(), dueAt: now + settledAfterMs };
     const names = [...replaced.keys()].map((path) => basename(path));
     const listed = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
-    const remark = (code: UpdateState, advice: string): Remark => ({
+    const diagnostic = (code: UpdateState, advice: string): Remark => ({
       key: replacedProgramsKey,
       code,
       urgency: "look",
       text: `PostgreSQL still runs files that were replaced or removed (${listed}), and may fail to load extensions; ${advice}`,
     });
     if (this.#test.problem !== "")
-      return remark("unusable", `it would not start again: ${this.#test.problem}`);
-    const advice = `"holdfast restart ${this.#server.place.conf.store.name}" activates the update`;
-    return remark(now < this.#change.at + settledAfterMs ? "installing" : "installed", advice);
+      return diagnostic("unusable", `it would not start again: ${this.#test.problem}`);
+    const advice = `"holdfast restart ${this.#server.context.conf.store.name}" activates the update`;
+    return diagnostic(now < this.#change.at + settledAfterMs ? "installing" : "installed", advice);
   }
 
   /** Empty: the installed program runs, and the preloaded libraries exist. */
   async #whyUnusable(): Promise<string> {
-    const { place, dataDir } = this.#server;
+    const { context, dataDir } = this.#server;
     try {
-      const binaries = await place.findPrograms(majorOf(dataDir));
-      if (binaries.binDir !== place.binaries.binDir) return `reinstall ${place.binaries.postgres}`;
+      const binaries = await context.findPrograms(majorOf(dataDir));
+      if (binaries.binDir !== context.binaries.binDir) return `reinstall ${context.binaries.postgres}`;
       // Keeps the version in later messages current.
-      place.binaries = binaries;
-      const missing = missingLibraries(binaries, givenIn(place.conf).shared_preload_libraries ?? "");
+      context.binaries = binaries;
+      const missing = missingLibraries(binaries, userSettingsOf(context.conf).shared_preload_libraries ?? "");
       return missing.length === 0 ? "" : `install ${missing.join(", ")}`;
     } catch (error) {
       return messageOf(error);

@@ -9,14 +9,14 @@ import type { SpanMs } from "../../../../core/model/time.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
-import { alteredFile } from "../settings/configuration.ts";
-import { keptSettings } from "../settings/settings.ts";
-import { EarlyWatch } from "./early-commits.ts";
-import { failedArchiving } from "./failed-archiving.ts";
+import { autoConfFile } from "../settings/configuration.ts";
+import { enforcedSettings } from "../settings/settings.ts";
+import { AsyncCommitWatch } from "./async-commits.ts";
+import { archivingWarning } from "./failed-archiving.ts";
 import { missingExtensions } from "./missing-extensions.ts";
-import { settingsInForce } from "./pending-settings.ts";
-import { byHand } from "./psql-command.ts";
-import { numbersTaken } from "./wraparound.ts";
+import { readEffectiveSettings } from "./pending-settings.ts";
+import { psqlInstruction } from "./psql-command.ts";
+import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
 /** By then each process of the server has read its files again. */
@@ -26,66 +26,66 @@ export class SettingsWatch {
   readonly #server: Server;
   #nextAt = 0;
   #filesAt = 0;
-  #isEquipped = false;
+  #hasAllExtensions = false;
   #loadedAt = "";
-  #ofPeople: readonly string[] = [];
+  #userAltered: readonly string[] = [];
   /** Holdfast-managed settings that were changed externally; null if there are none. */
   changed: ChangedSettings | null = null;
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
   coupled: CoupledReport | undefined;
-  early: readonly EarlyCommits[] = [];
-  readonly #early: EarlyWatch;
+  asyncCommits: readonly EarlyCommits[] = [];
+  readonly #asyncCommitWatch: AsyncCommitWatch;
   /** What differs, each with the reason; empty: no difference is known. */
-  complaints = "";
+  warnings = "";
 
   constructor(server: Server) {
     this.#server = server;
-    this.#early = new EarlyWatch(server);
+    this.#asyncCommitWatch = new AsyncCommitWatch(server);
   }
 
   /** `loadedAt`: when the server last read its files. */
-  async look(role: "standby" | "primary", loadedAt: string, timeoutMs: number): Promise<void> {
+  async refresh(role: "standby" | "primary", loadedAt: string, timeoutMs: number): Promise<void> {
     if (loadedAt !== this.#loadedAt && this.#filesAt < performance.now()) {
       // Limit retries, because a server that always times out on this query would count as hung.
       this.#filesAt = performance.now() + everyMs;
       const found = await changedSettings(this.#server, timeoutMs);
       this.changed = found.names.length > 0 ? found : null;
-      if (found.ofPeople.join() !== this.#ofPeople.join()) this.lookSoon();
-      this.#ofPeople = found.ofPeople;
+      if (found.userAltered.join() !== this.#userAltered.join()) this.refreshSoon();
+      this.#userAltered = found.userAltered;
       this.#loadedAt = loadedAt;
       this.#filesAt = 0;
     }
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
-    const { pending, coupled } = await settingsInForce(this.#server, role, timeoutMs);
+    const { pending, coupled } = await readEffectiveSettings(this.#server, role, timeoutMs);
     this.pending = pending;
     this.coupled = coupled;
-    this.early = role === "primary" ? await this.#early.look(timeoutMs) : [];
-    const told = [
-      this.#untilStart(),
-      await refusedRules(this.#server, timeoutMs),
-      await otherOrder(this.#server, timeoutMs),
+    this.asyncCommits = role === "primary" ? await this.#asyncCommitWatch.check(timeoutMs) : [];
+    const warnings = [
+      this.#alterSystemWarning(),
+      await hbaWarning(this.#server, timeoutMs),
+      await collationWarning(this.#server, timeoutMs),
       role === "primary" ? await expiredPasswords(this.#server, timeoutMs) : "",
-      role === "primary" ? await numbersTaken(this.#server, timeoutMs) : "",
-      role === "primary" ? await failedArchiving(this.#server, timeoutMs) : "",
+      role === "primary" ? await wraparoundWarning(this.#server, timeoutMs) : "",
+      role === "primary" ? await archivingWarning(this.#server, timeoutMs) : "",
       // A primary instead reports the extensions that it could not create.
-      role === "standby" && !this.#isEquipped ? await missingExtensions(this.#server, timeoutMs) : "",
+      role === "standby" && !this.#hasAllExtensions ? await missingExtensions(this.#server, timeoutMs) : "",
     ];
     // Stop checking once all are installed: packages stay, and the query reads a control file for each extension.
-    this.#isEquipped ||= role === "standby" && told.at(-1) === "";
-    this.complaints = told.filter(Boolean).join("; ");
+    this.#hasAllExtensions ||= role === "standby" && warnings.at(-1) === "";
+    this.warnings = warnings.filter(Boolean).join("; ");
   }
 
   /** Warns about ALTER SYSTEM settings: the next start rewrites postgresql.auto.conf, and other members do not have them. */
-  #untilStart(): string {
-    if (this.#ofPeople.length === 0) return "";
-    const { member, store } = this.#server.place.conf;
-    return `ALTER SYSTEM has set ${this.#ofPeople.join(", ")} on ${member.name} alone, until its next start: to keep that on all members, put it into DataStore/${store.name} spec.settings`;
+  #alterSystemWarning(): string {
+    if (this.#userAltered.length === 0) return "";
+    const { member, store } = this.#server.context.conf;
+    return `ALTER SYSTEM has set ${this.#userAltered.join(", ")} on ${member.name} alone, until its next start: to keep that on all members, put it into DataStore/${store.name} spec.settings`;
   }
 
   /** Called after a change of the server's files, or after its start. */
-  lookSoon(): void {
+  refreshSoon(): void {
     this.#nextAt = performance.now() + settledAfterMs;
   }
 }
@@ -94,16 +94,16 @@ export class SettingsWatch {
  * Finds lines of `pg_hba.conf` that the installed PostgreSQL cannot read. A running server keeps the previous rules, but would
  * not start with this file.
  */
-const lookAtRules: Prepared = {
+const hbaErrorsQuery: Prepared = {
   name: "refused-rules",
   text: "select line_number as line, error from pg_hba_file_rules where error is not null order by 1 limit 3",
 };
 
 /** A warning in one sentence; empty: all lines can be read, or the topology adds none. */
-export async function refusedRules(server: Server, timeoutMs: number): Promise<string> {
-  const { member, store } = server.place.conf;
+export async function hbaWarning(server: Server, timeoutMs: number): Promise<string> {
+  const { member, store } = server.context.conf;
   if (!store.hba?.length) return "";
-  const rows = await server.watch<{ line: number; error: string }>(lookAtRules, timeoutMs);
+  const rows = await server.watch<{ line: number; error: string }>(hbaErrorsQuery, timeoutMs);
   if (rows.length === 0) return "";
   const each = rows.map(({ line, error }) => `line ${line}: ${error}`).join("; ");
   return `${member.name} keeps its old pg_hba.conf, because it cannot read the rules in DataStore/${store.name} spec.hba (${each})`;
@@ -115,7 +115,7 @@ export async function refusedRules(server: Server, timeoutMs: number): Promise<s
  */
 
 /** Collations that are built into PostgreSQL have no version, or one that is the same in all builds. */
-const lookAtVersions: Prepared = {
+const collationVersionsQuery: Prepared = {
   name: "collations",
   text: `
   select datname as name, datcollversion as made, pg_database_collation_actual_version(oid) as here
@@ -124,18 +124,21 @@ const lookAtVersions: Prepared = {
 };
 
 /** A warning in one sentence; empty: PostgreSQL knows of no difference. */
-export async function otherOrder(server: Server, timeoutMs: number): Promise<string> {
-  const rows = await server.watch<{ name: string; made: string; here: string }>(lookAtVersions, timeoutMs);
+export async function collationWarning(server: Server, timeoutMs: number): Promise<string> {
+  const rows = await server.watch<{ name: string; made: string; here: string }>(
+    collationVersionsQuery,
+    timeoutMs,
+  );
   const [first] = rows;
   if (first === undefined) return "";
-  const { member } = server.place.conf;
+  const { member } = server.context.conf;
   return `${member.name} has version ${first.here} of the collation library, and the indexes of ${rows.map(({ name }) => name).join(", ")} were made with ${first.made}: as primary it could miss rows; install the same version on all hosts, or REINDEX after a failover`;
 }
 
 /** Finds roles whose password has expired. PostgreSQL reports a wrong password to the client, and the real reason only in its log. */
 
 /** Only recent expiries are reported, because operators also let passwords expire on purpose. */
-const lookAtPasswords: Prepared = {
+const expiredPasswordsQuery: Prepared = {
   name: "expired-passwords",
   text: `select rolname as role, to_char(rolvaliduntil at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at from pg_authid
     where rolcanlogin and rolpassword is not null and rolvaliduntil between now() - interval '3 days' and now()
@@ -144,12 +147,12 @@ const lookAtPasswords: Prepared = {
 
 /** A warning in one sentence; empty: there is none. */
 export async function expiredPasswords(server: Server, timeoutMs: number): Promise<string> {
-  const rows = await server.watch<{ role: string; at: string }>(lookAtPasswords, timeoutMs);
+  const rows = await server.watch<{ role: string; at: string }>(expiredPasswordsQuery, timeoutMs);
   const [first] = rows;
   if (first === undefined) return "";
   const each = rows.map(({ role, at }) => `${role} (${at} UTC)`).join(", ");
-  const mend = byHand(server, `alter role ${quoteIdentifier(first.role)} valid until 'infinity'`);
-  return `PostgreSQL refuses new sessions of roles whose password has expired: ${each}; to let it count again, ${mend}`;
+  const fix = psqlInstruction(server, `alter role ${quoteIdentifier(first.role)} valid until 'infinity'`);
+  return `PostgreSQL refuses new sessions of roles whose password has expired: ${each}; to let it count again, ${fix}`;
 }
 
 /**
@@ -157,10 +160,10 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
  *
  * ALTER SYSTEM writes a file that PostgreSQL reads last, so it would override every value that Holdfast writes.
  */
-const lookAtFiles: Prepared = {
+const fileSettingsQuery: Prepared = {
   name: "settings-in-files",
   text: `
-  select distinct on (lower(name)) lower(name) as name, setting as value, sourcefile like '%/${alteredFile}' as altered
+  select distinct on (lower(name)) lower(name) as name, setting as value, sourcefile like '%/${autoConfFile}' as altered
   from pg_file_settings where name is not null order by lower(name), seqno desc`,
 };
 
@@ -174,20 +177,20 @@ export interface ChangedSettings {
   /** The Holdfast-managed settings that were changed. */
   readonly names: readonly string[];
   /** Whether any of them was changed in postgresql.conf, rather than only by ALTER SYSTEM. */
-  readonly isInMain: boolean;
+  readonly isInPostgresqlConf: boolean;
   /** Permitted settings that ALTER SYSTEM has set on this member until its next start, such as `work_mem = 64MB`. */
-  readonly ofPeople: readonly string[];
+  readonly userAltered: readonly string[];
 }
 
 export async function changedSettings(server: Server, timeoutMs: number): Promise<ChangedSettings> {
-  const rows = await server.watch<FileRow>(lookAtFiles, timeoutMs);
+  const rows = await server.watch<FileRow>(fileSettingsQuery, timeoutMs);
   const changed = rows.filter(({ name, value, altered }) =>
-    altered ? whyOwned(name, value ?? "") !== "" : (keptSettings[name] ?? value) !== value,
+    altered ? whyOwned(name, value ?? "") !== "" : (enforcedSettings[name] ?? value) !== value,
   );
   return {
     names: changed.map(({ name }) => name),
-    isInMain: changed.some(({ altered }) => !altered),
-    ofPeople: rows
+    isInPostgresqlConf: changed.some(({ altered }) => !altered),
+    userAltered: rows
       .filter((row) => row.altered && !changed.includes(row))
       .map(({ name, value }) => `${name} = ${value}`),
   };

@@ -34,18 +34,18 @@ const standbyQuery: Prepared = {
        left join pg_stat_wal_receiver r on true`,
 };
 
-export async function lookAt(server: Server): Promise<StandbyRow> {
+export async function readStandbyStatus(server: Server): Promise<StandbyRow> {
   const rows = await server.query<StandbyRow>(standbyQuery);
   return rows[0] as StandbyRow;
 }
 
-/** Rejects on a primary. `what`: the operation, for the error. `seen`: a row that was just read. */
-export async function lookAtStandby(server: Server, what: string, seen?: StandbyRow | null) {
-  const row = seen ?? (await lookAt(server));
+/** Rejects on a primary. `action`: the operation, for the error. `knownStatus`: a row that was just read. */
+export async function requireStandbyStatus(server: Server, action: string, knownStatus?: StandbyRow | null) {
+  const row = knownStatus ?? (await readStandbyStatus(server));
   if (row.standby && row.startup !== null) return { ...row, startup: row.startup };
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
-    `cannot ${what} ${server.place.conf.member.name}: it is a primary; end it first`,
+    `cannot ${action} ${server.context.conf.member.name}: it is a primary; end it first`,
   );
 }
 
@@ -55,18 +55,18 @@ export function positionOf(row: StandbyRow): Lsn {
 }
 
 /** The end of the last whole record that the standby has replayed. */
-export async function replayedBy(server: Server): Promise<Lsn> {
-  return parseLsn((await lookAt(server)).replayed);
+export async function readReplayedLsn(server: Server): Promise<Lsn> {
+  return parseLsn((await readStandbyStatus(server)).replayed);
 }
 
 export async function positionOfStandby(server: Server): Promise<Lsn> {
-  return positionOf(await lookAt(server));
+  return positionOf(await readStandbyStatus(server));
 }
 
 /**
  * Terminates the slot sync worker. A promotion waits for it, and it may be waiting for an unresponsive primary. Turn
  * `sync_replication_slots` off first, or the server starts another.
  */
-export function endSlotSync({ slot_sync: pid }: Pick<StandbyRow, "slot_sync">): void {
+export function terminateSlotSync({ slot_sync: pid }: Pick<StandbyRow, "slot_sync">): void {
   if (pid !== null) signalTo(pid, "SIGTERM");
 }

@@ -1,6 +1,6 @@
 /** Finds the roles for which the gate cannot detect every cancelled commit (PROOFSQL-3). */
 import { type Remark, unfencedRolesKey } from "../../../../core/model/remark.ts";
-import { Beside } from "../../beside.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
 
 /** A search connects to each database. With many databases it runs less often. */
@@ -33,9 +33,9 @@ interface Role {
 }
 
 export class UnfencedRoles {
-  remarks: readonly Remark[] = [];
+  diagnostics: readonly Remark[] = [];
   readonly #server: Server;
-  readonly #beside = new Beside();
+  readonly #task = new BackgroundTask();
   #searchedVersion: string | null = null;
 
   constructor(server: Server) {
@@ -47,14 +47,14 @@ export class UnfencedRoles {
     // A primary that has just been promoted needs its processors for its clients.
     if (this.#searchedVersion === null) {
       this.#searchedVersion = "";
-      this.#beside.waitFor(firstAfterMs);
+      this.#task.scheduleIn(firstAfterMs);
     }
     if (version === this.#searchedVersion) return;
-    this.#beside.run(everyMs, async () => {
+    this.#task.run(everyMs, async () => {
       const startedAt = performance.now();
-      this.remarks = await findUnfencedRoles(this.#server);
+      this.diagnostics = await findUnfencedRoles(this.#server);
       this.#searchedVersion = version;
-      this.#beside.waitFor(Math.max(everyMs, pausePerSearchTime * (performance.now() - startedAt)));
+      this.#task.scheduleIn(Math.max(everyMs, pausePerSearchTime * (performance.now() - startedAt)));
     });
   }
 }
@@ -73,10 +73,10 @@ async function findUnfencedRoles(server: Server): Promise<readonly Remark[]> {
       session.close();
     }
   }
-  return remarksOn(roles.flat());
+  return diagnosticsFor(roles.flat());
 }
 
-function remarksOn(roles: readonly Role[]): readonly Remark[] {
+function diagnosticsFor(roles: readonly Role[]): readonly Remark[] {
   const hiding = roles.filter(({ hidesWarnings }) => hidesWarnings);
   const lacking = roles.filter(({ lacksFunctions }) => lacksFunctions);
   const fixes: string[] = [];

@@ -9,20 +9,20 @@ import { opendir, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { describeNames } from "../../../../core/model/primitives/describe.ts";
 import { type Remark, unloggedKey } from "../../../../core/model/remark.ts";
-import { Beside } from "../../beside.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
 
 /** A directory with many files takes longer to read. Then it is read less often. */
 const everyMs = 1000;
-const restTimes = 20;
+const pausePerScanTime = 20;
 /** A second change within one tick of the filesystem's clock leaves a directory's mtime unchanged. */
 const settledAfterMs = 100;
 /** The query is repeated because a table's files exist before its creation commits, when other sessions cannot see its name yet. */
-const askEveryMs = 5000;
+const queryEveryMs = 5000;
 const namesMax = 10;
-const answerWithinMs = 2000;
+const queryTimeoutMs = 2000;
 
-interface Folder {
+interface DirectoryScan {
   readonly changedAt: number;
   /** The names of the init forks in the directory. */
   readonly files: string;
@@ -30,10 +30,10 @@ interface Folder {
 
 export class UnloggedTables {
   readonly #server: Server;
-  readonly #beside = new Beside();
-  #folders: ReadonlyMap<string, Folder> = new Map();
-  #asked = "";
-  #askAt = 0;
+  readonly #task = new BackgroundTask();
+  #directories: ReadonlyMap<string, DirectoryScan> = new Map();
+  #queriedFingerprint = "";
+  #nextQueryAt = 0;
   /** The WAL position at which there was no such table. Creating one writes WAL, so an idle cluster is not searched again. */
   #noneAt = "";
   /** Up to ten qualified names, such as `orders.public.carts`. */
@@ -44,29 +44,35 @@ export class UnloggedTables {
   }
 
   /** Scans in the background. `position` is the primary's WAL insert position. */
-  look(position: string): void {
+  refresh(position: string): void {
     if (position === this.#noneAt) return;
     const startedAt = performance.now();
-    const rest = () => this.#beside.waitFor(Math.max(everyMs, restTimes * (performance.now() - startedAt)));
-    this.#beside.run(0, () => this.#look(position).finally(rest));
+    const pause = () =>
+      this.#task.scheduleIn(Math.max(everyMs, pausePerScanTime * (performance.now() - startedAt)));
+    this.#task.run(0, () => this.#scan(position).finally(pause));
   }
 
-  async #look(position: string): Promise<void> {
-    const folders = new Map<string, Folder>();
-    for (const path of await databaseFolders(this.#server.dataDir)) folders.set(path, await this.#read(path));
-    this.#folders = folders;
-    const full = [...folders].filter(([, { files }]) => files !== "");
-    this.#noneAt = full.length === 0 ? position : "";
-    const asked = JSON.stringify(full.map(([path, { files }]) => [path, files]));
-    if (asked === this.#asked && (full.length === 0 || performance.now() < this.#askAt)) return;
-    const ids = full.map(([path]) => path.slice(path.lastIndexOf("/") + 1));
+  async #scan(position: string): Promise<void> {
+    const directories = new Map<string, DirectoryScan>();
+    for (const path of await databaseDirectories(this.#server.dataDir))
+      directories.set(path, await this.#read(path));
+    this.#directories = directories;
+    const withInitForks = [...directories].filter(([, { files }]) => files !== "");
+    this.#noneAt = withInitForks.length === 0 ? position : "";
+    const fingerprint = JSON.stringify(withInitForks.map(([path, { files }]) => [path, files]));
+    if (
+      fingerprint === this.#queriedFingerprint &&
+      (withInitForks.length === 0 || performance.now() < this.#nextQueryAt)
+    )
+      return;
+    const ids = withInitForks.map(([path]) => path.slice(path.lastIndexOf("/") + 1));
     this.found = ids.length === 0 ? [] : await this.#names([...new Set(ids)]);
-    this.#asked = asked;
-    this.#askAt = performance.now() + askEveryMs;
+    this.#queriedFingerprint = fingerprint;
+    this.#nextQueryAt = performance.now() + queryEveryMs;
   }
 
-  async #read(path: string): Promise<Folder> {
-    const before = this.#folders.get(path);
+  async #read(path: string): Promise<DirectoryScan> {
+    const before = this.#directories.get(path);
     const { mtimeMs } = await stat(path);
     if (before?.changedAt === mtimeMs) return before;
     const files: string[] = [];
@@ -91,7 +97,7 @@ export class UnloggedTables {
           `select format('%s.%s', relnamespace::regnamespace, relname) as name from pg_class
            where relpersistence = 'u' and relkind in ('r', 'm') order by 1 limit ${namesMax}`,
           [],
-          answerWithinMs,
+          queryTimeoutMs,
         );
         found.push(...rows.map((row) => `${name}.${row.name}`));
       } finally {
@@ -102,20 +108,21 @@ export class UnloggedTables {
   }
 }
 
-export function unloggedRemark(tables: readonly string[]): Remark {
-  const [has, them] = tables.length === 1 ? ["table", "it"] : ["tables", "them"];
-  const text = `unlogged ${has} ${describeNames(tables)}: no standby has the rows, and each change of primary empties ${them}, also a planned one; "alter table ... set logged" keeps the rows`;
+export function unloggedDiagnostic(tables: readonly string[]): Remark {
+  const [noun, pronoun] = tables.length === 1 ? ["table", "it"] : ["tables", "them"];
+  const text = `unlogged ${noun} ${describeNames(tables)}: no standby has the rows, and each change of primary empties ${pronoun}, also a planned one; "alter table ... set logged" keeps the rows`;
   return { key: unloggedKey, urgency: "note", text, isLostByChange: true };
 }
 
 /** Lists the directories of all databases: one under `base`, and one in each tablespace that the database uses. */
-async function databaseFolders(dataDir: string): Promise<readonly string[]> {
+async function databaseDirectories(dataDir: string): Promise<readonly string[]> {
   // Read sequentially, so that a hung disk blocks only one of the agent's few threads.
-  const inside = async (folders: readonly string[]) => {
+  const childrenOf = async (directories: readonly string[]) => {
     const found: string[] = [];
-    for (const folder of folders) for (const name of await readdir(folder)) found.push(join(folder, name));
+    for (const directory of directories)
+      for (const name of await readdir(directory)) found.push(join(directory, name));
     return found;
   };
-  const versions = await inside(await inside([join(dataDir, "pg_tblspc")]));
-  return (await inside([join(dataDir, "base"), ...versions])).filter((path) => /\/\d+$/.test(path));
+  const versions = await childrenOf(await childrenOf([join(dataDir, "pg_tblspc")]));
+  return (await childrenOf([join(dataDir, "base"), ...versions])).filter((path) => /\/\d+$/.test(path));
 }

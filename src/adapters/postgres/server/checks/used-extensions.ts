@@ -15,7 +15,7 @@ const extensionsSql = `select extname as name from pg_extension where extname <>
   or not exists (select from pg_extension where extname = 'pg_tle') or extname in (select name from pg_available_extensions()))`;
 
 export async function readRequirements(server: Server): Promise<DataRequirements> {
-  const { binaries } = server.place;
+  const { binaries } = server.context;
   const query: Query = (database, sql) => {
     const session = server.openSession("holdfast-extensions", database);
     return session.query<{ name: string }>(sql, [], queryTimeoutMs).finally(() => session.close());

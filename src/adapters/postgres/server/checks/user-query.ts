@@ -12,24 +12,24 @@ import { Session } from "../session.ts";
 /** The maximum length of the value, in characters. */
 const lengthMax = 10_000;
 
-export async function oneValue(server: Server, question: Question, timeoutMs: number): Promise<string> {
-  const database = question.database ?? server.place.conf.database;
-  const ask = () => askAsReader(server, database, question.query, timeoutMs);
-  return await ask().catch(async (error: unknown) => {
+export async function queryScalar(server: Server, request: Question, timeoutMs: number): Promise<string> {
+  const database = request.database ?? server.context.conf.database;
+  const run = () => queryAsReader(server, database, request.query, timeoutMs);
+  return await run().catch(async (error: unknown) => {
     // 42501: the role has no CONNECT privilege on the database yet.
-    const isUnknown = isRefusedLogin(error) || (error as { code?: unknown }).code === "42501";
-    if (!isUnknown || !(await admitReader(server, database))) throw error;
-    return await ask();
+    const isDenied = isRefusedLogin(error) || (error as { code?: unknown }).code === "42501";
+    if (!isDenied || !(await grantReader(server, database))) throw error;
+    return await run();
   });
 }
 
-async function askAsReader(server: Server, database: string, query: string, timeoutMs: number) {
-  const way = {
-    ...server.wayTo(database, readerRole),
+async function queryAsReader(server: Server, database: string, query: string, timeoutMs: number) {
+  const config = {
+    ...server.connectionOptions(database, readerRole),
     application_name: "holdfast-plan",
     options: `-c default_transaction_read_only=on -c statement_timeout=${timeoutMs}`,
   };
-  const session = new Session(() => [way]);
+  const session = new Session(() => [config]);
   // Only one value leaves the server, however many rows there are. The line break ends a comment.
   const text = `select left(value::text, ${lengthMax}) as value from (${query.replace(/;\s*$/, "")}\n) as answer(value) limit 1`;
   try {
@@ -44,7 +44,7 @@ async function askAsReader(server: Server, database: string, query: string, time
 }
 
 /** Creates the read-only role and grants it access. Returns false on a standby, which gets the role from its primary. */
-async function admitReader(server: Server, database: string): Promise<boolean> {
+async function grantReader(server: Server, database: string): Promise<boolean> {
   const [row] = await server.query<{ standby: boolean }>("select pg_is_in_recovery() as standby");
   if (row?.standby !== false) return false;
   await server.query(`

@@ -5,7 +5,7 @@
 
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
-import { byHand } from "./psql-command.ts";
+import { psqlInstruction } from "./psql-command.ts";
 
 /**
  * About half of the 2.1 billion available IDs. Autovacuum starts freezing at 200 million, so this age means that it cannot.
@@ -13,19 +13,16 @@ import { byHand } from "./psql-command.ts";
  */
 const warnAt = 1_000_000_000;
 
-const lookAtNumbers: Prepared = {
+const xidAgeQuery: Prepared = {
   name: "transaction-numbers",
   text: `select datname as name, greatest(age(datfrozenxid), mxid_age(datminmxid)) as taken, datallowconn as open
     from pg_database order by 2 desc limit 1`,
 };
 
 /** A warning in one sentence; empty: there is none. */
-export async function numbersTaken(server: Server, timeoutMs: number): Promise<string> {
-  const [first] = await server.watch<{ name: string; taken: number; open: boolean }>(
-    lookAtNumbers,
-    timeoutMs,
-  );
-  if (first === undefined || first.taken < warnAt) return "";
-  const mend = first.open ? `; then ${byHand(server, "vacuum (freeze)", first.name)}` : "";
-  return `database ${first.name} has taken ${(first.taken / 1e9).toFixed(1)} of 2.1 billion transaction numbers, and at the end PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${mend}`;
+export async function wraparoundWarning(server: Server, timeoutMs: number): Promise<string> {
+  const [oldest] = await server.watch<{ name: string; taken: number; open: boolean }>(xidAgeQuery, timeoutMs);
+  if (oldest === undefined || oldest.taken < warnAt) return "";
+  const fix = oldest.open ? `; then ${psqlInstruction(server, "vacuum (freeze)", oldest.name)}` : "";
+  return `database ${oldest.name} has taken ${(oldest.taken / 1e9).toFixed(1)} of 2.1 billion transaction numbers, and at the end PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${fix}`;
 }

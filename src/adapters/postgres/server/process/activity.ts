@@ -1,7 +1,7 @@
 /** What the processes of a server are doing, read from /proc: a server that starts or shuts down accepts no query. */
 import { textIn } from "../../../../host/files/best-effort.ts";
-import { treePlace } from "./postmaster.ts";
-import { findTree, isLeft, type TreeProcess } from "./process-tree.ts";
+import { treePathsOf } from "./postmaster.ts";
+import { findTree, isAlive, type TreeProcess } from "./process-tree.ts";
 
 /** The only process of its type in a server. Its id is cached, because a search of /proc takes up to 20 ms. */
 export class AuxiliaryProcess {
@@ -16,8 +16,8 @@ export class AuxiliaryProcess {
 
   /** Empty if the process does not run, or the system has no such file. */
   read(file: "cmdline" | "io" | "status"): string {
-    if (!this.#found || !isLeft(this.#found))
-      this.#found = findTree(treePlace(this.#dataDir)).find(({ pid }) =>
+    if (!this.#found || !isAlive(this.#found))
+      this.#found = findTree(treePathsOf(this.#dataDir)).find(({ pid }) =>
         this.#title.test(textIn(`/proc/${pid}/cmdline`)),
       );
     return this.#found ? textIn(`/proc/${this.#found.pid}/${file}`) : "";

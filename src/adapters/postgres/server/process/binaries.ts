@@ -14,7 +14,7 @@ import { supportedMajors } from "../../../../core/model/database/postgres.ts";
 import { textIn } from "../../../../host/files/best-effort.ts";
 import { homeFolder } from "../../../../host/files/home-directory.ts";
 import { DatabaseError } from "../../database-error.ts";
-import { findBarrier, type OsUser } from "../os-user.ts";
+import { findInaccessibleParent, type OsUser } from "../os-user.ts";
 
 export interface Binaries {
   readonly binDir: string;
@@ -31,7 +31,7 @@ export interface Binaries {
 export interface Discovery {
   readonly found: Binaries | null;
   /** Every searched location, in order, with its result. */
-  readonly looked: readonly { readonly place: string; readonly result: string }[];
+  readonly searched: readonly { readonly place: string; readonly result: string }[];
   /** Versions that were found, and are too old or too new. */
   readonly unsupported?: readonly string[];
   /** What to do if nothing was found; otherwise empty. */
@@ -52,7 +52,7 @@ export async function discover(
   const unsupported = new Set<string>();
   const { major } = request;
   if (major !== undefined && !supportedMajors.includes(major))
-    return { found: null, looked: [], unsupported: [String(major)], advice: unsupportedAdvice(major) };
+    return { found: null, searched: [], unsupported: [String(major)], advice: unsupportedAdvice(major) };
   const discovery = await search(request, environment, unsupported);
   return unsupported.size === 0 ? discovery : { ...discovery, unsupported: [...unsupported] };
 }
@@ -70,60 +70,71 @@ async function search(
   environment: NodeJS.ProcessEnv,
   unsupported: Set<string>,
 ): Promise<Discovery> {
-  const looked: { place: string; result: string }[] = [];
+  const searched: { place: string; result: string }[] = [];
   const { major } = request;
-  const isFit = (tried: Binaries) => major === undefined || tried.major === major;
+  const isCompatible = (candidate: Binaries) => major === undefined || candidate.major === major;
   const named = request.binDir ?? environment.HOLDFAST_PG_BIN;
   if (named) {
     const origin = request.binDir ? "configured" : "environment";
-    const tried = await inspectFolder(named, origin, unsupported);
-    looked.push({ place: `${origin} ${named}`, result: typeof tried === "string" ? tried : tried.version });
-    if (typeof tried !== "string" && isFit(tried)) return { found: tried, looked, advice: "" };
-    if (typeof tried !== "string") {
+    const candidate = await inspectDirectory(named, origin, unsupported);
+    searched.push({
+      place: `${origin} ${named}`,
+      result: typeof candidate === "string" ? candidate : candidate.version,
+    });
+    if (typeof candidate !== "string" && isCompatible(candidate))
+      return { found: candidate, searched, advice: "" };
+    if (typeof candidate !== "string") {
       // A newer version was installed and configured, but the data still has the old one.
       const other = await discover(
         { ...request, binDir: undefined },
         { ...environment, HOLDFAST_PG_BIN: "" },
       );
-      return { ...other, looked: [...looked, ...other.looked] };
+      return { ...other, searched: [...searched, ...other.searched] };
     }
-    const advice = `the folder named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${named}, cannot be used (${tried}): name the folder that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
-    return { found: null, looked, advice };
+    const advice = `the folder named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${named}, cannot be used (${candidate}): name the folder that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
+    return { found: null, searched, advice };
   }
   let best: Binaries | null = null;
-  for (const folder of request.onlyEmbedded === true ? [] : systemFolders(environment)) {
-    const tried = await inspectFolder(folder, "system", unsupported);
-    looked.push({ place: folder, result: typeof tried === "string" ? tried : tried.version });
-    if (typeof tried === "string") continue;
-    const barrier = findBarrier(tried.postgres, request.account);
+  for (const directory of request.onlyEmbedded === true ? [] : systemDirectories(environment)) {
+    const candidate = await inspectDirectory(directory, "system", unsupported);
+    searched.push({
+      place: directory,
+      result: typeof candidate === "string" ? candidate : candidate.version,
+    });
+    if (typeof candidate === "string") continue;
+    const barrier = findInaccessibleParent(candidate.postgres, request.account);
     if (barrier !== null) {
-      looked.push({ place: folder, result: `user ${request.account.name} cannot enter ${barrier}` });
+      searched.push({ place: directory, result: `user ${request.account.name} cannot enter ${barrier}` });
       continue;
     }
-    if (!isFit(tried)) continue;
-    if (best === null || compareVersions(best.version, tried.version) < 0) best = tried;
+    if (!isCompatible(candidate)) continue;
+    if (best === null || compareVersions(best.version, candidate.version) < 0) best = candidate;
   }
-  if (best !== null) return { found: best, looked, advice: "" };
-  const folder = embeddedFolder();
-  if (folder !== null && major !== undefined && embeddedVersion(folder).split(".")[0] !== String(major)) {
-    looked.push({ place: folder, result: embeddedVersion(folder) });
-    return { found: null, looked, advice: packageAdvice(major) };
+  if (best !== null) return { found: best, searched, advice: "" };
+  const directory = embeddedDirectory();
+  if (
+    directory !== null &&
+    major !== undefined &&
+    embeddedVersion(directory).split(".")[0] !== String(major)
+  ) {
+    searched.push({ place: directory, result: embeddedVersion(directory) });
+    return { found: null, searched, advice: packageAdvice(major) };
   }
-  if (folder === null) {
-    if (major !== undefined) return { found: null, looked, advice: packageAdvice(major) };
+  if (directory === null) {
+    if (major !== undefined) return { found: null, searched, advice: packageAdvice(major) };
     const advice = `install PostgreSQL ${oldestMajor} to ${newestMajor} (Debian: "apt-get install postgresql"), or name a folder with binDir or HOLDFAST_PG_BIN`;
-    return { found: null, looked, advice };
+    return { found: null, searched, advice };
   }
-  const tried = await inspectFolder(
-    join(await unpackEmbedded(folder, request.account, environment), "bin"),
+  const candidate = await inspectDirectory(
+    join(await unpackEmbedded(directory, request.account, environment), "bin"),
     "embedded",
   );
-  looked.push({ place: folder, result: typeof tried === "string" ? tried : tried.version });
-  if (typeof tried !== "string") return { found: tried, looked, advice: "" };
+  searched.push({ place: directory, result: typeof candidate === "string" ? candidate : candidate.version });
+  if (typeof candidate !== "string") return { found: candidate, searched, advice: "" };
   return {
     found: null,
-    looked,
-    advice: `the npm package in ${folder} cannot be used (${tried}): install it again`,
+    searched,
+    advice: `the npm package in ${directory} cannot be used (${candidate}): install it again`,
   };
 }
 
@@ -138,14 +149,17 @@ export async function findBinaries(
 ): Promise<Binaries> {
   const discovery = await discover(request, environment);
   if (discovery.found !== null) return discovery.found;
-  const places = discovery.looked.map((each) => `${each.place}: ${each.result}`).join("; ");
+  const locations = discovery.searched.map((each) => `${each.place}: ${each.result}`).join("; ");
   const { major } = request;
   const isMissing = major !== undefined && supportedMajors.includes(major);
   const fact =
     discovery.unsupported && !isMissing
       ? `PostgreSQL ${discovery.unsupported.join(" and ")} is not supported`
       : `found no PostgreSQL ${major ?? `${oldestMajor} to ${newestMajor}`}`;
-  throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", `${fact}${places && ` (${places})`}; ${discovery.advice}`);
+  throw new DatabaseError(
+    "HOLDFAST_PG_NOT_FOUND",
+    `${fact}${locations && ` (${locations})`}; ${discovery.advice}`,
+  );
 }
 
 export type Installation = Pick<Binaries, "binDir" | "major">;
@@ -160,13 +174,13 @@ export async function listInstallations(
   const inspect = async (binDir: string): Promise<Installation[]> => {
     const program = await stat(join(binDir, "postgres")).catch(() => null);
     const key = `${binDir} ${program?.mtimeMs}`;
-    const tried = knownMajors.has(key) ? "" : await inspectFolder(binDir, "system");
-    if (typeof tried !== "string") knownMajors.set(key, tried.major);
+    const candidate = knownMajors.has(key) ? "" : await inspectDirectory(binDir, "system");
+    if (typeof candidate !== "string") knownMajors.set(key, candidate.major);
     const major = knownMajors.get(key);
     return major === undefined ? [] : [{ binDir, major }];
   };
-  const system = (await Promise.all(systemFolders(process.env).map(inspect))).flat();
-  const embedded = embeddedFolder();
+  const system = (await Promise.all(systemDirectories(process.env).map(inspect))).flat();
+  const embedded = embeddedDirectory();
   return [
     ...(configured ? await inspect(configured) : []),
     ...system.sort((a, b) => b.major - a.major),
@@ -193,7 +207,7 @@ export function packageAdvice(major: number): string {
   return `install PostgreSQL ${major} beside what is there (Debian and Ubuntu: "apt-get install postgresql-${major}"; Red Hat, from PostgreSQL's own packages: "dnf install postgresql${major}-server"; Homebrew: "brew install postgresql@${major}"), or name its programs with binDir or HOLDFAST_PG_BIN`;
 }
 
-async function inspectFolder(
+async function inspectDirectory(
   binDir: string,
   origin: Binaries["origin"],
   unsupported?: Set<string>,
@@ -225,8 +239,8 @@ async function inspectFolder(
   };
 }
 
-function systemFolders(environment: NodeJS.ProcessEnv): readonly string[] {
-  const folders: string[] = [];
+function systemDirectories(environment: NodeJS.ProcessEnv): readonly string[] {
+  const directories: string[] = [];
   for (const [root, pattern] of [
     ["/usr/lib/postgresql", /^\d+$/],
     ["/opt/homebrew/opt", /^postgresql@\d+$/],
@@ -234,18 +248,18 @@ function systemFolders(environment: NodeJS.ProcessEnv): readonly string[] {
     ["/usr", /^pgsql-\d+$/],
   ] as const) {
     try {
-      for (const name of readdirSync(root)) if (pattern.test(name)) folders.push(join(root, name, "bin"));
+      for (const name of readdirSync(root)) if (pattern.test(name)) directories.push(join(root, name, "bin"));
     } catch {
       // This system has no such directory.
     }
   }
-  folders.push("/usr/local/pgsql/bin", "/usr/local/bin");
-  for (const folder of (environment.PATH ?? "").split(delimiter)) {
+  directories.push("/usr/local/pgsql/bin", "/usr/local/bin");
+  for (const directory of (environment.PATH ?? "").split(delimiter)) {
     // Debian's pg_wrapper puts no `postgres` on the path; other systems do.
-    if (folder !== "" && existsSync(join(folder, "postgres")))
-      folders.push(dirname(realpathSync(join(folder, "postgres"))));
+    if (directory !== "" && existsSync(join(directory, "postgres")))
+      directories.push(dirname(realpathSync(join(directory, "postgres"))));
   }
-  return [...new Set(folders)].filter((folder) => existsSync(folder));
+  return [...new Set(directories)].filter((directory) => existsSync(directory));
 }
 
 function compareVersions(a: string, b: string): number {
@@ -259,7 +273,7 @@ function embeddedPackage(): string {
 }
 
 /** The package's `native` directory. */
-function embeddedFolder(): string | null {
+function embeddedDirectory(): string | null {
   try {
     const entry = createRequire(import.meta.url).resolve(embeddedPackage());
     const native = join(dirname(entry), "..", "native");
@@ -285,9 +299,9 @@ async function unpackEmbedded(
 ): Promise<string> {
   const name = `postgresql-${embeddedVersion(native)}-${process.platform}-${process.arch}`;
   const problems: string[] = [];
-  for (const root of cacheFolders(environment)) {
+  for (const root of cacheDirectories(environment)) {
     const target = join(root, name);
-    if (findBarrier(join(target, "bin"), account) !== null) continue;
+    if (findInaccessibleParent(join(target, "bin"), account) !== null) continue;
     try {
       if (existsSync(target)) {
         await linkLibraries(target);
@@ -318,7 +332,7 @@ async function unpackEmbedded(
   );
 }
 
-function cacheFolders(environment: NodeJS.ProcessEnv): readonly string[] {
+function cacheDirectories(environment: NodeJS.ProcessEnv): readonly string[] {
   if (environment.HOLDFAST_CACHE) return [environment.HOLDFAST_CACHE];
   const own = environment.XDG_CACHE_HOME ?? join(homeFolder(), ".cache");
   const shared = process.getuid?.() === 0 ? ["/var/cache/holdfast"] : [];
@@ -326,14 +340,14 @@ function cacheFolders(environment: NodeJS.ProcessEnv): readonly string[] {
 }
 
 /** Each link points to a file beside it. A link into a project's packages would break when the project is removed. */
-async function linkLibraries(folder: string): Promise<void> {
-  const text = readFileSync(join(folder, "pg-symlinks.json"), "utf8");
+async function linkLibraries(directory: string): Promise<void> {
+  const text = readFileSync(join(directory, "pg-symlinks.json"), "utf8");
   for (const { source, target } of JSON.parse(text) as { source: string; target: string }[]) {
-    const link = join(folder, target.replace(/^native\//, ""));
-    const leadsTo = await readlink(link).catch(() => null);
-    if (leadsTo === basename(source) || (leadsTo === null && existsSync(link))) continue;
-    const made = `${link}.${randomUUID()}`;
-    await symlink(basename(source), made);
-    await rename(made, link);
+    const link = join(directory, target.replace(/^native\//, ""));
+    const currentTarget = await readlink(link).catch(() => null);
+    if (currentTarget === basename(source) || (currentTarget === null && existsSync(link))) continue;
+    const temporary = `${link}.${randomUUID()}`;
+    await symlink(basename(source), temporary);
+    await rename(temporary, link);
   }
 }

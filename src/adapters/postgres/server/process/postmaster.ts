@@ -18,7 +18,13 @@ import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "./binaries.ts";
-import { findNamedPostmaster, findTree, isLeft, type TreePlace, type TreeProcess } from "./process-tree.ts";
+import {
+  findPostmasterByPidFile,
+  findTree,
+  isAlive,
+  type TreePaths,
+  type TreeProcess,
+} from "./process-tree.ts";
 
 /** The maximum size of the log. Older content moves to a file beside it. */
 const logMaxBytes = 8 * 1024 * 1024;
@@ -27,11 +33,11 @@ const logMaxBytes = 8 * 1024 * 1024;
  * The priority of this process when the module was loaded. The agent raises its own priority later; the programs that it starts
  * keep this one.
  */
-const sharedPriority = getPriority();
+const initialPriority = getPriority();
 
-function shareProcessor({ pid }: ChildProcess): void {
+function resetPriority({ pid }: ChildProcess): void {
   try {
-    if (pid !== undefined) setPriority(pid, sharedPriority);
+    if (pid !== undefined) setPriority(pid, initialPriority);
   } catch {
     // The process has already exited.
   }
@@ -51,7 +57,7 @@ export interface Launch {
   readonly environment?: NodeJS.ProcessEnv;
 }
 
-export function treePlace(dataDir: string): TreePlace {
+export function treePathsOf(dataDir: string): TreePaths {
   return { dataDir, pidFile: join(dataDir, "postmaster.pid") };
 }
 
@@ -100,7 +106,7 @@ export function launch(request: Launch): Launched {
       ...(account.switches ? { uid: account.uid, gid: account.gid } : {}),
     });
     child.on("error", () => undefined);
-    shareProcessor(child);
+    resetPriority(child);
     child.unref();
     return { child, logFrom };
   } finally {
@@ -109,7 +115,7 @@ export function launch(request: Launch): Launched {
 }
 
 function openLog(path: string, account: OsUser): number {
-  boundLog(path);
+  rotateLogIfLarge(path);
   const log = openSync(path, "a", 0o600);
   if (account.switches) fchownSync(log, account.uid, account.gid);
   return log;
@@ -119,7 +125,7 @@ function openLog(path: string, account: OsUser): number {
  * Cuts the log when it is too large: a sealed standby logs fifty times a second that it waits for WAL (4 kB/s, PostgreSQL 15
  * and later). The server opened the file for appending, so it continues at the new end.
  */
-export function boundLog(path: string): void {
+export function rotateLogIfLarge(path: string): void {
   try {
     if (statSync(path).size <= logMaxBytes) return;
     copyFileSync(path, `${path}.1`);
@@ -160,8 +166,8 @@ export function readLog(path: string, from: (size: number) => number): string {
 /** The running postmaster of the directory; null: there is none. */
 export function findPostmaster(dataDir: string): TreeProcess | null {
   return (
-    findNamedPostmaster(treePlace(dataDir)) ??
-    findTree(treePlace(dataDir)).find((each) => each.isPostmaster) ??
+    findPostmasterByPidFile(treePathsOf(dataDir)) ??
+    findTree(treePathsOf(dataDir)).find((each) => each.isPostmaster) ??
     null
   );
 }
@@ -189,12 +195,12 @@ export async function runTool(request: {
     killSignal: "SIGKILL",
     ...(account.switches ? { uid: account.uid, gid: account.gid } : {}),
   });
-  shareProcessor(child);
-  let said = "";
+  resetPriority(child);
+  let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8");
     stream.on("data", (text: string) => {
-      said = (said + text).slice(-64 * 1024);
+      output = (output + text).slice(-64 * 1024);
       for (const line of text.split("\n")) if (line !== "") request.onLine?.(line);
     });
   }
@@ -203,9 +209,9 @@ export async function runTool(request: {
     child.once("close", (status) => resolve({ code: status, error: null }));
   });
   request.signal.throwIfAborted();
-  if (code === 0) return said;
+  if (code === 0) return output;
   const name = request.program.slice(dirname(request.program).length + 1);
-  const tail = said.trim().split("\n").slice(-4).join("; ");
+  const tail = output.trim().split("\n").slice(-4).join("; ");
   throw new DatabaseError(
     "HOLDFAST_PG_TOOL",
     `${name} failed (${error instanceof Error ? error.message : `exit ${code}`}): ${tail}`,
@@ -213,7 +219,7 @@ export async function runTool(request: {
 }
 
 /** Signals one server process to reload its settings. */
-export function tellToReload(pid: number): void {
+export function signalReload(pid: number): void {
   // A WAL receiver may have exited in the meantime, and then needs no settings.
   signalTo(pid, "SIGHUP");
 }
@@ -224,14 +230,14 @@ export function tellToReload(pid: number): void {
  * Inspections per full scan of /proc, which takes 10 to 20 ms of CPU on a slow host. Once a second is enough, since
  * postmaster.pid names a running postmaster. A scan in every inspection would slow failovers down.
  */
-const looksPerSearch = 10;
+const inspectionsPerScan = 10;
 
 export class PostmasterWatch {
   readonly #dataDir: string;
   #last: TreeProcess | null = null;
   /** The last scan found no process. A process that appears later is a postmaster, and postmaster.pid names it. */
-  #isDeserted = false;
-  #looks = 0;
+  #wasEmpty = false;
+  #inspections = 0;
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
@@ -239,20 +245,20 @@ export class PostmasterWatch {
 
   /** Returns the postmaster, or the reason why there is none. An empty string means that the server is stopped. */
   find(): TreeProcess | string {
-    this.#looks += 1;
-    const place = treePlace(this.#dataDir);
-    if (this.#last !== null && !isLeft(this.#last)) {
-      this.#last = findNamedPostmaster(place);
+    this.#inspections += 1;
+    const paths = treePathsOf(this.#dataDir);
+    if (this.#last !== null && !isAlive(this.#last)) {
+      this.#last = findPostmasterByPidFile(paths);
       // While the processes of a dead server exit, scanning /proc takes up to 40 ms. Leave that to the next inspection.
       if (this.#last === null) return "PostgreSQL has just ended";
     }
-    if (this.#last === null && this.#isDeserted && this.#looks % looksPerSearch !== 0) {
-      this.#last = findNamedPostmaster(place);
+    if (this.#last === null && this.#wasEmpty && this.#inspections % inspectionsPerScan !== 0) {
+      this.#last = findPostmasterByPidFile(paths);
       if (this.#last === null) return "";
     }
     if (this.#last === null) {
-      const tree = findTree(place);
-      this.#isDeserted = tree.length === 0 && process.platform === "linux";
+      const tree = findTree(paths);
+      this.#wasEmpty = tree.length === 0 && process.platform === "linux";
       this.#last = tree.find((each) => each.isPostmaster) ?? null;
       if (tree.length === 0) return "";
       // The server cannot recover from this. The primary is lost, and the agent first kills the remaining processes.

@@ -16,7 +16,7 @@ import { basename, resolve } from "node:path";
  *   10 ms of CPU each, just when another region takes over. If the postmaster has died by itself, its children are killed at
  *   once.
  */
-export interface TreePlace {
+export interface TreePaths {
   /** The data directory. */
   readonly dataDir: string;
   /** Usually `<dataDir>/postmaster.pid`. */
@@ -36,63 +36,63 @@ export interface TreeProcess {
  * Sends SIGKILL to all processes of the data directory. Resolves when none is left (TREE-2, TREE-3); rejects if the signal aborts
  * first.
  */
-export async function endTree(place: TreePlace, signal: AbortSignal): Promise<{ readonly ended: number }> {
+export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{ readonly ended: number }> {
   const ended = new Set<string>();
   for (;;) {
-    const isHalted = await haltPostmaster(place);
-    const found = findTree(place);
-    for (const each of found) if (each.isPostmaster) send("SIGSTOP", each.pid, place);
+    const isSuspended = await suspendPostmaster(paths);
+    const found = findTree(paths);
+    for (const each of found) if (each.isPostmaster) send("SIGSTOP", each.pid, paths);
     for (const each of found.toReversed()) {
-      send("SIGKILL", each.pid, place);
+      send("SIGKILL", each.pid, paths);
       ended.add(`${each.pid}@${each.startedAt}`);
     }
-    while (found.some(isLeft)) {
+    while (found.some(isAlive)) {
       if (signal.aborted) {
-        const left = found.filter(isLeft).map((each) => each.pid);
+        const left = found.filter(isAlive).map((each) => each.pid);
         throw new Error(
-          `processes ${left.join(", ")} of ${place.dataDir} were sent SIGKILL and still exist; a process that hangs in its disk ends only when the disk answers`,
+          `processes ${left.join(", ")} of ${paths.dataDir} were sent SIGKILL and still exist; a process that hangs in its disk ends only when the disk answers`,
           { cause: signal.reason },
         );
       }
       await new Promise((wake) => setTimeout(wake, 1));
     }
-    if (isHalted || found.length === 0) return { ended: ended.size };
+    if (isSuspended || found.length === 0) return { ended: ended.size };
   }
 }
 
-/** TREE-5. Kills orphans without waiting for them to exit, unlike `endTree`. Kills nothing while a postmaster is alive. */
-export function killOrphans(place: TreePlace): void {
-  const found = findTree(place);
+/** TREE-5. Kills orphans without waiting for them to exit, unlike `killTree`. Kills nothing while a postmaster is alive. */
+export function killOrphans(paths: TreePaths): void {
+  const found = findTree(paths);
   if (found.some((each) => each.isPostmaster)) return;
-  for (const each of found) send("SIGKILL", each.pid, place);
+  for (const each of found) send("SIGKILL", each.pid, paths);
 }
 
 /** Sends SIGSTOP to the postmaster in postmaster.pid, and returns whether it is now suspended; false if there is no live one. */
-async function haltPostmaster(place: TreePlace): Promise<boolean> {
-  const named = findNamedPostmaster(place);
-  if (named === null) return false;
-  send("SIGSTOP", named.pid, place);
+async function suspendPostmaster(paths: TreePaths): Promise<boolean> {
+  const recorded = findPostmasterByPidFile(paths);
+  if (recorded === null) return false;
+  send("SIGSTOP", recorded.pid, paths);
   // A fork in progress is completed first.
-  for (let look = 0; look < 10; look++) {
-    if (isStopped(named.pid)) return true;
+  for (let poll = 0; poll < 10; poll++) {
+    if (isStopped(recorded.pid)) return true;
     await new Promise((wake) => setTimeout(wake, 1));
   }
   return false;
 }
 
 /** All living processes of the data directory, the postmaster first. Zombies are not living. */
-export function findTree(place: TreePlace): readonly TreeProcess[] {
-  return process.platform === "linux" ? findByFolder(place) : findByTable(place);
+export function findTree(paths: TreePaths): readonly TreeProcess[] {
+  return process.platform === "linux" ? findByWorkingDirectory(paths) : findWithPs(paths);
 }
 
 /**
  * The process in postmaster.pid, if it is the living postmaster of the directory. This reads three files instead of all of /proc.
  */
-export function findNamedPostmaster(place: TreePlace): TreeProcess | null {
-  const pid = readPostmasterPid(place.pidFile);
+export function findPostmasterByPidFile(paths: TreePaths): TreeProcess | null {
+  const pid = readPostmasterPid(paths.pidFile);
   if (process.platform !== "linux" || pid === null) return null;
   try {
-    if (readlinkSync(`/proc/${pid}/cwd`) !== realFolder(place.dataDir) || !isPostgres(pid)) return null;
+    if (readlinkSync(`/proc/${pid}/cwd`) !== realDirectory(paths.dataDir) || !isPostgres(pid)) return null;
   } catch {
     return null;
   }
@@ -112,10 +112,10 @@ export function readPostmasterPid(pidFile: string): number | null {
   }
 }
 
-function findByFolder(place: TreePlace): readonly TreeProcess[] {
-  const folder = realFolder(place.dataDir);
-  const named = readPostmasterPid(place.pidFile);
-  const inFolder: (ProcessStat & { readonly isPostgres: boolean })[] = [];
+function findByWorkingDirectory(paths: TreePaths): readonly TreeProcess[] {
+  const directory = realDirectory(paths.dataDir);
+  const recorded = readPostmasterPid(paths.pidFile);
+  const inDirectory: (ProcessStat & { readonly isPostgres: boolean })[] = [];
   for (const entry of readdirSync("/proc")) {
     const pid = Number(entry);
     if (!Number.isInteger(pid) || pid === process.pid) continue;
@@ -124,23 +124,24 @@ function findByFolder(place: TreePlace): readonly TreeProcess[] {
       cwd = readlinkSync(`/proc/${entry}/cwd`);
     } catch (error) {
       const hidden = (error as NodeJS.ErrnoException).code === "EACCES";
-      if (hidden && pid === named && wasStartedOn(pid, place.dataDir)) refuseBlindness(pid, place);
+      if (hidden && pid === recorded && wasStartedOn(pid, paths.dataDir)) throwPermissionDenied(pid, paths);
       continue;
     }
-    if (cwd !== folder && cwd !== `${folder} (deleted)`) continue;
+    if (cwd !== directory && cwd !== `${directory} (deleted)`) continue;
     const stat = readStat(pid);
     if (stat === null || stat.isDead) continue;
-    inFolder.push({ ...stat, isPostgres: isPostgres(pid) });
+    inDirectory.push({ ...stat, isPostgres: isPostgres(pid) });
   }
   // Other programs that a `postgres` process started, such as an archive or restore command, belong to the tree. An
   // operator's shell in the directory does not.
-  const mine = new Set(inFolder.filter((each) => each.isPostgres).map((each) => each.pid));
-  return inFolder
-    .filter((each) => each.isPostgres || mine.has(each.parent) || mine.has(each.session))
+  const postgresPids = new Set(inDirectory.filter((each) => each.isPostgres).map((each) => each.pid));
+  return inDirectory
+    .filter((each) => each.isPostgres || postgresPids.has(each.parent) || postgresPids.has(each.session))
     .map((each) => ({
       pid: each.pid,
       startedAt: each.startedAt,
-      isPostmaster: each.isPostgres && !mine.has(each.parent) && (named === null || named === each.pid),
+      isPostmaster:
+        each.isPostgres && !postgresPids.has(each.parent) && (recorded === null || recorded === each.pid),
       isStopped: each.isStopped,
     }))
     .sort((a, b) => Number(b.isPostmaster) - Number(a.isPostmaster) || a.pid - b.pid);
@@ -199,7 +200,7 @@ function wasStartedOn(pid: number, dataDir: string): boolean {
 }
 
 /** Whether this process still lives, and not a later one with the same pid. */
-export function isLeft(each: TreeProcess): boolean {
+export function isAlive(each: TreeProcess): boolean {
   if (process.platform !== "linux") {
     try {
       process.kill(each.pid, 0);
@@ -216,7 +217,7 @@ export function isLeft(each: TreeProcess): boolean {
  * Whether the process `pid` lives and already ran when `path` was made. The system reuses pids, and a container gives the same
  * ones after each start. A minute of tolerance allows for corrected clocks.
  */
-export function couldHaveMade(pid: number, path: string): boolean {
+export function couldHaveCreated(pid: number, path: string): boolean {
   try {
     process.kill(pid, 0);
   } catch (error) {
@@ -225,19 +226,19 @@ export function couldHaveMade(pid: number, path: string): boolean {
   const startedAt = process.platform === "linux" ? readStat(pid)?.startedAt : undefined;
   if (!startedAt) return true;
   // Ticks of proc(5) are hundredths of a second on every system.
-  const livesFor = uptime() - Number(startedAt) / 100;
-  const isThereFor = (Date.now() - statSync(path).ctimeMs) / 1000;
-  return livesFor < -60 || isThereFor < livesFor + 60;
+  const processAgeSeconds = uptime() - Number(startedAt) / 100;
+  const fileAgeSeconds = (Date.now() - statSync(path).ctimeMs) / 1000;
+  return processAgeSeconds < -60 || fileAgeSeconds < processAgeSeconds + 60;
 }
 
 /**
  * Kills the shell command that a PostgreSQL process waits for. The outer shell survives and reports an ordinary failure
- * (`harmless-settings.ts`), because PostgreSQL would shut down if that shell died of a signal.
+ * (`safe-settings.ts`), because PostgreSQL would shut down if that shell died of a signal.
  */
-export function endCommandOf(pid: number, place: TreePlace): void {
+export function killCommandOf(pid: number, paths: TreePaths): void {
   const pids = process.platform === "linux" ? readdirSync("/proc").map(Number).filter(Number.isInteger) : [];
   for (const each of pids.map(readStat))
-    if (each?.session === pid && ![each.pid, each.parent].includes(pid)) send("SIGKILL", each.pid, place);
+    if (each?.session === pid && ![each.pid, each.parent].includes(pid)) send("SIGKILL", each.pid, paths);
 }
 
 /** Whether the process sleeps, so that nothing has woken it. False without /proc, where it is unknown. */
@@ -251,22 +252,22 @@ export function isStopped(pid: number): boolean {
   return processTable().some((row) => row.pid === pid && row.state.startsWith("T"));
 }
 
-function send(signal: "SIGSTOP" | "SIGKILL", pid: number, place: TreePlace): void {
+function send(signal: "SIGSTOP" | "SIGKILL", pid: number, paths: TreePaths): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EPERM") refuseBlindness(pid, place);
+    if ((error as NodeJS.ErrnoException).code === "EPERM") throwPermissionDenied(pid, paths);
   }
 }
 
 /** TREE-4 */
-function refuseBlindness(pid: number, place: TreePlace): never {
+function throwPermissionDenied(pid: number, paths: TreePaths): never {
   throw new Error(
-    `cannot end process ${pid} of ${place.dataDir}: it belongs to another user; run as that user or as root`,
+    `cannot end process ${pid} of ${paths.dataDir}: it belongs to another user; run as that user or as root`,
   );
 }
 
-function realFolder(dataDir: string): string {
+function realDirectory(dataDir: string): string {
   try {
     return realpathSync(dataDir);
   } catch {
@@ -278,24 +279,24 @@ function realFolder(dataDir: string): string {
  * Without /proc (macOS), finds the postmaster by its file or its -D option, and all processes below it. It is stopped first, so
  * that it no longer forks.
  */
-function findByTable(place: TreePlace): readonly TreeProcess[] {
-  const named = readPostmasterPid(place.pidFile);
-  const folder = realFolder(place.dataDir);
+function findWithPs(paths: TreePaths): readonly TreeProcess[] {
+  const recorded = readPostmasterPid(paths.pidFile);
+  const directory = realDirectory(paths.dataDir);
   const rows = processTable();
   const roots = rows.filter(
     (row) =>
       row.command.includes("postgres") &&
       // After a reboot the file may name the process of another server.
-      ((row.pid === named && !row.command.includes(" -D ")) ||
-        row.command.endsWith(`-D ${folder}`) ||
-        row.command.endsWith(`-D ${place.dataDir}`)),
+      ((row.pid === recorded && !row.command.includes(" -D ")) ||
+        row.command.endsWith(`-D ${directory}`) ||
+        row.command.endsWith(`-D ${paths.dataDir}`)),
   );
-  const mine = new Map(roots.map((row) => [row.pid, row]));
-  for (let size = -1; size !== mine.size; ) {
-    size = mine.size;
-    for (const row of rows) if (mine.has(row.parent)) mine.set(row.pid, row);
+  const postgresPids = new Map(roots.map((row) => [row.pid, row]));
+  for (let size = -1; size !== postgresPids.size; ) {
+    size = postgresPids.size;
+    for (const row of rows) if (postgresPids.has(row.parent)) postgresPids.set(row.pid, row);
   }
-  return [...mine.values()].map((row) => ({
+  return [...postgresPids.values()].map((row) => ({
     pid: row.pid,
     startedAt: row.startedAt,
     isPostmaster: roots.includes(row),
@@ -323,8 +324,8 @@ function processTable() {
 /** The process title; empty during uninterruptible disk I/O, when the title does not indicate progress. */
 export function titleOf(pid: number): string {
   try {
-    const isInDisk = / D \d+ [^)]*$/.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
-    return isInDisk ? "" : readFileSync(`/proc/${pid}/cmdline`, "utf8");
+    const isInDiskWait = / D \d+ [^)]*$/.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
+    return isInDiskWait ? "" : readFileSync(`/proc/${pid}/cmdline`, "utf8");
   } catch {
     return "";
   }

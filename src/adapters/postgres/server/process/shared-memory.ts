@@ -29,6 +29,6 @@ export function findSegment(pidFile: readonly string[], table: string): string |
     .map((line) => line.trim().split(/\s+/))
     .find((fields) => fields[1] === id);
   // key shmid perms size cpid lpid nattch. The key is a signed number here and an unsigned one in the pid file.
-  const isIts = row !== undefined && Number(row[0]) >>> 0 === Number(key) >>> 0 && row[4] === pid;
-  return isIts && row[6] === "0" ? id : null;
+  const belongsToServer = row !== undefined && Number(row[0]) >>> 0 === Number(key) >>> 0 && row[4] === pid;
+  return belongsToServer && row[6] === "0" ? id : null;
 }

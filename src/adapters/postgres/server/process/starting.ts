@@ -7,14 +7,14 @@ import type { SpanMs } from "../../../../core/model/time.ts";
 import { textIn } from "../../../../host/files/best-effort.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { until } from "../../until.ts";
-import { type Launch, launch, readLogTail, treePlace } from "./postmaster.ts";
+import { type Launch, launch, readLogTail, treePathsOf } from "./postmaster.ts";
 import { findTree, titleOf } from "./process-tree.ts";
 
 /**
  * How long a start may make no progress in recovery. Then it lacks WAL that will not arrive. A standby without an upstream gets
  * less time.
  */
-const standstillMs = { following: 60_000, alone: 10_000 } as const;
+const stallTimeoutMs = { following: 60_000, alone: 10_000 } as const;
 /**
  * A standby has its data but accepts no connections. Either a transaction with more than 64 savepoints was open at the end of its
  * WAL, and only later WAL could show how it ended (procarray.c). Or the standby was rewound, and its upstream is gone.
@@ -30,20 +30,20 @@ export class RecoveryStuck extends DatabaseError {
 }
 
 /** `alone` means that the standby has no upstream. */
-export type Upstreams = keyof typeof standstillMs;
+export type StartMode = keyof typeof stallTimeoutMs;
 
-export interface Start extends Launch {
+export interface StartOptions extends Launch {
   readonly member: MemberName;
-  readonly upstreams: Upstreams;
+  readonly mode: StartMode;
   /** Called once the postmaster is spawned. */
   readonly onLaunched: (child: ChildProcess) => void;
 }
 
 /** Resolves with false if the server runs but cannot finish recovery. Throws HOLDFAST_PG_START if it exits. */
-export async function startUntilReady(start: Start, signal: AbortSignal): Promise<boolean> {
+export async function startUntilReady(start: StartOptions, signal: AbortSignal): Promise<boolean> {
   const { dataDir, logFile, member, port } = start;
   const { child, logFrom } = launch(start);
-  const recovery = new StallDetector(standstillMs[start.upstreams], () => recoversAt(dataDir));
+  const recovery = new StallDetector(stallTimeoutMs[start.mode], () => recoveryPosition(dataDir));
   start.onLaunched(child);
   const isReady = () => statusOf(dataDir) === "ready";
   await until(
@@ -62,7 +62,7 @@ export async function startUntilReady(start: Start, signal: AbortSignal): Promis
           { retryable: true },
         );
       }
-      return isReady() || recovery.isOver() || undefined;
+      return isReady() || recovery.isStalled() || undefined;
     },
     3,
     signal,
@@ -71,8 +71,8 @@ export async function startUntilReady(start: Start, signal: AbortSignal): Promis
 }
 
 /** The recovery position in the titles of the server's processes; empty: none recovers, or one waits for the disk. */
-function recoversAt(dataDir: string): string {
-  return findTree(treePlace(dataDir))
+function recoveryPosition(dataDir: string): string {
+  return findTree(treePathsOf(dataDir))
     .map(({ pid }) => titleOf(pid))
     .filter((title) => /startup (recovering|waiting for)|walreceiver streaming/.test(title))
     .join();
@@ -86,28 +86,28 @@ export function statusOf(dataDir: string): string {
 /** Detects that a position has not moved for a while. */
 
 /** Limits how often the position is read, because reading it is costly. */
-const lookEveryMs: SpanMs = 500;
+const readEveryMs: SpanMs = 500;
 
 export class StallDetector {
   readonly #forMs: SpanMs;
-  readonly #look: () => string;
-  #seen = "";
+  readonly #readPosition: () => string;
+  #position = "";
   #since = performance.now();
-  #lookAt = 0;
+  #nextReadAt = 0;
 
-  /** `look`: the current position; empty: unknown, which counts as movement. */
-  constructor(forMs: SpanMs, look: () => string) {
+  /** `readPosition`: the current position; empty: unknown, which counts as movement. */
+  constructor(forMs: SpanMs, readPosition: () => string) {
     this.#forMs = forMs;
-    this.#look = look;
+    this.#readPosition = readPosition;
   }
 
-  isOver(): boolean {
+  isStalled(): boolean {
     const now = performance.now();
-    if (now < this.#lookAt) return false;
-    this.#lookAt = now + lookEveryMs;
-    const seen = this.#look();
-    if (seen === "" || seen !== this.#seen) {
-      this.#seen = seen;
+    if (now < this.#nextReadAt) return false;
+    this.#nextReadAt = now + readEveryMs;
+    const position = this.#readPosition();
+    if (position === "" || position !== this.#position) {
+      this.#position = position;
       this.#since = now;
     }
     return this.#forMs < now - this.#since;

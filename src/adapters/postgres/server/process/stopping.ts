@@ -4,8 +4,8 @@ import type { SpanMs } from "../../../../core/model/time.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { until } from "../../until.ts";
 import { readControlFile } from "../coupled-settings.ts";
-import { findPostmaster, treePlace } from "./postmaster.ts";
-import { findTree, isLeft, titleOf } from "./process-tree.ts";
+import { findPostmaster, treePathsOf } from "./postmaster.ts";
+import { findTree, isAlive, titleOf } from "./process-tree.ts";
 
 /**
  * How long a shutdown waits for the user's archiver, which PostgreSQL lets finish all pending WAL before it exits. The next
@@ -26,12 +26,12 @@ export async function shutDownData(dataDir: string, signal: AbortSignal): Promis
   if (postmaster === null) return;
   process.kill(postmaster.pid, "SIGINT");
   // From now on the postmaster starts only processes that refuse connections.
-  const others = findTree(treePlace(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
+  const others = findTree(treePathsOf(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
   let disconnectAt = performance.now() + consumersWithinMs;
   let downAt = Number.POSITIVE_INFINITY;
-  const isOver = () => {
-    if (!isLeft(postmaster)) return true;
-    const [left, now] = [others.filter(isLeft), performance.now()];
+  const isFinished = () => {
+    if (!isAlive(postmaster)) return true;
+    const [left, now] = [others.filter(isAlive), performance.now()];
     if (disconnectAt < now) {
       disconnectAt = now + 100;
       for (const { pid } of left) if (servesConsumer(pid)) signalTo(pid, "SIGTERM");
@@ -42,7 +42,7 @@ export async function shutDownData(dataDir: string, signal: AbortSignal): Promis
     return left.length === 0 || downAt + withinMs < now || undefined;
   };
   // The postmaster itself would wait for each connection that still arrives.
-  await until(isOver, 1, signal);
+  await until(isFinished, 1, signal);
 }
 
 /** Whether pg_control records a clean shutdown. Standbys may still be receiving the last record. */

@@ -7,23 +7,23 @@ import { userInfo } from "node:os";
 import { join } from "node:path";
 import { whyOwned } from "../../../../core/model/database/postgres.ts";
 import { jsonIfAny } from "../../../../host/files/json.ts";
-import { highest, readNeeded, tooLow } from "../coupled-settings.ts";
+import { findLowSettings, maxSettings, readRequiredSettings } from "../coupled-settings.ts";
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "../storage/durable-file.ts";
 import {
-  type ConfPlace,
-  coupledOf,
+  coupledSettingsOf,
   defaultsFile,
   hbaConf,
   hostsOfMembers,
   identConf,
+  type ServerConfig,
   type Settings,
   staticConf,
 } from "./settings.ts";
 import { measureWal, withWalBudget } from "./wal-budget.ts";
 
-interface Configured {
-  readonly conf: ConfPlace;
+interface ConfigurationContext {
+  readonly conf: ServerConfig;
   readonly account: OsUser;
   readonly note?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
@@ -32,30 +32,37 @@ interface Configured {
 }
 
 /** Whether a standby starts with higher coupled settings than its configuration and its data require (COUPLED-1). */
-export function startsWithMore(place: Configured): boolean {
-  const { conf, atLeast } = place;
-  const own = highest(readNeeded(conf.member.dataDir), coupledOf(place));
-  return 0 < tooLow(own, highest(null, atLeast)).length;
+export function startsWithRaisedSettings(context: ConfigurationContext): boolean {
+  const { conf, atLeast } = context;
+  const own = maxSettings(readRequiredSettings(conf.member.dataDir), coupledSettingsOf(context));
+  return 0 < findLowSettings(own, maxSettings(null, atLeast)).length;
 }
 
 /** Name in the data directory -> text. */
 type Files = Readonly<Record<string, string>>;
 
-export async function configurationFor(place: Configured, role: "standby" | "primary"): Promise<Files> {
-  const { conf, note } = place;
-  const needed = role === "standby" ? highest(readNeeded(conf.member.dataDir), place.atLeast) : null;
-  const low = tooLow(coupledOf(place), needed);
-  for (const { name, is, needed: value } of low)
+export async function configurationFor(
+  context: ConfigurationContext,
+  role: "standby" | "primary",
+): Promise<Files> {
+  const { conf, note } = context;
+  const needed =
+    role === "standby" ? maxSettings(readRequiredSettings(conf.member.dataDir), context.atLeast) : null;
+  const low = findLowSettings(coupledSettingsOf(context), needed);
+  for (const { name, current, needed: value } of low)
     note?.(
-      `${conf.member.name} starts with ${name} = ${value}, as its primary has or will have, and not with ${is}: with less its replay would stop`,
+      `${conf.member.name} starts with ${name} = ${value}, as its primary has or will have, and not with ${current}: with less its replay would stop`,
     );
-  const found = await foundByHost(hostsOfMembers(conf.store));
+  const resolved = await resolveHosts(hostsOfMembers(conf.store));
   const sized = await defaultsFor(conf);
-  return { "postgresql.conf": staticConf({ ...conf, sized }, found, low), ...accessFiles(place, found) };
+  return {
+    "postgresql.conf": staticConf({ ...conf, sized }, resolved, low),
+    ...accessFiles(context, resolved),
+  };
 }
 
 /** The defaults of this cluster, and those that fit this host's memory and disk. */
-async function defaultsFor({ member: { dataDir }, sized }: ConfPlace): Promise<Settings> {
+async function defaultsFor({ member: { dataDir }, sized }: ServerConfig): Promise<Settings> {
   const stored = await readFile(join(dataDir, defaultsFile), "utf8").catch(() => "{}");
   const space = await measureWal(dataDir).catch(() => null);
   return {
@@ -65,22 +72,25 @@ async function defaultsFor({ member: { dataDir }, sized }: ConfPlace): Promise<S
 }
 
 /** The client authentication files: pg_hba.conf and pg_ident.conf. */
-export async function accessFor(place: Configured): Promise<Files> {
-  return accessFiles(place, await foundByHost(hostsOfMembers(place.conf.store)));
+export async function accessFilesFor(context: ConfigurationContext): Promise<Files> {
+  return accessFiles(context, await resolveHosts(hostsOfMembers(context.conf.store)));
 }
 
-function accessFiles({ account, conf }: Configured, found: ReadonlyMap<string, readonly string[]>): Files {
+function accessFiles(
+  { account, conf }: ConfigurationContext,
+  resolved: ReadonlyMap<string, readonly string[]>,
+): Files {
   const users = [...new Set([account.name, ownUser()])].filter((name) => name !== "");
-  return { "pg_ident.conf": identConf(users, conf.adopted), "pg_hba.conf": hbaConf(conf, found, users) };
+  return { "pg_ident.conf": identConf(users, conf.adopted), "pg_hba.conf": hbaConf(conf, resolved, users) };
 }
 
-export async function writeFiles({ conf, account }: Configured, files: Files): Promise<void> {
+export async function writeFiles({ conf, account }: ConfigurationContext, files: Files): Promise<void> {
   for (const [name, text] of Object.entries(files))
     await writeDurable(join(conf.member.dataDir, name), text, account);
 }
 
 /** Files whose content differs from that on disk. */
-export async function changedFiles({ conf }: Configured, files: Files): Promise<Files> {
+export async function changedFiles({ conf }: ConfigurationContext, files: Files): Promise<Files> {
   const changed: Record<string, string> = {};
   for (const [name, text] of Object.entries(files)) {
     const before = await readFile(join(conf.member.dataDir, name), "utf8").catch(() => null);
@@ -90,17 +100,17 @@ export async function changedFiles({ conf }: Configured, files: Files): Promise<
 }
 
 /** Written by ALTER SYSTEM, and read last. */
-export const alteredFile = "postgresql.auto.conf";
+export const autoConfFile = "postgresql.auto.conf";
 
 /** The text of postgresql.auto.conf without Holdfast-managed settings; null if it contains none. */
-export async function withoutOwned(dataDir: string): Promise<string | null> {
-  const text = await readFile(join(dataDir, alteredFile), "utf8").catch(() => "");
+export async function autoConfWithoutManaged(dataDir: string): Promise<string | null> {
+  const text = await readFile(join(dataDir, autoConfFile), "utf8").catch(() => "");
   const lines = text.split("\n");
-  const kept = lines.filter((line) => {
+  const remaining = lines.filter((line) => {
     const [, name = "", value = ""] = /^\s*([\w.]+)\s*=?\s*'?([^']*)/.exec(line) ?? [];
     return whyOwned(name, value) === "";
   });
-  return kept.length === lines.length ? null : kept.join("\n");
+  return remaining.length === lines.length ? null : remaining.join("\n");
 }
 
 /** The name of the agent's own user, as PostgreSQL sees it at its socket; empty: the user has no name. */
@@ -115,23 +125,25 @@ function ownUser(): string {
 /** Resolves host names for PostgreSQL, which would otherwise block on DNS in libpq and in pg_hba.conf, and trust the responses. */
 
 /** Cached names resolve at once. If DNS times out, PostgreSQL still starts and follows its upstream. */
-const withinMs = 300;
+const lookupTimeoutMs = 300;
 
 /** Empty: `host` is an address already, or no address was found in time. */
-export function foundAddresses(host: string): Promise<readonly string[]> {
+export function resolveHost(host: string): Promise<readonly string[]> {
   if (isIP(host) !== 0) return Promise.resolve([]);
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, withinMs, []);
+    const timer = setTimeout(resolve, lookupTimeoutMs, []);
     // The function is looked up at each call, because it may have been replaced by the cache.
-    dns.lookup(host, { all: true }, (error, found) => {
+    dns.lookup(host, { all: true }, (error, resolved) => {
       clearTimeout(timer);
-      resolve(error ? [] : found.map(({ address }) => address));
+      resolve(error ? [] : resolved.map(({ address }) => address));
     });
   });
 }
 
 /** Host name -> its addresses, for the names that were resolved. */
-export async function foundByHost(hosts: readonly string[]): Promise<ReadonlyMap<string, readonly string[]>> {
-  const found = await Promise.all(hosts.map(async (host) => [host, await foundAddresses(host)] as const));
-  return new Map(found.filter(([, addresses]) => addresses.length > 0));
+export async function resolveHosts(
+  hosts: readonly string[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const resolved = await Promise.all(hosts.map(async (host) => [host, await resolveHost(host)] as const));
+  return new Map(resolved.filter(([, addresses]) => addresses.length > 0));
 }

@@ -27,7 +27,7 @@ export interface MemberTls {
   readonly retiredFile: string;
   readonly isAnyRevoked: boolean;
   /** Whether the certificate's CN is the replication role. Holdfast's CA issues such certificates only to members. */
-  readonly isNamed: boolean;
+  readonly hasReplicatorCn: boolean;
   /**
    * True once every process supports TLS: standbys then replicate only over TLS. False for a cluster that was adopted with
    * its own certificates: members before 0.3 keep using those, and neither present nor trust Holdfast's.
@@ -38,16 +38,16 @@ export interface MemberTls {
 /** Writes the certificate files. Returns null if there is no certificate, or the user has configured TLS (`ssl`). */
 export async function writeMemberTls(
   trust: LiveTrust | undefined,
-  place: {
+  options: {
     readonly stateDir: string;
     readonly account: OsUser;
-    readonly isTheirs: boolean;
+    readonly isUserManaged: boolean;
     readonly hadTls?: boolean | undefined;
   },
 ): Promise<MemberTls | null> {
   const credentials = trust?.credentials;
-  if (!credentials || place.isTheirs) return null;
-  const { stateDir, account } = place;
+  if (!credentials || options.isUserManaged) return null;
+  const { stateDir, account } = options;
   const files = {
     leafFile: join(stateDir, "tls.pem"),
     authoritiesFile: join(stateDir, "authorities.pem"),
@@ -56,8 +56,8 @@ export async function writeMemberTls(
   };
   const { authorities, leaf, revoked } = credentials.texts;
   const read = (file: string) => readFile(file, "utf8").catch(() => "");
-  const believed = certificatesIn(authorities);
-  const retired = certificatesIn(await read(files.authoritiesFile)).filter((one) => !believed.includes(one));
+  const trusted = certificatesIn(authorities);
+  const retired = certificatesIn(await read(files.authoritiesFile)).filter((one) => !trusted.includes(one));
   if (retired.length > 0)
     await writeDurable(files.retiredFile, (await read(files.retiredFile)) + retired.join(""), account);
   await writeDurable(files.leafFile, leaf, account);
@@ -66,8 +66,8 @@ export async function writeMemberTls(
   return {
     ...files,
     isAnyRevoked: listsIn(revoked).length > 0,
-    isNamed: /^CN=replicator$/m.test(credentials.certificate.subject),
-    isRequired: trust.isRequired && !place.hadTls,
+    hasReplicatorCn: /^CN=replicator$/m.test(credentials.certificate.subject),
+    isRequired: trust.isRequired && !options.hadTls,
   };
 }
 
@@ -83,14 +83,17 @@ export function serverTls(tls: MemberTls): Readonly<Record<string, string>> {
 
 /**
  * The connection type and authentication method of a pg_hba.conf rule for `replicator`. Once TLS is required, the client
- * needs a member's certificate. Set `isOther` for a role that is not the certificate's CN.
+ * needs a member's certificate. Set `isOtherRole` for a role that is not the certificate's CN.
  */
 export function replicatorAccess(
   tls: MemberTls | null | undefined,
-  isOther = false,
+  isOtherRole = false,
 ): readonly [type: string, method: string] {
   if (!tls?.isRequired) return ["host", "scram-sha-256"];
-  return ["hostssl", `scram-sha-256 clientcert=${tls.isNamed && !isOther ? "verify-full" : "verify-ca"}`];
+  return [
+    "hostssl",
+    `scram-sha-256 clientcert=${tls.hasReplicatorCn && !isOtherRole ? "verify-full" : "verify-ca"}`,
+  ];
 }
 
 /** The libpq TLS parameters. */
@@ -126,11 +129,11 @@ export function withoutTls(conninfo: string): string {
 /** PostgreSQL reads its files again within milliseconds after a signal. */
 const reloadedAfterMs: SpanMs = 300;
 /** A standby reconnects within half a second, or later on a busy host. One that is down must not block the others. */
-const backWithinMs: SpanMs = 5000;
+const reconnectTimeoutMs: SpanMs = 5000;
 const statementWithinMs: SpanMs = 2000;
 
 /** Call this after writing the certificate files and signalling PostgreSQL to reload. */
-export async function endDistrusted(
+export async function terminateUntrusted(
   session: Session,
   { retiredFile }: MemberTls,
   { authorities, leaf, revoked }: TrustTexts,
@@ -138,33 +141,36 @@ export async function endDistrusted(
   const lists = readLists(revoked).filter(({ serials }) => serials.size > 0);
   const retired = namesIn(await readFile(retiredFile, "utf8").catch(() => ""));
   if (lists.length === 0 && retired.length === 0) return;
-  const ask = <R extends object>(text: string, values: readonly unknown[] = []) =>
+  const query = <R extends object>(text: string, values: readonly unknown[] = []) =>
     session.query<R & Record<string, unknown>>(text, values, statementWithinMs);
   // A process that connects again must find the new files in force.
   await sleep(reloadedAfterMs);
   if (lists.length > 0)
-    await ask(`select pg_terminate_backend(pid) from pg_stat_ssl where ${lists.map(isNamedIn).join(" or ")}`);
+    await query(
+      `select pg_terminate_backend(pid) from pg_stat_ssl where ${lists.map(revokedCondition).join(" or ")}`,
+    );
   if (retired.length === 0) return;
   // The leaf certificate is followed by its intermediate CAs. Successive CAs may have the same name.
-  const believed = namesIn(authorities + certificatesIn(leaf).slice(1).join("")).filter(
+  const trusted = namesIn(authorities + certificatesIn(leaf).slice(1).join("")).filter(
     (name) => !retired.includes(name),
   );
-  const left = await ask<{ pid: number; serial: string; standby: string | null }>(
+  const untrusted = await query<{ pid: number; serial: string; standby: string | null }>(
     `select pid, client_serial::text as serial, case when state = 'streaming' then application_name end as standby
      from pg_stat_ssl left join pg_stat_replication using (pid)
      where client_serial is not null and issuer_dn <> all ($1) order by standby nulls first`,
-    [believed],
+    [trusted],
   );
-  for (const { pid, serial, standby } of left) {
-    await ask(
+  for (const { pid, serial, standby } of untrusted) {
+    await query(
       "select pg_terminate_backend(pid) from pg_stat_ssl where pid = $1 and client_serial = $2::numeric",
       [pid, serial],
     );
     if (standby === null) continue;
     const streams =
       "select from pg_stat_replication where application_name = $1 and pid <> $2 and state = $3";
-    const isBack = async () => (await ask(streams, [standby, pid, "streaming"])).length > 0 || undefined;
-    await until(isBack, 50, AbortSignal.timeout(backWithinMs)).catch(() => undefined);
+    const hasReconnected = async () =>
+      (await query(streams, [standby, pid, "streaming"])).length > 0 || undefined;
+    await until(hasReconnected, 50, AbortSignal.timeout(reconnectTimeoutMs)).catch(() => undefined);
   }
   await rm(retiredFile, { force: true });
 }
@@ -181,9 +187,9 @@ function namesIn(pem: string): readonly string[] {
  * An SQL condition that matches revoked certificates. If PostgreSQL truncates the CA's name (63 bytes) or escapes characters
  * in it, only the serial number is compared.
  */
-function isNamedIn({ authority, serials }: RevocationList): string {
+function revokedCondition({ authority, serials }: RevocationList): string {
   const numbers = [...serials].map((one) => BigInt(`0x${one}`)).join();
   const isPlain = /^[\w.:@()-]+( [\w.:@()-]+)*$/.test(authority);
-  const byIt = `(octet_length(issuer_dn) >= 63 or position(lower('${authority}') in lower(issuer_dn)) > 0)`;
-  return `(client_serial = any('{${numbers}}'::numeric[])${isPlain ? ` and ${byIt}` : ""})`;
+  const issuerMatches = `(octet_length(issuer_dn) >= 63 or position(lower('${authority}') in lower(issuer_dn)) > 0)`;
+  return `(client_serial = any('{${numbers}}'::numeric[])${isPlain ? ` and ${issuerMatches}` : ""})`;
 }

@@ -1,5 +1,5 @@
 /** Checks the log's destination and language, which users may configure. Agents read only one file, in English. */
-import { type ConfPlace, givenIn, type Settings } from "./settings.ts";
+import { type ServerConfig, type Settings, userSettingsOf } from "./settings.ts";
 
 /** Settings that make a server log the reason for a failed start where its agent can read it. */
 export const plainLog: Settings = {
@@ -12,8 +12,8 @@ export const plainLog: Settings = {
 /** An empty value means English too, because the server's environment sets no other language. */
 const english = /^(|c|posix|en[._].*)$/i;
 
-export function isLogPlain(conf: ConfPlace): boolean {
-  const { lc_messages = "C", ...given } = givenIn(conf);
+export function isLogPlain(conf: ServerConfig): boolean {
+  const { lc_messages = "C", ...given } = userSettingsOf(conf);
   return (
     english.test(lc_messages) &&
     Object.entries(plainLog).every(([name, value]) => (given[name] ?? value) === value)

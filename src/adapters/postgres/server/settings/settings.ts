@@ -13,15 +13,15 @@ import { secondOf } from "../../../../core/model/secrets.ts";
 import type { Address, DataStore, Member } from "../../../../core/model/topology.ts";
 import { localHost } from "../../../../host/network/nat.ts";
 import type { Upstream } from "../../../../ports/database.ts";
-import { type CoupledSettings, configured, type TooLow } from "../coupled-settings.ts";
+import { type CoupledSettings, configuredSettings, type LowSetting } from "../coupled-settings.ts";
 import type { AdoptedSettings } from "../storage/adopted-settings.ts";
-import { harmless } from "./harmless-settings.ts";
 import { clientTls, type MemberTls, replicatorAccess, serverTls } from "./member-tls.ts";
+import { toSafeSettings } from "./safe-settings.ts";
 
 export type Settings = Readonly<Record<string, string>>;
 
 /** Holdfast-managed settings that a reload could change. */
-export const keptSettings: Settings = {
+export const enforcedSettings: Settings = {
   fsync: "on",
   full_page_writes: "on",
   synchronous_commit: "on",
@@ -31,20 +31,21 @@ export const keptSettings: Settings = {
   update_process_title: "on",
 };
 
-const listenAddresses = (host: string, found: FoundAddresses) => (found.get(host) ?? [host]).join(",");
+const listenAddresses = (host: string, resolved: ResolvedAddresses) =>
+  (resolved.get(host) ?? [host]).join(",");
 
-/** Settings that Holdfast's guarantees depend on. They cannot be changed (`given-settings.ts` says why). */
-const fixed = (place: ConfPlace, found: FoundAddresses): Settings => ({
-  listen_addresses: listenAddresses(localHost(place.member.address.host), found),
-  port: String(place.member.address.port),
-  unix_socket_directories: place.socketDir,
+/** Settings that Holdfast's guarantees depend on. They cannot be changed (`user-settings.ts` says why). */
+const fixed = (config: ServerConfig, resolved: ResolvedAddresses): Settings => ({
+  listen_addresses: listenAddresses(localHost(config.member.address.host), resolved),
+  port: String(config.member.address.port),
+  unix_socket_directories: config.socketDir,
   unix_socket_permissions: "0700",
   // Names the member in the logs of its peers and in pg_stat_wal_receiver.
-  cluster_name: place.member.name,
-  ...keptSettings,
+  cluster_name: config.member.name,
+  ...enforcedSettings,
   hot_standby: "on",
   // Holdfast writes this file, so no other path may be set.
-  hba_file: `${place.member.dataDir}/pg_hba.conf`,
+  hba_file: `${config.member.dataDir}/pg_hba.conf`,
 });
 
 /** Each may be overridden. The sizes are for tests and small machines: `sized-settings.ts` has those of a host. */
@@ -55,7 +56,7 @@ const defaults: Settings = {
   max_connections: "100",
   shared_buffers: "32MB",
   max_wal_senders: "16",
-  // The minimum. A primary keeps more while a standby is absent or behind (`kept-wal.ts`).
+  // The minimum. A primary keeps more while a standby is absent or behind (`wal-retention.ts`).
   wal_keep_size: "256MB",
   max_wal_size: "512MB",
   // How much WAL a slot may hold back, if the free space is unknown (`wal-budget.ts`).
@@ -89,7 +90,7 @@ const defaults: Settings = {
  */
 const ownLibraries = ["libpqwalreceiver", "plpgsql"];
 
-export interface ConfPlace {
+export interface ServerConfig {
   readonly member: Member;
   readonly store: DataStore;
   readonly socketDir: string;
@@ -110,7 +111,7 @@ export interface ConfPlace {
 }
 
 /** Host name of a member -> its addresses, if any were found. */
-export type FoundAddresses = ReadonlyMap<string, readonly string[]>;
+export type ResolvedAddresses = ReadonlyMap<string, readonly string[]>;
 
 /** The file with the settings that depend on the role. It is included last. */
 export const roleFile = "holdfast.role.conf";
@@ -120,46 +121,46 @@ export const defaultsFile = "holdfast.defaults.json";
 
 /** `low`: the coupled settings that a standby has to raise. */
 export function staticConf(
-  place: ConfPlace,
-  found: FoundAddresses = new Map(),
-  low: readonly TooLow[] = [],
+  config: ServerConfig,
+  resolved: ResolvedAddresses = new Map(),
+  low: readonly LowSetting[] = [],
 ): string {
-  const own = fixed(place, found);
-  const given = givenIn(place);
+  const own = fixed(config, resolved);
+  const given = userSettingsOf(config);
   const preloaded = [...ownLibraries, given.shared_preload_libraries].filter(Boolean).join(", ");
   const raised: Settings = Object.fromEntries(low.map((each) => [each.name, String(each.needed)]));
   const all = {
     ...defaults,
-    ...place.sized,
+    ...config.sized,
     ...given,
     ...raised,
-    ...(place.tls && serverTls(place.tls)),
+    ...(config.tls && serverTls(config.tls)),
     ...own,
     shared_preload_libraries: preloaded,
   };
   const lines = Object.entries(all).map(([name, value]) => `${name} = ${quoteSetting(value)}`);
-  return `# Written by Holdfast at each start of ${place.member.name}: changes are lost.\n${lines.join("\n")}\ninclude '${roleFile}'\n`;
+  return `# Written by Holdfast at each start of ${config.member.name}: changes are lost.\n${lines.join("\n")}\ninclude '${roleFile}'\n`;
 }
 
 /** The configured values of settings that a standby needs at least as high as its primary has them. */
-export function coupledOf(place: {
-  readonly conf: ConfPlace;
+export function coupledSettingsOf(context: {
+  readonly conf: ServerConfig;
   readonly binaries: { readonly major: number };
 }): CoupledSettings {
-  return configured({ ...defaults, ...givenIn(place.conf) }, place.binaries.major);
+  return configuredSettings({ ...defaults, ...userSettingsOf(context.conf) }, context.binaries.major);
 }
 
 /**
  * Whether the user has configured PostgreSQL's certificates in the topology, which every member knows before it has data. The
  * certificates of an adopted cluster apply only where Holdfast has none.
  */
-export function isTlsTheirs({ overrides }: Pick<ConfPlace, "overrides">): boolean {
+export function isTlsUserManaged({ overrides }: Pick<ServerConfig, "overrides">): boolean {
   return overrides.ssl !== undefined;
 }
 
 /** The topology and the agent's options override the settings of an adopted cluster. */
-export function givenIn({ adopted, overrides }: ConfPlace): Settings {
-  return harmless({ ...adopted?.settings, ...overrides });
+export function userSettingsOf({ adopted, overrides }: ServerConfig): Settings {
+  return toSafeSettings({ ...adopted?.settings, ...overrides });
 }
 
 export interface RoleSettings {
@@ -175,7 +176,7 @@ export interface RoleSettings {
   readonly outsideSlot?: string;
 }
 
-const replaysAtOnce = [
+const immediateReplaySettings = [
   // PostgreSQL would ask the archive before its upstream, and the upstream has all that is needed.
   "restore_command = ''",
   "max_standby_streaming_delay = 0",
@@ -200,7 +201,7 @@ export function roleConf({ conninfo, syncNames, attaches = false, outsideSlot }:
     `wal_init_zero = ${attaches ? "off" : "on"}`,
     // A standby that is sealed, promoted or on its way to another primary replays without delay (`replay.ts`). A configured
     // delay applies again once it streams.
-    ...(conninfo === "" || attaches ? replaysAtOnce : []),
+    ...(conninfo === "" || attaches ? immediateReplaySettings : []),
     "",
   ].join("\n");
 }
@@ -216,20 +217,24 @@ export function hostsOfMembers({
 }
 
 /** Renders pg_hba.conf. IP addresses come first, because PostgreSQL makes two DNS queries for a host name. */
-export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: readonly string[] = []): string {
+export function hbaConf(
+  config: ServerConfig,
+  resolved: ResolvedAddresses,
+  agentUsers: readonly string[] = [],
+): string {
   // With active-active replication, this includes the members in other regions.
-  const members = hostsOfMembers(place.store);
-  const known = [...[...found.values()].flat(), ...members].map(hbaAddress);
-  const hosts = new Set(["samehost", ...known, ...place.replicationFrom]);
-  const { adopted, appRole } = place;
-  const [type, method] = replicatorAccess(place.tls);
+  const members = hostsOfMembers(config.store);
+  const known = [...[...resolved.values()].flat(), ...members].map(hbaAddress);
+  const hosts = new Set(["samehost", ...known, ...config.replicationFrom]);
+  const { adopted, appRole } = config;
+  const [type, method] = replicatorAccess(config.tls);
   const replicator = [...hosts].flatMap((host) => [
     `${type} replication replicator ${host} ${method}`,
     // In those databases, the role may only look for Holdfast's tables.
     `${type} all replicator ${host} ${method}`,
   ]);
-  const [, sharingMethod] = replicatorAccess(place.tls, true);
-  const sharing = place.store.shared
+  const [, sharingMethod] = replicatorAccess(config.tls, true);
+  const sharing = config.store.shared
     ? [
         `local all ${sharingRole} scram-sha-256`,
         ...[...hosts].map((host) => `${type} all ${sharingRole} ${host} ${sharingMethod}`),
@@ -245,15 +250,15 @@ export function hbaConf(place: ConfPlace, found: FoundAddresses, agentUsers: rea
     ...(appRole === null || adopted
       ? []
       : [
-          `host ${quoteName(place.database)} ${quoteName(appRole)},${quoteName(secondLogin(appRole))} samehost scram-sha-256`,
+          `host ${quoteName(config.database)} ${quoteName(appRole)},${quoteName(secondLogin(appRole))} samehost scram-sha-256`,
         ]),
     ...replicator,
     ...sharing,
     ...(adopted && adopted.superuser !== "holdfast"
       ? [`local all ${quoteName(adopted.superuser)} peer map=${agentMap}`]
       : []),
-    ...rulesForDeclared(place.store),
-    ...furtherRules([...(place.store.hba ?? []), ...(adopted?.hba ?? [])]),
+    ...rulesForDeclared(config.store),
+    ...userRules([...(config.store.hba ?? []), ...(adopted?.hba ?? [])]),
     "",
   ].join("\n");
 }
@@ -270,7 +275,7 @@ function rulesForDeclared({ databases, roles }: PostgresConfig): readonly string
 }
 
 /** PostgreSQL uses the first rule that matches. So no later rule can admit a client as an agent or a member. */
-function furtherRules(rules: readonly string[]): readonly string[] {
+function userRules(rules: readonly string[]): readonly string[] {
   if (rules.length === 0) return [];
   return [`host all,replication ${ownRoles.join(",")} all reject`, ...rules];
 }
@@ -317,47 +322,47 @@ export function quorumNames(quorum: {
   return `ANY ${quorum.acknowledgements} (${names.join(", ")})`;
 }
 
-export interface WaysToUpstream {
+export interface UpstreamAddresses {
   /** An address to try first, which exists only for a short time. */
-  readonly first: Address | null;
+  readonly preferred: Address | null;
   /**
    * The resolved addresses of the upstream. Otherwise libpq would query DNS for each connection, which cannot be interrupted
    * and would delay a seal. If the address changes, it is resolved again at the next order to follow.
    */
-  readonly found: readonly string[];
+  readonly resolved: readonly string[];
 }
 
 export function conninfo(
-  place: Pick<ConfPlace, "member" | "hadTls" | "overrides" | "tls">,
+  config: Pick<ServerConfig, "member" | "hadTls" | "overrides" | "tls">,
   upstream: Upstream,
   passFile: string,
-  { first, found }: WaysToUpstream = { first: null, found: [] },
+  { preferred, resolved }: UpstreamAddresses = { preferred: null, resolved: [] },
 ): string {
-  const { member, tls } = place;
+  const { member, tls } = config;
   const { host, port } = upstream.address;
-  const known = found.length === 0 ? [""] : found;
-  const ways = [
-    ...(first ? [{ ...first, known: "" }] : []),
+  const known = resolved.length === 0 ? [""] : resolved;
+  const candidates = [
+    ...(preferred ? [{ ...preferred, known: "" }] : []),
     ...known.map((one) => ({ host, port, known: one })),
   ];
   return conninfoText({
-    host: ways.map((way) => way.host).join(","),
-    port: ways.map((way) => way.port).join(","),
-    ...(found.length === 0 ? {} : { hostaddr: ways.map((way) => way.known).join(",") }),
+    host: candidates.map((candidate) => candidate.host).join(","),
+    port: candidates.map((candidate) => candidate.port).join(","),
+    ...(resolved.length === 0 ? {} : { hostaddr: candidates.map((candidate) => candidate.known).join(",") }),
     user: "replicator",
     passfile: passFile,
     application_name: standbyName(member.name, upstream.epoch),
     // libpq treats values below 2 as 2. A silent upstream must not delay a promotion until TCP gives up.
     connect_timeout: "2",
-    ...noticesSilence,
+    ...keepaliveParameters,
     gssencmode: "disable",
     // An SSLRequest to a server without TLS costs a round trip, just when commits wait for this standby.
-    ...(tls ? clientTls(tls) : { sslmode: isTlsTheirs(place) || place.hadTls ? "prefer" : "disable" }),
+    ...(tls ? clientTls(tls) : { sslmode: isTlsUserManaged(config) || config.hadTls ? "prefer" : "disable" }),
   });
 }
 
 /** Parameters of libpq that detect a lost peer within 5 s. TCP's own limit is two hours. */
-export const noticesSilence = {
+export const keepaliveParameters = {
   tcp_user_timeout: "5000",
   keepalives_idle: "2",
   keepalives_interval: "1",

@@ -12,7 +12,7 @@ const mebibyte = 1024 ** 2;
  * that a new kernel that reserves slightly more memory changes nothing. With a smaller `max_wal_size` than that, busy servers
  * write most pages twice. The other two settings never fall below PostgreSQL's defaults.
  */
-export function sizedFor(memoryBytes: number): Settings {
+export function defaultsForMemory(memoryBytes: number): Settings {
   const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
   const quarter = (memoryBytes * 1.1) / 4 / mebibyte;
   const buffers = 2 ** Math.floor(Math.log2(clamp(quarter, 32, 65_536)));

@@ -4,7 +4,7 @@ import { conninfoText, frozenNames, type RoleSettings, standbyName } from "./set
 
 /** Name of the physical slot of a standby. PostgreSQL allows small letters, digits and underscores. */
 export function slotOf(member: MemberName): string {
-  return slotOfBearer(standbyName(member, 0));
+  return slotOfStandbyName(standbyName(member, 0));
 }
 
 /** Whether a slot belongs to Holdfast. Temporary slots have other names. */
@@ -16,14 +16,14 @@ export const isOurSlot = (name: string): boolean => name.startsWith("holdfast_")
  */
 export const archiveSlot = "holdfast__archive";
 
-function slotOfBearer(name: string): string {
+function slotOfStandbyName(name: string): string {
   return `holdfast_${name.replace(/_e\d+$/, "").replace(/[^a-z0-9_]/g, "_")}`;
 }
 
 /**
  * `known`: physical slots that this server has for its standbys. A primary sends a change to a consumer only after every standby that
  * commits wait for has it (SLOT-2); a frozen primary waits for all standbys. `major`: PostgreSQL copies slots from 17 on; before,
- * Holdfast does (`slot-copies.ts`).
+ * Holdfast does (`logical-slot-sync.ts`).
  */
 export function slotSettings(
   { conninfo, syncNames, slot }: RoleSettings,
@@ -32,31 +32,33 @@ export function slotSettings(
 ): string {
   if (conninfo !== "") {
     if (slot === undefined || slot === "") return "";
-    const copies = major < 17 ? "" : "sync_replication_slots = on\n";
-    return `primary_slot_name = '${slot}'\nhot_standby_feedback = on\n${copies}`;
+    const syncLine = major < 17 ? "" : "sync_replication_slots = on\n";
+    return `primary_slot_name = '${slot}'\nhot_standby_feedback = on\n${syncLine}`;
   }
   if (known.size === 0) return "";
-  const bearers = [...syncNames.matchAll(/"([^"]+)"/g)].map(([, name]) => slotOfBearer(name as string));
-  const awaited = syncNames === frozenNames ? [...known] : bearers.filter((name) => known.has(name));
+  const syncSlots = [...syncNames.matchAll(/"([^"]+)"/g)].map(([, name]) =>
+    slotOfStandbyName(name as string),
+  );
+  const awaited = syncNames === frozenNames ? [...known] : syncSlots.filter((name) => known.has(name));
   return `synchronized_standby_slots = '${awaited.sort().join(", ")}'\n`;
 }
 
 /** The same role with this slot. PostgreSQL copies logical slots over an ordinary connection, which needs a database. */
 export function withSlot(role: RoleSettings, slot: string, database: string): RoleSettings {
   if (slot === "") return { ...role, slot };
-  const conninfo = `${role.conninfo.replace(named, "")} ${conninfoText({ dbname: database })}`;
+  const conninfo = `${role.conninfo.replace(dbnamePattern, "")} ${conninfoText({ dbname: database })}`;
   return { ...role, conninfo, slot };
 }
 
-const named = / ?\bdbname='((?:[^'\\]|\\.)*)'/;
+const dbnamePattern = / ?\bdbname='((?:[^'\\]|\\.)*)'/;
 
 /** The `dbname` of a connection string; empty if it has none. */
 export function databaseIn(conninfo: string): string {
-  return named.exec(conninfo)?.[1]?.replace(/\\(.)/g, "$1") ?? "";
+  return dbnamePattern.exec(conninfo)?.[1]?.replace(/\\(.)/g, "$1") ?? "";
 }
 
 /** Reads the text of a role file. */
-export function roleIn(text: string): RoleSettings {
+export function parseRoleFile(text: string): RoleSettings {
   const setting = (name: string) =>
     new RegExp(`^${name} = '(.*)'$`, "m").exec(text)?.[1]?.replace(/''/g, "'").replace(/\\\\/g, "\\") ?? "";
   return {

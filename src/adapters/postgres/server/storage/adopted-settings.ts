@@ -5,7 +5,7 @@
  */
 import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { findBarrier, type OsUser } from "../os-user.ts";
+import { findInaccessibleParent, type OsUser } from "../os-user.ts";
 
 export const adoptedFile = "holdfast.adopted.json";
 
@@ -49,7 +49,7 @@ export function withReadableFiles(
 function isReadable(path: string, account: OsUser): boolean {
   try {
     if (!account.switches) accessSync(path, constants.R_OK);
-    else if (findBarrier(path, account) !== null) return false;
+    else if (findInaccessibleParent(path, account) !== null) return false;
     const { uid, gid, mode } = statSync(path);
     const bit = uid === account.uid ? 0o400 : gid === account.gid ? 0o040 : 0o004;
     return !account.switches || (mode & bit) !== 0;
@@ -59,7 +59,7 @@ function isReadable(path: string, account: OsUser): boolean {
 }
 
 /** Whether an error means that Holdfast's tables are in another database: no such database, schema or table, or it is closed. */
-export function isElsewhere(error: unknown): boolean {
+export function isWrongDatabase(error: unknown): boolean {
   return ["3D000", "3F000", "42P01", "55000"].includes(
     String((error as { code?: unknown } | undefined)?.code),
   );
@@ -72,6 +72,6 @@ export const adoptedDatabase = "postgres";
  * The databases that agents try to log in to, in order (CANARY-1). `database` is the application's. `template1` always
  * exists, but comes last because sessions in it block `create database`.
  */
-export function homes(database: string): readonly string[] {
+export function loginDatabases(database: string): readonly string[] {
   return [...new Set([adoptedDatabase, database, "template1"])];
 }

@@ -24,7 +24,7 @@
 import { join } from "node:path";
 import type { OsUser } from "../os-user.ts";
 import type { AdoptedSettings } from "./adopted-settings.ts";
-import { readMark, writeDurable } from "./durable-file.ts";
+import { readMarker, writeDurable } from "./durable-file.ts";
 
 export type AdoptionPhase = "ready" | "taken" | "failed" | "adopted" | "releasing" | "released";
 
@@ -66,7 +66,7 @@ const fileName = "adoption.json";
 
 /** Reads the adoption marker; null if there is none. */
 export function readAdoption(stateDir: string): Adoption | null {
-  return readMark(join(stateDir, fileName), "it records how the cluster ran before its adoption");
+  return readMarker(join(stateDir, fileName), "it records how the cluster ran before its adoption");
 }
 
 export async function writeAdoption(stateDir: string, adoption: Adoption, account: OsUser): Promise<void> {

@@ -11,112 +11,126 @@ import { basename, dirname, join } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
 import { readControlFile } from "../coupled-settings.ts";
 import type { OsUser } from "../os-user.ts";
-import { makePrivateFolder, syncFolder, syncTree } from "./durable-file.ts";
+import {
+  findLinkedWal,
+  requireNoForeignFiles,
+  requireNoLinks,
+  retainedName,
+  stagingName,
+} from "./directory-checks.ts";
+import { makePrivateDirectory, syncDirectory, syncTree } from "./durable-file.ts";
+import {
+  discard,
+  findUserFiles,
+  listDirectory,
+  moveAll,
+  moveFiles,
+  moveManaged,
+  moveWal,
+} from "./managed-files.ts";
 import type { MemberFile } from "./member-file.ts";
-import { asideName, findLinkedWal, refuseLinks, refuseOccupied, workName } from "./occupied.ts";
-import { discard, findOthers, listFolder, moveAll, moveFiles, moveOwn, moveWal } from "./own-files.ts";
 
-interface Pair {
+interface StagingPaths {
   /** The directory for new data. It does not exist yet. */
-  readonly made: string;
+  readonly staged: string;
   /** The directory for data that is to be removed. */
   readonly replaced: string;
 }
 
-export interface Work extends Pair {
+export interface Staging extends StagingPaths {
   /** FOLDER-3. Null: `pg_wal` is an ordinary directory. */
-  readonly wal: (Pair & { readonly folder: string }) | null;
+  readonly wal: (StagingPaths & { readonly directory: string }) | null;
 }
 
-async function workIn(dataDir: string): Promise<Work> {
-  const pairIn = (folder: string): Pair => ({
-    made: join(folder, workName, "new"),
-    replaced: join(folder, workName, "old"),
+async function stagingIn(dataDir: string): Promise<Staging> {
+  const pathsIn = (directory: string): StagingPaths => ({
+    staged: join(directory, stagingName, "new"),
+    replaced: join(directory, stagingName, "old"),
   });
   const wal = await findLinkedWal(dataDir);
-  return { ...pairIn(dataDir), wal: wal === null ? null : { ...pairIn(wal), folder: wal } };
+  return { ...pathsIn(dataDir), wal: wal === null ? null : { ...pathsIn(wal), directory: wal } };
 }
 
 /** Prepares the data directory for new data, and removes what an earlier attempt has left. */
-export async function openWork(file: MemberFile, dataDir: string, account: OsUser): Promise<Work> {
-  const { member, unfinished } = file.memory;
-  if (unfinished === "" && !(await file.hasData())) await refuseOccupied(dataDir, member);
-  await refuseLinks(dataDir, member);
-  if (file.memory.isMounted === true && !(await isMountPoint(dataDir)))
+export async function openStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
+  const { member, unfinished } = file.state;
+  if (unfinished === "" && !(await file.hasData())) await requireNoForeignFiles(dataDir, member);
+  await requireNoLinks(dataDir, member);
+  if (file.state.isMounted === true && !(await isMountPoint(dataDir)))
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
       `no disk is mounted at ${dataDir}, but there was one when the data of ${member} was created: mount it, or remove "isMounted" from ${join(file.stateDir, "member.json")} to let a copy be made without it`,
       { retryable: true },
     );
   await makeUsable(dataDir, member, account);
-  const work = await workIn(dataDir);
-  if (work.wal) await makeUsable(work.wal.folder, member, account);
-  await closeWork(dataDir);
-  await clearBeside(file, dataDir);
-  await makeReplaced(work, account);
-  return work;
+  const staging = await stagingIn(dataDir);
+  if (staging.wal) await makeUsable(staging.wal.directory, member, account);
+  await closeStaging(dataDir);
+  await clearLegacyStaging(file, dataDir);
+  await createReplacedDirectory(staging, account);
+  return staging;
 }
 
-async function makeReplaced({ replaced, wal }: Work, account: OsUser): Promise<void> {
+async function createReplacedDirectory({ replaced, wal }: Staging, account: OsUser): Promise<void> {
   for (const each of wal ? [replaced, wal.replaced] : [replaced]) {
-    await makePrivateFolder(dirname(each), account);
-    await makePrivateFolder(each, account);
+    await makePrivateDirectory(dirname(each), account);
+    await makePrivateDirectory(each, account);
   }
 }
 
 /** Makes the directory for new data, with its WAL already on the right disk. */
-export async function makeNew({ made, wal }: Work, account: OsUser): Promise<void> {
-  await makePrivateFolder(made, account);
+export async function createStagedDirectory({ staged, wal }: Staging, account: OsUser): Promise<void> {
+  await makePrivateDirectory(staged, account);
   if (wal === null) return;
-  await makePrivateFolder(wal.made, account);
-  await symlink(wal.made, join(made, "pg_wal"));
+  await makePrivateDirectory(wal.staged, account);
+  await symlink(wal.staged, join(staged, "pg_wal"));
 }
 
 /** Data directory -> the removal in progress there. */
 const closing = new Map<string, Promise<void>>();
 
 /** Removes replaced data, and moves users' files from it back to the data directory. Calls for one directory run sequentially. */
-export function closeWork(dataDir: string): Promise<void> {
+export function closeStaging(dataDir: string): Promise<void> {
   const before = closing.get(dataDir) ?? Promise.resolve();
-  const done = before.catch(() => undefined).then(() => clearWork(dataDir));
+  const done = before.catch(() => undefined).then(() => clearStaging(dataDir));
   closing.set(dataDir, done);
   return done;
 }
 
-async function clearWork(dataDir: string): Promise<void> {
-  const { replaced, wal } = await workIn(dataDir);
+async function clearStaging(dataDir: string): Promise<void> {
+  const { replaced, wal } = await stagingIn(dataDir);
   await discard(replaced, dataDir);
-  await rm(join(dataDir, workName), { recursive: true, force: true });
+  await rm(join(dataDir, stagingName), { recursive: true, force: true });
   if (wal === null) return;
-  await discard(wal.replaced, wal.folder, false);
-  await rm(join(wal.folder, workName), { recursive: true, force: true });
+  await discard(wal.replaced, wal.directory, false);
+  await rm(join(wal.directory, stagingName), { recursive: true, force: true });
 }
 
 /** Moves the current data to the directory for new data, except for files that users have added. */
-export async function takeUp(dataDir: string, work: Work, account: OsUser): Promise<void> {
-  const { made, replaced, wal } = work;
-  await makeNew(work, account);
-  await moveOwn(dataDir, made);
-  await moveFiles(await findOthers(made), made, replaced);
+export async function stageCurrentData(dataDir: string, staging: Staging, account: OsUser): Promise<void> {
+  const { staged, replaced, wal } = staging;
+  await createStagedDirectory(staging, account);
+  await moveManaged(dataDir, staged);
+  await moveFiles(await findUserFiles(staged), staged, replaced);
   if (wal === null) return;
-  await moveWal(wal.folder, wal.made);
-  await moveFiles(await findOthers(wal.made, false), wal.made, wal.replaced);
+  await moveWal(wal.directory, wal.staged);
+  await moveFiles(await findUserFiles(wal.staged, false), wal.staged, wal.replaced);
 }
 
 /** Moves the current data aside and the new data into its place. The member is `unfinished` meanwhile. */
-export async function exchange(dataDir: string, work: Work, signal: AbortSignal): Promise<void> {
-  const { made, wal } = work;
+export async function swapInStaged(dataDir: string, staging: Staging, signal: AbortSignal): Promise<void> {
+  const { staged, wal } = staging;
   // The data itself is already synced.
-  if (wal) await syncTree(wal.made, signal);
-  await moveAside(dataDir, work);
-  if (wal) await moveAll(wal.made, wal.folder);
-  await moveAll(made, dataDir);
-  for (const folder of wal ? [wal.folder, dataDir] : [dataDir]) await syncFolder(folder);
+  if (wal) await syncTree(wal.staged, signal);
+  await moveAside(dataDir, staging);
+  if (wal) await moveAll(wal.staged, wal.directory);
+  await moveAll(staged, dataDir);
+  for (const directory of wal ? [wal.directory, dataDir] : [dataDir]) await syncDirectory(directory);
 }
 
-async function moveAside(dataDir: string, { replaced, wal }: Work): Promise<void> {
-  await moveOwn(dataDir, replaced);
-  if (wal) await moveWal(wal.folder, wal.replaced);
+async function moveAside(dataDir: string, { replaced, wal }: Staging): Promise<void> {
+  await moveManaged(dataDir, replaced);
+  if (wal) await moveWal(wal.directory, wal.replaced);
 }
 
 /**
@@ -126,43 +140,43 @@ async function moveAside(dataDir: string, { replaced, wal }: Work): Promise<void
 export async function dropUnfinished(
   file: MemberFile,
   dataDir: string,
-  work: Work,
+  staging: Staging,
   systemId: string | null,
 ): Promise<void> {
   const found = readControlFile(dataDir)?.systemId;
   if (found !== undefined && found !== systemId && !(await file.owns(dataDir)))
     throw new DatabaseError(
       "HOLDFAST_PG_FOREIGN_DATA",
-      `the data folder ${dataDir} of ${file.memory.member} contains the data of another PostgreSQL (system ${found}), which stays unchanged: move it away`,
+      `the data folder ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${found}), which stays unchanged: move it away`,
     );
-  await moveAside(dataDir, work);
-  await closeWork(dataDir);
-  await makeReplaced(work, file.account);
+  await moveAside(dataDir, staging);
+  await closeStaging(dataDir);
+  await createReplacedDirectory(staging, file.account);
 }
 
 /**
- * Moves unreadable data to `folder`, or to a directory on the data's own disk if `folder` is on another. Resolves with the path.
+ * Moves unreadable data to `directory`, or to a directory on the data's own disk if `directory` is on another. Resolves with the path.
  */
-export async function setAside(dataDir: string, folder: string, account: OsUser): Promise<string> {
-  await makePrivateFolder(folder, account);
-  const isNear = (await stat(dataDir)).dev === (await stat(folder)).dev;
-  const target = isNear ? folder : join(dataDir, asideName, `pgsql_tmp.${basename(folder)}`);
-  if (!isNear) {
-    await makePrivateFolder(dirname(target), account);
-    await makePrivateFolder(target, account);
-    await rmdir(folder);
+export async function setAside(dataDir: string, directory: string, account: OsUser): Promise<string> {
+  await makePrivateDirectory(directory, account);
+  const isSameDevice = (await stat(dataDir)).dev === (await stat(directory)).dev;
+  const target = isSameDevice ? directory : join(dataDir, retainedName, `pgsql_tmp.${basename(directory)}`);
+  if (!isSameDevice) {
+    await makePrivateDirectory(dirname(target), account);
+    await makePrivateDirectory(target, account);
+    await rmdir(directory);
   }
   const wal = await findLinkedWal(dataDir);
   if (wal !== null) {
-    const kept = join(wal, asideName, `pgsql_tmp.${basename(folder)}`);
-    await makePrivateFolder(dirname(kept), account);
-    await makePrivateFolder(kept, account);
-    await moveWal(wal, kept);
+    const walTarget = join(wal, retainedName, `pgsql_tmp.${basename(directory)}`);
+    await makePrivateDirectory(dirname(walTarget), account);
+    await makePrivateDirectory(walTarget, account);
+    await moveWal(wal, walTarget);
     // An interrupted call may have made it.
     await rm(join(target, "pg_wal"), { force: true });
-    await symlink(kept, join(target, "pg_wal"));
+    await symlink(walTarget, join(target, "pg_wal"));
   }
-  await moveOwn(dataDir, target);
+  await moveManaged(dataDir, target);
   return target;
 }
 
@@ -174,7 +188,7 @@ export async function isMountPoint(dataDir: string): Promise<boolean> {
 
 /** PostgreSQL requires a private directory, and each base backup reads everything in it. */
 async function makeUsable(dataDir: string, member: string, account: OsUser): Promise<void> {
-  await makePrivateFolder(dataDir, account);
+  await makePrivateDirectory(dataDir, account);
   const { uid } = await stat(dataDir);
   if (uid !== account.uid)
     throw new DatabaseError(
@@ -194,38 +208,40 @@ async function makeUsable(dataDir: string, member: string, account: OsUser): Pro
 }
 
 /** Version 0.1.0 worked beside the data directory. Directories that are not certainly its own stay. */
-async function clearBeside(file: MemberFile, dataDir: string): Promise<void> {
+async function clearLegacyStaging(file: MemberFile, dataDir: string): Promise<void> {
   for (const name of ["init", "seed", "replaced"]) {
-    const folder = `${dataDir}.${name}`;
-    if (await file.owns(folder)) await discard(folder, dataDir);
-    else if ((await isRemains(folder)) || (name === "init" && (await isFresh(folder))))
-      await rm(folder, { recursive: true, force: true });
+    const directory = `${dataDir}.${name}`;
+    if (await file.owns(directory)) await discard(directory, dataDir);
+    else if ((await isLeftover(directory)) || (name === "init" && (await isInterruptedInitdb(directory))))
+      await rm(directory, { recursive: true, force: true });
   }
 }
 
 /** Whether a directory is the rest of an incomplete base backup by Holdfast, or of data that was being removed. */
-async function isRemains(folder: string): Promise<boolean> {
-  const label = await readFile(join(folder, "backup_label"), "utf8").catch(() => "");
+async function isLeftover(directory: string): Promise<boolean> {
+  const label = await readFile(join(directory, "backup_label"), "utf8").catch(() => "");
   if (/^LABEL: holdfast$/m.test(label)) return true;
-  if (readControlFile(folder) !== null) return false;
-  return isAllOwn(folder);
+  if (readControlFile(directory) !== null) return false;
+  return hasOnlyManagedFiles(directory);
 }
 
-async function isAllOwn(folder: string): Promise<boolean> {
-  const isEmpty = (await listFolder(folder).catch(() => [])).length === 0;
-  return !isEmpty && (await findOthers(folder)).length === 0;
+async function hasOnlyManagedFiles(directory: string): Promise<boolean> {
+  const isEmpty = (await listDirectory(directory).catch(() => [])).length === 0;
+  return !isEmpty && (await findUserFiles(directory)).length === 0;
 }
 
 /**
  * Whether a directory is the result of an interrupted initdb by Holdfast: WAL segments of 4 MB, and no object that a user made.
  */
-async function isFresh(folder: string): Promise<boolean> {
-  const wal = (await listFolder(join(folder, "pg_wal"))).find(({ name }) => /^[0-9A-F]{24}$/.test(name));
-  const isOurs = wal !== undefined && (await stat(join(folder, "pg_wal", wal.name))).size === 4 << 20;
-  if (!isOurs || !(await isAllOwn(folder))) return false;
-  const names = await readdir(join(folder, "base"), { recursive: true });
-  return names.every((path) => !(firstOwnId <= Number.parseInt(basename(path), 10)));
+async function isInterruptedInitdb(directory: string): Promise<boolean> {
+  const wal = (await listDirectory(join(directory, "pg_wal"))).find(({ name }) =>
+    /^[0-9A-F]{24}$/.test(name),
+  );
+  const isOurs = wal !== undefined && (await stat(join(directory, "pg_wal", wal.name))).size === 4 << 20;
+  if (!isOurs || !(await hasOnlyManagedFiles(directory))) return false;
+  const names = await readdir(join(directory, "base"), { recursive: true });
+  return names.every((path) => !(firstNormalObjectId <= Number.parseInt(basename(path), 10)));
 }
 
 /** FirstNormalObjectId: objects that users make have this number or a higher one. */
-const firstOwnId = 16_384;
+const firstNormalObjectId = 16_384;

@@ -15,12 +15,12 @@ export async function writeDurable(
   account: OsUser,
   mode = 0o600,
 ): Promise<void> {
-  await writeWhole(path, text, account, mode);
-  await syncFolder(dirname(path));
+  await writeAtomic(path, text, account, mode);
+  await syncDirectory(dirname(path));
 }
 
 /** Like `writeDurable`, but after a power cut the file may be missing or have its former content. */
-export function writeWhole(
+export function writeAtomic(
   path: string,
   text: string | Uint8Array,
   account: OsUser,
@@ -65,21 +65,21 @@ async function replaceFile(
     await rm(temporary, { force: true });
     throw error;
   } finally {
-    letGo(opened);
+    closeInBackground(opened);
   }
 }
 
 /** Closes a file without waiting for it. */
-function letGo(opened: Promise<FileHandle>): void {
+function closeInBackground(opened: Promise<FileHandle>): void {
   void opened.then((file) => file.close()).catch(() => undefined);
 }
 
-export async function syncFolder(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   const opened = open(path, "r");
   try {
     await (await opened).sync();
   } finally {
-    letGo(opened);
+    closeInBackground(opened);
   }
 }
 
@@ -92,46 +92,46 @@ export async function syncFolder(path: string): Promise<void> {
  */
 export async function syncTree(path: string, signal: AbortSignal): Promise<void> {
   if (process.platform === "linux") {
-    const told = await new Promise<Error | null>((resolve) => {
+    const error = await new Promise<Error | null>((resolve) => {
       execFile("sync", ["--file-system", path], { signal, env: { PATH: "/usr/bin:/bin" } }, resolve);
     });
     signal.throwIfAborted();
-    if (told === null) return;
+    if (error === null) return;
   }
   for (const entry of await readdir(path, { withFileTypes: true })) {
     signal.throwIfAborted();
     const inner = join(path, entry.name);
     if (entry.isDirectory()) await syncTree(inner, signal);
-    else if (entry.isFile()) await syncFolder(inner);
+    else if (entry.isFile()) await syncDirectory(inner);
   }
-  await syncFolder(path);
+  await syncDirectory(path);
 }
 
 /** Makes a directory, with its parents, that only `account` may enter. */
-export async function makePrivateFolder(path: string, account: OsUser): Promise<void> {
+export async function makePrivateDirectory(path: string, account: OsUser): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   if (account.switches) await chown(path, account.uid, account.gid);
 }
 
 /** Reads a small JSON file beside a member's data directory ten times a second, and parses it only after a change. */
-interface Seen {
+interface CachedMarker {
   /** The file's ctime and inode. Two writes may have the same time, but each creates a new inode. */
   readonly version: string;
   readonly content: unknown;
 }
 
-const seen = new Map<string, Seen>();
+const cache = new Map<string, CachedMarker>();
 
 /** Returns null if the file does not exist. `meaning` describes the file's purpose, for the error if it is corrupt. */
-export function readMark<T>(path: string, meaning: string): T | null {
+export function readMarker<T>(path: string, meaning: string): T | null {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) return null;
-  const before = seen.get(path);
+  const before = cache.get(path);
   const version = `${found.ctimeMs} ${found.ino}`;
   if (before?.version === version) return before.content as T;
   try {
     const content = JSON.parse(readFileSync(path, "utf8")) as T;
-    seen.set(path, { version, content });
+    cache.set(path, { version, content });
     return content;
   } catch (cause) {
     throw new DatabaseError("HOLDFAST_PG_FOREIGN_DATA", `${path} is damaged: ${meaning}; restore it`, {

@@ -15,7 +15,7 @@ import { join } from "node:path";
 import type { Address } from "../../../../core/model/topology.ts";
 import type { OsUser } from "../os-user.ts";
 import type { AdoptedSettings } from "./adopted-settings.ts";
-import { readMark, syncFolder, writeDurable } from "./durable-file.ts";
+import { readMarker, syncDirectory, writeDurable } from "./durable-file.ts";
 
 export type HandoverPhase = "following" | "ready" | "taken" | "fenced" | "adopted" | "cancelled";
 
@@ -57,7 +57,7 @@ const fileName = "handover.json";
 
 /** Returns null if the member has never replicated from an external primary. */
 export function readHandover(stateDir: string): Handover | null {
-  return readMark(join(stateDir, fileName), "it records how to reach the primary that this member copies");
+  return readMarker(join(stateDir, fileName), "it records how to reach the primary that this member copies");
 }
 
 export async function writeHandover(stateDir: string, handover: Handover, account: OsUser): Promise<void> {
@@ -65,13 +65,13 @@ export async function writeHandover(stateDir: string, handover: Handover, accoun
 }
 
 /** Removes the marker of a cancelled handover, so that it cannot apply to the member's later data. */
-export async function forgetHandover(stateDir: string): Promise<void> {
+export async function removeHandover(stateDir: string): Promise<void> {
   await rm(join(stateDir, fileName), { force: true });
-  await syncFolder(stateDir);
+  await syncDirectory(stateDir);
 }
 
 /** Whether the lease does not apply to the member yet (HANDOVER-2). */
-export function isBefore(handover: Handover | null): handover is Handover {
+export function isHandoverPending(handover: Handover | null): handover is Handover {
   return handover !== null && handover.phase !== "adopted";
 }
 
@@ -87,7 +87,7 @@ export async function decideOrder(
   try {
     // A symlink is created atomically with its content. Its target is the decision, not a file.
     await symlink(decision, path);
-    await syncFolder(stateDir);
+    await syncDirectory(stateDir);
     return decision;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
@@ -111,7 +111,7 @@ export async function readStopFailure(stateDir: string): Promise<string> {
 }
 
 /** Removes what belongs to earlier orders. */
-export async function forgetOrders(stateDir: string): Promise<void> {
+export async function removeOrders(stateDir: string): Promise<void> {
   for (const name of await readdir(stateDir))
     if (/^handover\.(failure|order.*)$/.test(name)) await rm(join(stateDir, name), { force: true });
 }

@@ -11,8 +11,8 @@ import type { Damage } from "../../../../core/model/record.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import { isPending, readAdoption } from "./adoption.ts";
-import { makePrivateFolder, writeDurable } from "./durable-file.ts";
-import { refuseOccupied } from "./occupied.ts";
+import { requireNoForeignFiles } from "./directory-checks.ts";
+import { makePrivateDirectory, writeDurable } from "./durable-file.ts";
 
 export interface Quorum {
   readonly epoch: Epoch;
@@ -21,11 +21,11 @@ export interface Quorum {
 }
 
 /** Corruption of one incarnation of the data; void for any other. */
-export interface DamageMark extends Damage {
+export interface CorruptionRecord extends Damage {
   readonly incarnation: Incarnation;
 }
 
-export interface MemberMemory {
+export interface MemberFileState {
   readonly schema: 1;
   readonly topology: string;
   readonly store: StoreName;
@@ -47,27 +47,27 @@ export interface MemberMemory {
   /** A change of the data directory that was begun and not completed: its data cannot be trusted. */
   readonly unfinished: "" | "initialize" | "seed" | "rewind";
   /** Absent: no damage is known, or an older version wrote this file. */
-  readonly damage?: DamageMark;
+  readonly damage?: CorruptionRecord;
   /** Whether a file system was mounted at the data directory when its data was made. Absent: unknown. */
   readonly isMounted?: boolean;
 }
 
-type MemberChange = Partial<Omit<MemberMemory, "schema" | "topology" | "store" | "member">>;
+type MemberChange = Partial<Omit<MemberFileState, "schema" | "topology" | "store" | "member">>;
 
 /** The marker that ties a data directory to its member and incarnation. Base backups leave it out. */
 export const markerFile = "holdfast.member.json";
 
 export class MemberFile {
   readonly stateDir: string;
-  #memory: MemberMemory;
+  #state: MemberFileState;
   readonly #dataDir: string;
   readonly #account: OsUser;
   #lastUpdate: Promise<void> = Promise.resolve();
 
-  private constructor(stateDir: string, dataDir: string, memory: MemberMemory, account: OsUser) {
+  private constructor(stateDir: string, dataDir: string, state: MemberFileState, account: OsUser) {
     this.stateDir = stateDir;
     this.#dataDir = dataDir;
-    this.#memory = memory;
+    this.#state = state;
     this.#account = account;
   }
 
@@ -82,10 +82,10 @@ export class MemberFile {
     const { dataDir, topology, store, member, account } = request;
     const stateDir = join(dirname(dataDir), `${basename(dataDir)}.holdfast`);
     const owner = { topology, store, member };
-    const known = await readJson<MemberMemory>(join(stateDir, "member.json"));
+    const known = await readJson<MemberFileState>(join(stateDir, "member.json"));
     const marker = await readJson<Marker>(join(dataDir, markerFile));
     for (const found of [known, marker]) if (found !== null) refuseForeign(found, owner, dataDir);
-    const memory: MemberMemory = known ?? {
+    const state: MemberFileState = known ?? {
       schema: 1,
       ...owner,
       incarnation: null,
@@ -99,15 +99,15 @@ export class MemberFile {
     };
     const hasData = await exists(join(dataDir, "PG_VERSION"));
     const isAdoptable = isPending(readAdoption(stateDir));
-    if (memory.unfinished === "" && !hasData) await refuseOccupied(dataDir, member);
-    if (!isAdoptable && memory.unfinished === "" && hasData && marker?.incarnation !== memory.incarnation)
+    if (state.unfinished === "" && !hasData) await requireNoForeignFiles(dataDir, member);
+    if (!isAdoptable && state.unfinished === "" && hasData && marker?.incarnation !== state.incarnation)
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data folder ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${memory.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}", if that has no primary yet), set dataDir to an empty or a new folder, or move the data away`,
+        `the data folder ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${state.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}", if that has no primary yet), set dataDir to an empty or a new folder, or move the data away`,
       );
     try {
       await mkdir(dirname(dataDir), { recursive: true, mode: 0o755 });
-      await makePrivateFolder(stateDir, account);
+      await makePrivateDirectory(stateDir, account);
     } catch (cause) {
       if (!["EACCES", "EPERM"].includes(String((cause as NodeJS.ErrnoException).code))) throw cause;
       throw new DatabaseError(
@@ -116,7 +116,7 @@ export class MemberFile {
         { cause },
       );
     }
-    const file = new MemberFile(stateDir, dataDir, memory, account);
+    const file = new MemberFile(stateDir, dataDir, state, account);
     if (known === null) await file.update({});
     return file;
   }
@@ -126,62 +126,62 @@ export class MemberFile {
     return this.#account;
   }
 
-  get memory(): MemberMemory {
-    return this.#memory;
+  get state(): MemberFileState {
+    return this.#state;
   }
 
   /** Resolves when the change is synced to disk. Changes run one after another, because each builds on the last. */
   update(change: MemberChange): Promise<void> {
-    return this.#inTurn(() => this.#update(change));
+    return this.#enqueue(() => this.#update(change));
   }
 
   /** Remembers a publication of `epoch`, unless the floor is another epoch by then. */
-  remember(epoch: Epoch, publication: number): Promise<void> {
-    return this.#inTurn(async () => {
-      const { floor, publication: known = 0 } = this.#memory;
+  recordPublication(epoch: Epoch, publication: number): Promise<void> {
+    return this.#enqueue(async () => {
+      const { floor, publication: known = 0 } = this.#state;
       if (floor === epoch && known < publication) await this.#update({ publication });
     });
   }
 
-  #inTurn(act: () => Promise<void>): Promise<void> {
-    const done = this.#lastUpdate.catch(() => undefined).then(act);
+  #enqueue(action: () => Promise<void>): Promise<void> {
+    const done = this.#lastUpdate.catch(() => undefined).then(action);
     this.#lastUpdate = done;
     return done;
   }
 
   async #update(change: MemberChange): Promise<void> {
-    if (change.floor !== undefined && change.floor < this.#memory.floor)
+    if (change.floor !== undefined && change.floor < this.#state.floor)
       throw new DatabaseError(
         "HOLDFAST_PG_EPOCH",
-        `the floor of ${this.#memory.member} is ${this.#memory.floor} and never goes down to ${change.floor}`,
+        `the floor of ${this.#state.member} is ${this.#state.floor} and never goes down to ${change.floor}`,
       );
-    const isHigher = change.floor !== undefined && change.floor > this.#memory.floor;
-    const next = { ...this.#memory, ...(isHigher && { publication: 0 }), ...change };
+    const isHigher = change.floor !== undefined && change.floor > this.#state.floor;
+    const next = { ...this.#state, ...(isHigher && { publication: 0 }), ...change };
     await writeDurable(
       join(this.stateDir, "member.json"),
       `${JSON.stringify(next, null, 2)}\n`,
       this.#account,
     );
-    this.#memory = next;
+    this.#state = next;
   }
 
   /** Writes the marker of `incarnation` into a data directory, which may still be incomplete. */
-  async mark(folder: string, incarnation: Incarnation): Promise<void> {
-    const { topology, store, member } = this.#memory;
+  async writeMarker(directory: string, incarnation: Incarnation): Promise<void> {
+    const { topology, store, member } = this.#state;
     const marker: Marker = { schema: 1, topology, store, member, incarnation };
-    await writeDurable(join(folder, markerFile), `${JSON.stringify(marker)}\n`, this.#account);
+    await writeDurable(join(directory, markerFile), `${JSON.stringify(marker)}\n`, this.#account);
   }
 
-  /** Whether `folder` holds data that was created for this member. */
-  async owns(folder: string): Promise<boolean> {
-    const marker = await readJson<Marker>(join(folder, markerFile)).catch(() => null);
-    const { topology, store, member } = this.#memory;
+  /** Whether `directory` holds data that was created for this member. */
+  async owns(directory: string): Promise<boolean> {
+    const marker = await readJson<Marker>(join(directory, markerFile)).catch(() => null);
+    const { topology, store, member } = this.#state;
     return marker?.topology === topology && marker.store === store && marker.member === member;
   }
 
   /** Records a seal of WAL that ends at `end`. The sealed position is capped at the end of the member's own WAL (TAKEWAL-2). */
   seal(basis: number, end: Lsn): Promise<void> {
-    const sealedPosition = Math.min(end, this.#memory.ownEnd || end);
+    const sealedPosition = Math.min(end, this.#state.ownEnd || end);
     return this.update({ epoch: 0, sealedBasis: basis, sealedPosition });
   }
 
@@ -213,7 +213,7 @@ export async function exists(path: string): Promise<boolean> {
   }
 }
 
-type Owner = Pick<MemberMemory, "topology" | "store" | "member">;
+type Owner = Pick<MemberFileState, "topology" | "store" | "member">;
 
 function refuseForeign(found: Owner, wanted: Owner, dataDir: string): void {
   for (const what of ["topology", "store", "member"] as const)

@@ -10,8 +10,8 @@ import { join } from "node:path";
 import type { Lsn } from "../../../../core/model/database/lsn.ts";
 import { type StorageSample, syncOverdueMs } from "../../../../core/model/database/storage.ts";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
-import { Beside } from "../../beside.ts";
-import { isIoError } from "./disk-trouble.ts";
+import { BackgroundTask } from "../../background-task.ts";
+import { isIoError } from "./disk-health.ts";
 
 const pauseMs: SpanMs = 900;
 /** A throttled or failing volume transfers far less; a bulk load, a checkpoint or a backup far more. */
@@ -28,7 +28,7 @@ interface Volume {
 
 export class StorageProbe {
   readonly #dataDir: string;
-  readonly #beside = new Beside();
+  readonly #task = new BackgroundTask();
   readonly #block = Buffer.alloc(4096, "holdfast");
   /** The WAL volume comes first. */
   #volumes: Volume[] = [];
@@ -53,7 +53,7 @@ export class StorageProbe {
   sample(position: Lsn): StorageSample | undefined {
     const now = performance.now();
     const waitingMs = this.#waiting ? now - this.#waiting.since : 0;
-    this.#beside.run(0, () => this.#round().finally(() => this.#beside.waitFor(pauseMs)));
+    this.#task.run(0, () => this.#round().finally(() => this.#task.scheduleIn(pauseMs)));
     this.#countTransfers(now, position);
     if (!this.#last && waitingMs === 0) return undefined;
     return {
@@ -67,7 +67,7 @@ export class StorageProbe {
 
   /** Ends the pause before the next sync. */
   syncSoon(): void {
-    this.#beside.waitFor(0);
+    this.#task.scheduleIn(0);
   }
 
   /** Whether a sync is overdue and has not returned, not even with an error. */
@@ -116,10 +116,10 @@ export class StorageProbe {
   /** The files are unlinked at once. Base backups and pg_rewind skip names with this prefix. */
   async #open(generation: number): Promise<void> {
     const { O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = constants;
-    for (const folder of [join(this.#dataDir, "pg_wal"), this.#dataDir]) {
-      const { dev: device } = await stat(folder, { bigint: true });
+    for (const directory of [join(this.#dataDir, "pg_wal"), this.#dataDir]) {
+      const { dev: device } = await stat(directory, { bigint: true });
       if (this.#volumes.some((volume) => volume.device === device)) continue;
-      const path = join(folder, `pgsql_tmp.holdfast-${process.pid}`);
+      const path = join(directory, `pgsql_tmp.holdfast-${process.pid}`);
       let file: FileHandle;
       try {
         file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);

@@ -10,16 +10,16 @@ import { promisify } from "node:util";
 import type { Incarnation } from "../../../../core/model/id.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
-import { makePrivateFolder, syncTree } from "./durable-file.ts";
-import { asideIn, asideName } from "./occupied.ts";
-import { listFolder } from "./own-files.ts";
+import { retainedDirectoryIn, retainedName } from "./directory-checks.ts";
+import { makePrivateDirectory, syncTree } from "./durable-file.ts";
+import { listDirectory } from "./managed-files.ts";
 
-const folderIn = (stateDir: string) => join(stateDir, "tablespaces");
+const tablespacesRoot = (stateDir: string) => join(stateDir, "tablespaces");
 
 /** The directory for one incarnation's tablespaces. To store them on another disk, make its parent a symlink. */
 export function tablespacesOf(stateDir: string, incarnation: Incarnation): string {
   // Short, because of `targetMaxBytes`.
-  return join(folderIn(stateDir), incarnation.slice(0, 8));
+  return join(tablespacesRoot(stateDir), incarnation.slice(0, 8));
 }
 
 /** Removes the tablespaces of all other incarnations, except those of data that was set aside or restored. */
@@ -30,23 +30,25 @@ export async function clearTablespaces(
 ): Promise<void> {
   const used = [tablespacesOf(stateDir, incarnation)];
   // Restored data that waits to be used lies one level deeper.
-  for (const parent of [asideIn(stateDir), join(dataDir, asideName)])
-    for (const { name } of await listFolder(parent))
+  for (const parent of [retainedDirectoryIn(stateDir), join(dataDir, retainedName)])
+    for (const { name } of await listDirectory(parent))
       for (const data of [join(parent, name), join(parent, name, "data")])
-        used.push(...(await targetsIn(data)));
-  for (const { name } of await listFolder(folderIn(stateDir))) {
-    const folder = join(folderIn(stateDir), name);
-    if (!used.some((path) => `${path}/`.startsWith(`${folder}/`)))
-      await rm(folder, { recursive: true, force: true });
+        used.push(...(await tablespaceTargets(data)));
+  for (const { name } of await listDirectory(tablespacesRoot(stateDir))) {
+    const directory = join(tablespacesRoot(stateDir), name);
+    if (!used.some((path) => `${path}/`.startsWith(`${directory}/`)))
+      await rm(directory, { recursive: true, force: true });
   }
 }
 
 /** Directories of tablespaces that Holdfast did not make. */
 export async function foreignTablespaces(dataDir: string, stateDir: string): Promise<readonly string[]> {
-  return (await targetsIn(dataDir)).filter((target) => !target.startsWith(`${folderIn(stateDir)}/`));
+  return (await tablespaceTargets(dataDir)).filter(
+    (target) => !target.startsWith(`${tablespacesRoot(stateDir)}/`),
+  );
 }
 
-export async function targetsIn(dataDir: string): Promise<readonly string[]> {
+export async function tablespaceTargets(dataDir: string): Promise<readonly string[]> {
   const links = join(dataDir, "pg_tblspc");
   const names = await readdir(links).catch(() => []);
   const targets = await Promise.all(names.map((name) => readlink(join(links, name)).catch(() => "")));
@@ -57,14 +59,14 @@ export async function targetsIn(dataDir: string): Promise<readonly string[]> {
 const targetMaxBytes = 99;
 
 /** Why PostgreSQL could not take a base backup of data with tablespaces at these paths; empty: it can. */
-export function whyNoBaseBackup(paths: readonly string[]): string {
+export function tablespacePathProblem(paths: readonly string[]): string {
   const long = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
   return long === undefined
     ? ""
     : `the tablespace path ${long} has more than ${targetMaxBytes} bytes, so PostgreSQL cannot take a base backup of this member: choose a shorter dataDir`;
 }
 
-const restoredPrefix = (stateDir: string) => join(folderIn(stateDir), "pitr-");
+const restoredPrefix = (stateDir: string) => join(tablespacesRoot(stateDir), "pitr-");
 
 /**
  * Moves the tablespaces that a restore left inside `pg_tblspc` to a new directory beside the member's other ones, and links them.
@@ -77,26 +79,27 @@ export async function linkRestoredTablespaces(
   signal: AbortSignal,
 ): Promise<void> {
   const links = join(data, "pg_tblspc");
-  const inside = (await listFolder(links)).filter((entry) => entry.isDirectory());
+  const inside = (await listDirectory(links)).filter((entry) => entry.isDirectory());
   if (inside.length === 0) return;
-  const folder = restoredPrefix(stateDir) + randomBytes(4).toString("hex");
-  const problem = whyNoBaseBackup(inside.map(({ name }) => join(folder, name)));
+  const directory = restoredPrefix(stateDir) + randomBytes(4).toString("hex");
+  const problem = tablespacePathProblem(inside.map(({ name }) => join(directory, name)));
   if (problem !== "") throw new DatabaseError("HOLDFAST_PG_FOLDER", problem);
-  for (const path of [stateDir, folderIn(stateDir), folder]) await makePrivateFolder(path, account);
+  for (const path of [stateDir, tablespacesRoot(stateDir), directory])
+    await makePrivateDirectory(path, account);
   for (const { name } of inside) {
-    const [link, target] = [join(links, name), join(folder, name)];
+    const [link, target] = [join(links, name), join(directory, name)];
     // The link comes first, so that `dropRestoredTablespaces` finds the result of an interrupted move.
     await symlink(target, `${link}.next`);
     // `mv` also moves to another disk, and keeps the owners.
     await promisify(execFile)("mv", [link, target], { signal });
     await rename(`${link}.next`, link);
   }
-  await syncTree(folder, signal);
+  await syncTree(directory, signal);
 }
 
 /** Removes what `linkRestoredTablespaces` moved out of restored data that will not be used. */
 export async function dropRestoredTablespaces(data: string, stateDir: string): Promise<void> {
-  for (const target of await targetsIn(data))
+  for (const target of await tablespaceTargets(data))
     if (target.startsWith(restoredPrefix(stateDir)))
       await rm(dirname(target), { recursive: true, force: true });
 }
@@ -105,12 +108,12 @@ export async function dropRestoredTablespaces(data: string, stateDir: string): P
  * Throws HOLDFAST_PG_DISK if a tablespace's data is missing, for example because its disk is not mounted. PostgreSQL would
  * start anyway, create new directories there, and lack the rows.
  */
-export async function refuseMissing(dataDir: string, member: string): Promise<void> {
+export async function requireTablespaceData(dataDir: string, member: string): Promise<void> {
   const links = join(dataDir, "pg_tblspc");
-  for (const { name } of (await listFolder(links)).filter((entry) => entry.isSymbolicLink())) {
+  for (const { name } of (await listDirectory(links)).filter((entry) => entry.isSymbolicLink())) {
     const link = join(links, name);
     const inside = await readdir(link).catch(() => []);
-    if (!inside.some((folder) => folder.startsWith("PG_")))
+    if (!inside.some((directory) => directory.startsWith("PG_")))
       throw new DatabaseError(
         "HOLDFAST_PG_DISK",
         `${member} lacks the data of a tablespace in ${await readlink(link)}: mount its disk; if the data is lost, move ${dataDir} away, and the agent copies the primary again; if the tablespace was dropped, remove ${link}`,
@@ -123,18 +126,18 @@ export async function refuseMissing(dataDir: string, member: string): Promise<vo
  * Moves the tablespaces of released data to `DATADIR.tablespaces`, so that they are not removed with the member's own directory.
  * No server may run on the data. After an interruption, call it again.
  */
-export async function keepTablespaces(dataDir: string, stateDir: string, account: OsUser): Promise<void> {
+export async function moveTablespacesOut(dataDir: string, stateDir: string, account: OsUser): Promise<void> {
   const links = join(dataDir, "pg_tblspc");
   for (const name of await readdir(links)) {
     const link = join(links, name);
     const target = await readlink(link).catch(() => "");
-    if (!target.startsWith(`${folderIn(stateDir)}/`)) continue;
+    if (!target.startsWith(`${tablespacesRoot(stateDir)}/`)) continue;
     const parent = `${dataDir}.tablespaces`;
-    await makePrivateFolder(parent, account);
-    const kept = await moveOut(target, join(parent, name));
+    await makePrivateDirectory(parent, account);
+    const moved = await moveOut(target, join(parent, name));
     const next = `${link}.next`;
     await rm(next, { force: true });
-    await symlink(kept, next);
+    await symlink(moved, next);
     await rename(next, link);
   }
 }

@@ -19,7 +19,7 @@ import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/post
 import { findClusterObstacles } from "../../../../../src/adapters/postgres/adopt/cluster-obstacles.ts";
 import { connectToFormer } from "../../../../../src/adapters/postgres/adopt/former.ts";
 import { releaseCluster } from "../../../../../src/adapters/postgres/adopt/release.ts";
-import { typedAs } from "../../../../../src/adapters/postgres/server/os-user.ts";
+import { runAsPrefix } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { allInstallations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
@@ -106,7 +106,7 @@ test("what would fail without a word after an adoption is named before it", {
   await inside.end();
   const first = await look(old);
   const { configDir, port, socketDir } = first.adoption.former;
-  const psql = `${typedAs(old.account)} psql -h ${socketDir} -p ${port} -d postgres`;
+  const psql = `${runAsPrefix(old.account)} psql -h ${socketDir} -p ${port} -d postgres`;
   assert.deepEqual(
     first.survey.obstacles.map(({ command }) => command),
     [

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { beginCopy } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
 import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
-import { endTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { slotOf } from "../../../../../src/adapters/postgres/server/settings/slot-settings.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
@@ -31,7 +31,7 @@ test("a copy that lacks WAL which the primary has removed is made anew (COPY-2)"
   await untilCopied(copy);
   const { incarnation } = await copy.inspect(500);
 
-  await endTree(lab.treePlace("pg-a"), within(5000));
+  await killTree(lab.treePlace("pg-a"), within(5000));
   const admin = await old.admin();
   // Its sender may not have seen the end of the connection yet.
   const isFree = async () =>

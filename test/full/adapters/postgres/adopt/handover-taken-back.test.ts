@@ -14,8 +14,11 @@ import {
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
 import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
 import { lookAtOld, runThere } from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
-import { findPostmaster, treePlace } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
-import { endTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
+import {
+  findPostmaster,
+  treePathsOf,
+} from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
+import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import {
   type Handover,
   type OldPrimary,
@@ -98,7 +101,7 @@ test("a copy whose agent ended before its first start is not taken for one that 
   const before = await lab.open("pg-a");
   await untilCopied(before);
   await before.close();
-  await endTree(treePlace(member.dataDir), within(5000));
+  await killTree(treePathsOf(member.dataDir), within(5000));
   renameSync(join(member.dataDir, "backup_label.old"), join(member.dataDir, "backup_label"));
   rmSync(join(member.dataDir, "standby.signal"));
   await orderHandover(member, "agent");

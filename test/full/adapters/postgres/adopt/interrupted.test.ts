@@ -10,8 +10,11 @@ import {
   unmark,
 } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { releaseCluster } from "../../../../../src/adapters/postgres/adopt/release.ts";
-import { findPostmaster, treePlace } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
-import { endTree, findTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
+import {
+  findPostmaster,
+  treePathsOf,
+} from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
+import { findTree, killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import type { Member } from "../../../../../src/core/model/topology.ts";
 import { killedWhen } from "../../../../adapters/postgres/adopt/killed-when.ts";
 import { Lab, secrets } from "../../../../adapters/postgres/lab.ts";
@@ -52,7 +55,7 @@ async function rowsIn(old: OldCluster): Promise<number> {
 }
 
 function postmasters({ dataDir }: OldCluster): number {
-  return findTree(treePlace(dataDir)).filter((each) => each.isPostmaster).length;
+  return findTree(treePathsOf(dataDir)).filter((each) => each.isPostmaster).length;
 }
 
 test("an adoption that is killed at any step leaves one server or none, and goes on when it is begun again", {
@@ -74,7 +77,7 @@ test("an adoption that is killed at any step leaves one server or none, and goes
     t.diagnostic(`${isCut ? "killed when" : "was through before"} ${step}`);
     // Every other time the host goes too, and whatever starts the old service at boot does so.
     if (cuts % 2 === 0) {
-      await endTree(treePlace(old.dataDir), within(5000));
+      await killTree(treePathsOf(old.dataDir), within(5000));
       try {
         old.start();
       } catch {

@@ -4,15 +4,15 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findFormer, startFormer } from "../../../../../src/adapters/postgres/adopt/former.ts";
-import { treePlace } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
-import { endTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { treePathsOf } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
+import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { within } from "../../../../contract/database.ts";
 
 test("the error quotes what PostgreSQL says", { timeout: 60_000 }, async () => {
   await using old = await OldCluster.make();
   const former = await findFormer(old.dataDir, old.account.name);
-  await endTree(treePlace(old.dataDir), within(5000));
+  await killTree(treePathsOf(old.dataDir), within(5000));
   appendFileSync(join(old.dataDir, "postgresql.auto.conf"), "shared_preload_libraries = 'no_such_library'\n");
   await assert.rejects(startFormer(former, old.account), {
     code: "HOLDFAST_PG_START",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { chmodSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { findNamedPostmaster } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
+import { findPostmasterByPidFile } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
@@ -36,7 +36,7 @@ for (const { name, binDir } of await installations())
         ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(5000)));
         const writer = await lab.writer("pg-a");
         await writer.write("acknowledged");
-        const running = findNamedPostmaster(lab.treePlace("pg-b"));
+        const running = findPostmasterByPidFile(lab.treePlace("pg-b"));
         assert.ok(running);
 
         writeFileSync(at("away"), "");
@@ -56,7 +56,7 @@ for (const { name, binDir } of await installations())
         ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(5000)));
         const tookMs = performance.now() - beganAt;
         ok(await b.setQuorum({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
-        assert.deepEqual(findNamedPostmaster(lab.treePlace("pg-b")), running, "it went on all the time");
+        assert.deepEqual(findPostmasterByPidFile(lab.treePlace("pg-b")), running, "it went on all the time");
         const next = await lab.writer("pg-b");
         await next.write("after");
         assert.deepEqual(await next.keys(), new Set(["acknowledged", "after"]));

@@ -58,7 +58,7 @@ test("a standby whose WAL is gone fails with PostgreSQL's reason", async () => {
   writeFileSync(join(dataDir, "global", "pg_control"), Buffer.alloc(8192));
   const refusal = new DatabaseError("HOLDFAST_PG_START", "could not locate a valid checkpoint record");
   const place = { account: findOsUser(undefined), conf: { member: { name: "pg-a" } } };
-  const server = { dataDir, place, start: () => Promise.reject(refusal) } as unknown as Server;
+  const server = { dataDir, context: place, start: () => Promise.reject(refusal) } as unknown as Server;
   await assert.rejects(startStandby(server, within(5000)), refusal);
   rmSync(dataDir, { recursive: true });
 });

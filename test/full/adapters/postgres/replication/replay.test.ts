@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { withoutValues } from "../../../../../src/adapters/postgres/replication/replay.ts";
+import { redactLiterals } from "../../../../../src/adapters/postgres/replication/replay.ts";
 import type { MemberInspection } from "../../../../../src/core/model/inspection.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -14,11 +14,11 @@ const onProgress = () => undefined;
 
 test("of a statement that is told no value is left", () => {
   assert.equal(
-    withoutValues("select *\n from t -- for Ann\n where mail = 'ann''s@x.org' and n in (1, 2.5) /* 7 */"),
+    redactLiterals("select *\n from t -- for Ann\n where mail = 'ann''s@x.org' and n in (1, 2.5) /* 7 */"),
     "select * from t where mail = ? and n in (?, ?)",
   );
-  assert.equal(withoutValues("select $tag$ it's $tag$, 'cut of"), "select ?, ?");
-  assert.equal(withoutValues(`select ${"x".repeat(200)}`).length, 80);
+  assert.equal(redactLiterals("select $tag$ it's $tag$, 'cut of"), "select ?, ?");
+  assert.equal(redactLiterals(`select ${"x".repeat(200)}`).length, 80);
 });
 
 /** Until the standby says that it is held up in this way. */

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
-import { judgeSettings } from "../../../../../src/adapters/postgres/server/settings/given-settings.ts";
+import { validateSettings } from "../../../../../src/adapters/postgres/server/settings/user-settings.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { TranslatedPrograms, translated } from "../../../../adapters/postgres/translated.ts";
@@ -54,7 +54,7 @@ for (const { name, binDir } of await installations()) {
       Work_Mem: "5MB",
       archive_command: "cp %p '/x/%f'",
     };
-    assert.deepEqual(await judgeSettings({ member, settings: good }, installed), {
+    assert.deepEqual(await validateSettings({ member, settings: good }, installed), {
       overrides: {
         "pg_stat_statements.max": "500",
         max_prepared_transactions: "5",
@@ -64,7 +64,7 @@ for (const { name, binDir } of await installations()) {
       refused: "",
     });
     for (const [setting, value, told] of wrong)
-      await assert.rejects(judgeSettings({ member, settings: { ...good, [setting]: value } }, installed), {
+      await assert.rejects(validateSettings({ member, settings: { ...good, [setting]: value } }, installed), {
         code: "HOLDFAST_PG_SETTING",
         message: told,
       });
@@ -74,11 +74,11 @@ for (const { name, binDir } of await installations()) {
     writeFileSync(join(member.dataDir, "PG_VERSION"), "15\n");
     const notes: string[] = [];
     const settings = { work_mem: "5MB", effective_cache_sise: "2GB" };
-    const judged = await judgeSettings({ member, settings, note: (text) => notes.push(text) }, installed);
+    const judged = await validateSettings({ member, settings, note: (text) => notes.push(text) }, installed);
     assert.deepEqual(judged.overrides, { work_mem: "5MB" });
     assert.match(judged.refused, /did you mean effective_cache_size/);
     assert.match(notes.join(), /pg-a runs without it/);
-    await assert.rejects(judgeSettings({ member, settings: { fsync: "off" } }, installed), {
+    await assert.rejects(validateSettings({ member, settings: { fsync: "off" } }, installed), {
       code: "HOLDFAST_PG_SETTING",
     });
   });
@@ -89,9 +89,9 @@ void test("a wrong setting is refused in English beside one that asks for Russia
   assert.ok(installation);
   using programs = new TranslatedPrograms(installation.binDir, "ru");
   const installed = { binaries: await findBinaries({ binDir: programs.binDir, account }), account };
-  const member = { name: "pg-a", dataDir: "/nowhere" } as Parameters<typeof judgeSettings>[0]["member"];
+  const member = { name: "pg-a", dataDir: "/nowhere" } as Parameters<typeof validateSettings>[0]["member"];
   await assert.rejects(
-    judgeSettings({ member, settings: { ...translated, work_mem: "5 lions" } }, installed),
+    validateSettings({ member, settings: { ...translated, work_mem: "5 lions" } }, installed),
     /^DatabaseError: setting work_mem of pg-a is refused: invalid value.*Valid units/,
   );
 });

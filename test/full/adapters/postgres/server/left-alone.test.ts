@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { test } from "node:test";
-import { endForGood } from "../../../../../src/adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../../../../../src/adapters/postgres/server/process/terminate.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../contract/store-place.ts";
@@ -41,6 +41,6 @@ test("a primary whose commits were held, and whose secrets are gone, goes on wit
     });
     assert.equal(String(said), "CREATE TABLE\n");
   } finally {
-    await endForGood(dataDir);
+    await terminateServer(dataDir);
   }
 });

@@ -4,8 +4,14 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { type ConfPlace, staticConf } from "../../../../../src/adapters/postgres/server/settings/settings.ts";
-import { memoryFor, sizedFor } from "../../../../../src/adapters/postgres/server/settings/sized-settings.ts";
+import {
+  type ServerConfig,
+  staticConf,
+} from "../../../../../src/adapters/postgres/server/settings/settings.ts";
+import {
+  defaultsForMemory,
+  memoryFor,
+} from "../../../../../src/adapters/postgres/server/settings/sized-settings.ts";
 import type { Member, Topology } from "../../../../../src/core/model/topology.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
@@ -21,7 +27,7 @@ test("shared_buffers is about a quarter of the memory, and the same with a kerne
     [15.7, "4096MB", "4096MB", "12288MB", "512MB"],
     [500, "65536MB", "65536MB", "393216MB", "2048MB"],
   ] as const)
-    assert.deepEqual(sizedFor(gibibytes * gibibyte), {
+    assert.deepEqual(defaultsForMemory(gibibytes * gibibyte), {
       shared_buffers: buffers,
       max_wal_size: wal,
       effective_cache_size: cache,
@@ -46,10 +52,10 @@ test("settings of people and of adopted data come before those of the host", () 
     store: { members: [] },
     socketDir: "/run",
     overrides: {},
-    sized: sizedFor(8 * gibibyte),
+    sized: defaultsForMemory(8 * gibibyte),
   };
   const buffersOf = (more: object) =>
-    /^shared_buffers = '(.*)'$/m.exec(staticConf({ ...place, ...more } as unknown as ConfPlace))?.[1];
+    /^shared_buffers = '(.*)'$/m.exec(staticConf({ ...place, ...more } as unknown as ServerConfig))?.[1];
   assert.equal(buffersOf({}), "2048MB");
   assert.equal(buffersOf({ adopted: { settings: { shared_buffers: "3GB" } } }), "3GB");
   assert.equal(buffersOf({ overrides: { shared_buffers: "4GB" } }), "4GB");

@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { EarlyWatch } from "../../../../../src/adapters/postgres/server/checks/early-commits.ts";
+import { AsyncCommitWatch } from "../../../../../src/adapters/postgres/server/checks/async-commits.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
@@ -35,16 +35,16 @@ test("two receivers under the name of one standby are named, if they stay", {
       "select from pg_stat_replication where sync_state = 'quorum' and state = 'streaming' and flush_lsn is not null";
     await until(async () => (await admin.query(confirming)).rowCount === count, "it streams", 60_000);
   };
-  const watch = new EarlyWatch({
-    place: { conf: { store: { replication: "synchronous" } } },
+  const watch = new AsyncCommitWatch({
+    context: { conf: { store: { replication: "synchronous" } } },
     watch: async ({ text }: Prepared) => (await admin.query(text)).rows,
   } as unknown as Server);
 
   await receive();
-  assert.deepEqual([await watch.look(0), await watch.look(0)], [[], []]);
+  assert.deepEqual([await watch.check(0), await watch.check(0)], [[], []]);
   await receive();
-  assert.deepEqual(await watch.look(0), [], "it may be a standby that has connected again");
-  const [told] = await watch.look(0);
+  assert.deepEqual(await watch.check(0), [], "it may be a standby that has connected again");
+  const [told] = await watch.check(0);
   assert.match(told?.cause ?? "", /^2 receivers of WAL confirm them as pg-b_e1, from 127\.0\.0\.1:\d+, 127/);
   await admin.end();
 });

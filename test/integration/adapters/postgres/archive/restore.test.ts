@@ -10,7 +10,7 @@ import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-r
 import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive/restore.ts";
 import { verifyArchive } from "../../../../../src/adapters/postgres/archive/verify.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
-import { endForGood } from "../../../../../src/adapters/postgres/server/process/terminate.ts";
+import { terminateServer } from "../../../../../src/adapters/postgres/server/process/terminate.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import type { RestoreProgress } from "../../../../../src/core/archive/estimate.ts";
 import { findProgram } from "../../../../../src/host/find-program.ts";
@@ -180,6 +180,6 @@ test("the commands of the guide restore it without Holdfast", {
     );
     assert.equal(await countRows(data), rows);
   } finally {
-    await endForGood(data);
+    await terminateServer(data);
   }
 });

@@ -6,7 +6,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { listCommits } from "../../../../../src/adapters/postgres/changes/divergence.ts";
 import { crc32c } from "../../../../../src/adapters/postgres/replication/crc32c.ts";
-import { parseHistory, walAlong } from "../../../../../src/adapters/postgres/replication/local-timeline.ts";
+import {
+  openWalSource,
+  parseHistory,
+} from "../../../../../src/adapters/postgres/replication/local-timeline.ts";
 import { segmentName } from "../../../../../src/core/archive/layout.ts";
 import { formatLsn, parseLsn } from "../../../../../src/core/model/database/lsn.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
@@ -64,7 +67,7 @@ for (const { name, binDir } of await installations())
     await client.end();
     const to = await flushed(database);
     const walDir = join(lab.member("pg-a").dataDir, "pg_wal");
-    const listed = await listCommits(walAlong(walDir, parseHistory(1, "")), from, to);
+    const listed = await listCommits(openWalSource(walDir, parseHistory(1, "")), from, to);
     assert.deepEqual(
       listed.map((each) => each.xid),
       xids,
@@ -74,7 +77,7 @@ for (const { name, binDir } of await installations())
     else assert.ok(!existsSync(join(binDir, "psql")), "only the npm package comes without pg_waldump");
     // Nothing that is not WAL is taken for it: beyond the end lie zeros, or a segment's life before.
     assert.deepEqual(
-      await listCommits(walAlong(walDir, parseHistory(1, "")), to, Number.POSITIVE_INFINITY),
+      await listCommits(openWalSource(walDir, parseHistory(1, "")), to, Number.POSITIVE_INFINITY),
       [],
     );
     assert.ok(readdirSync(walDir).length > 0);

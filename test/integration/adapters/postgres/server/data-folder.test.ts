@@ -19,7 +19,7 @@ import { test } from "node:test";
 import { DatabaseError } from "../../../../../src/adapters/postgres/database-error.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
-import { findOthers } from "../../../../../src/adapters/postgres/server/storage/own-files.ts";
+import { findUserFiles } from "../../../../../src/adapters/postgres/server/storage/managed-files.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
@@ -192,7 +192,7 @@ test("a mount and a link at the data folder stay, and so do files of people in i
   assert.ok(a && b);
   assert.ok(existsSync(join(dataDir, "lost+found")));
   const folderB = lab.member("pg-b").dataDir;
-  assert.deepEqual(await findOthers(folderB), [], "all of it is PostgreSQL's");
+  assert.deepEqual(await findUserFiles(folderB), [], "all of it is PostgreSQL's");
   assert.equal(existsSync(join(folderB, "lost+found")), false);
 
   const people = ["pg_hba.conf.bak", "server.key", "pg_wal/why-this-is-full.txt", "notes/2.md"];

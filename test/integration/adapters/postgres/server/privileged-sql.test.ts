@@ -9,7 +9,7 @@ import { saveLostRows } from "../../../../../src/adapters/postgres/changes/lost-
 import { writeCanary } from "../../../../../src/adapters/postgres/server/canary.ts";
 import { agentOptions, privilegedClient } from "../../../../../src/adapters/postgres/server/client.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
-import { alike } from "../../../../../src/adapters/postgres/server/passwords.ts";
+import { mirrorRoleSql } from "../../../../../src/adapters/postgres/server/passwords.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../../../../../src/adapters/postgres/server/quote.ts";
 import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
 import { Session } from "../../../../../src/adapters/postgres/server/session.ts";
@@ -117,7 +117,7 @@ test("neither the database's settings nor a caller's options or URL change what 
 
 test("a role's own search path is copied to its second login without being used", async () => {
   await app.query("alter role app set search_path = public, pg_catalog; alter role app set work_mem = '7MB'");
-  await ask(alike("app", "app_b"));
+  await ask(mirrorRoleSql("app", "app_b"));
   await app.query("alter role app reset all");
   assert.deepEqual(await ask("select rolconfig from pg_roles where rolname = 'app_b'"), [
     { rolconfig: ["search_path=public, pg_catalog", "work_mem=7MB", "role=app"] },
@@ -178,7 +178,7 @@ test("a schema named holdfast that a user created is neither written nor granted
     create schema holdfast;
     create table holdfast.epoch (singleton boolean primary key default true, epoch bigint, member text, at timestamptz,
       planted text default public.trap())`);
-  const server = { place: { conf: { appRole: "app" } }, query: ask } as unknown as Server;
+  const server = { context: { conf: { appRole: "app" } }, query: ask } as unknown as Server;
   await assert.rejects(writeCanary(server, 2, "pg-a", null), { code: "3F000" });
   await assertNoEscalation();
   assert.deepEqual((await app.query("table holdfast.epoch")).rows, []);

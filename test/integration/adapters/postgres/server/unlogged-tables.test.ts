@@ -1,7 +1,7 @@
 /** Unlogged tables of a primary are known before a planned change can empty them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { unloggedRemark } from "../../../../../src/adapters/postgres/server/checks/unlogged-tables.ts";
+import { unloggedDiagnostic } from "../../../../../src/adapters/postgres/server/checks/unlogged-tables.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -16,7 +16,7 @@ for (const { name, binDir } of await installations())
     const named = async (wanted: readonly string[] | undefined) => {
       const isSo = async () => {
         const { remarks } = await a.inspect(500);
-        return JSON.stringify(remarks) === JSON.stringify(wanted && [unloggedRemark(wanted)])
+        return JSON.stringify(remarks) === JSON.stringify(wanted && [unloggedDiagnostic(wanted)])
           ? true
           : undefined;
       };

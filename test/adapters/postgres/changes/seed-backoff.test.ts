@@ -1,7 +1,7 @@
 /** Tests the backoff between failed attempts to seed a member. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CopyPace } from "../../../../src/adapters/postgres/changes/copy-pace.ts";
+import { SeedBackoff } from "../../../../src/adapters/postgres/changes/seed-backoff.ts";
 
 const upstream = { member: "pg-a", address: { host: "10.0.0.1", port: 5432 }, epoch: 3 };
 const never = new AbortController().signal;
@@ -9,7 +9,7 @@ const never = new AbortController().signal;
 test("a seed that always fails backs off exponentially, and reports the cause while it waits", async () => {
   let now = 0;
   let copies = 0;
-  const pace = new CopyPace(() => now);
+  const pace = new SeedBackoff(() => now);
   const fail = async () => {
     copies += 1;
     now += 1000;
@@ -32,7 +32,7 @@ test("a seed that always fails backs off exponentially, and reports the cause wh
 
 test("the pause is as long as the failed seed took, and a cancelled seed causes none", async () => {
   let now = 0;
-  const pace = new CopyPace(() => now);
+  const pace = new SeedBackoff(() => now);
   const fail = (tookMs: number) => async () => {
     now += tookMs;
     throw new Error("cut off");

@@ -1,29 +1,29 @@
 /** Classifies the errors of an agent's failed queries and connections to its server. */
 import { until } from "../../until.ts";
-import { isLeft, type TreeProcess } from "./process-tree.ts";
+import { isAlive, type TreeProcess } from "./process-tree.ts";
 
 /**
  * Whether the server responded but rejected the agent, for example because all connections are in use (53300). Killing it as
  * hung would cause an outage, and the next primary would respond the same way. Excludes data corruption, disk failure and
  * shutdown.
  */
-export function isTurnedAway(error: unknown): boolean {
+export function isRejectedByServer(error: unknown): boolean {
   const code = codeOf(error);
   return code === "53300" || /^([0-4]\w{4}|5[45]\w{3}|P0\w{3})$/.test(code);
 }
 
 /** Whether the data directory's owner or mode denies the server access. A session whose files are already open would not notice. */
-export function isShutOut(error: unknown): boolean {
+export function isDataDirectoryDenied(error: unknown): boolean {
   return codeOf(error) === "42501" && (error as { routine?: unknown }).routine === "pg_stat_file";
 }
 
 /** Whether the session's role was dropped. If the role has been recreated, only a new session has its privileges. */
-export function hasLostRights(error: unknown): boolean {
-  return codeOf(error) === "42501" && !isShutOut(error);
+export function hasLostPrivileges(error: unknown): boolean {
+  return codeOf(error) === "42501" && !isDataDirectoryDenied(error);
 }
 
 /** Whether the connection was closed or refused without a reason from the server. This is the first sign of a killed server. */
-export function hungUp(error: unknown): boolean {
+export function isConnectionLost(error: unknown): boolean {
   return (
     ["ECONNRESET", "EPIPE", "ECONNREFUSED", "57P01"].includes(codeOf(error)) ||
     messageOf(error).startsWith("Connection terminated")
@@ -32,11 +32,11 @@ export function hungUp(error: unknown): boolean {
 
 /** `status` comes from postmaster.pid. 57P03 is cannot_connect_now. A server without a socket is still starting. */
 export function isStarting(error: unknown, status: string): boolean {
-  return codeOf(error) === "57P03" || status === "starting" || (status === "" && isUnlistening(error));
+  return codeOf(error) === "57P03" || status === "starting" || (status === "" && isNotListening(error));
 }
 
 /** Whether no process listens on the server's socket. */
-export function isUnlistening(error: unknown): boolean {
+export function isNotListening(error: unknown): boolean {
   return ["ENOENT", "ECONNREFUSED"].includes(codeOf(error));
 }
 
@@ -44,10 +44,10 @@ export function isUnlistening(error: unknown): boolean {
  * Whether the postmaster is gone within 50 ms. A killed process exists for some milliseconds, until its memory is released; the
  * next inspection would be 100 ms later.
  */
-export async function isGoneSoon(postmaster: TreeProcess): Promise<boolean> {
-  const isGone = () => (isLeft(postmaster) ? undefined : true);
+export async function exitsSoon(postmaster: TreeProcess): Promise<boolean> {
+  const isGone = () => (isAlive(postmaster) ? undefined : true);
   await until(isGone, 1, AbortSignal.timeout(50)).catch(() => undefined);
-  return !isLeft(postmaster);
+  return !isAlive(postmaster);
 }
 
 export function messageOf(error: unknown): string {

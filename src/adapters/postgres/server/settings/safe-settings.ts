@@ -6,12 +6,12 @@
  */
 
 /** Maps every failure to exit status 1, which for an archive means "file not found". The newline ends any comment in the command. */
-const failing = (command: string) => `(${command}\n) || exit 1`;
+const exitOneOnFailure = (command: string) => `(${command}\n) || exit 1`;
 /** Enforces a minimum. The minimums below are PostgreSQL's defaults. */
-const atLeast = (least: number) => (value: string) => (Number(value) < least ? String(least) : value);
-const forms: Readonly<Record<string, (value: string) => string>> = {
-  restore_command: failing,
-  archive_cleanup_command: failing,
+const atLeast = (minimum: number) => (value: string) => (Number(value) < minimum ? String(minimum) : value);
+const rewrites: Readonly<Record<string, (value: string) => string>> = {
+  restore_command: exitOneOnFailure,
+  archive_cleanup_command: exitOneOnFailure,
   // Runs once, in the background, so that the promotion does not wait for it.
   recovery_end_command: (command) => `(${command}\n) &`,
   // Each standby needs one WAL sender, and seeding a member needs three more.
@@ -24,8 +24,8 @@ const forms: Readonly<Record<string, (value: string) => string>> = {
 };
 
 /** Returns the safe form of each setting. `replay.ts` kills hung commands when they block a seal or a promotion. */
-export function harmless(settings: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+export function toSafeSettings(settings: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   const change = ([name, value]: [string, string]) =>
-    [name, value.trim() === "" ? value : (forms[name]?.(value) ?? value)] as const;
+    [name, value.trim() === "" ? value : (rewrites[name]?.(value) ?? value)] as const;
   return Object.fromEntries(Object.entries(settings).map(change));
 }

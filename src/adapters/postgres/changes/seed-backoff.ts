@@ -15,13 +15,13 @@ const pauseFirstMs: SpanMs = 5000;
 /** Bounds the wait after an operator has fixed the cause. A manual reseed does not wait. */
 const pauseMaxMs: SpanMs = 600_000;
 
-export class CopyPace {
+export class SeedBackoff {
   /** Whether a nearby standby has been tried as the source since the last successful seed. */
   hasTriedNeighbour = false;
   readonly #now: () => InstantMs;
-  #from = "";
+  #source = "";
   #failures = 0;
-  #because = "";
+  #lastError = "";
   #pauseUntil: InstantMs = Number.NEGATIVE_INFINITY;
 
   constructor(now: () => InstantMs) {
@@ -31,21 +31,21 @@ export class CopyPace {
   /** Runs `copy`, or throws HOLDFAST_PG_SEED while the pause lasts. Another upstream or epoch resets the pauses. */
   async run<T>(upstream: Upstream, signal: AbortSignal, copy: () => Promise<T>): Promise<T> {
     const { member, address, epoch } = upstream;
-    const from = `${member} ${address.host} ${address.port} ${epoch}`;
-    if (from !== this.#from) this.reset();
-    this.#from = from;
+    const source = `${member} ${address.host} ${address.port} ${epoch}`;
+    if (source !== this.#source) this.reset();
+    this.#source = source;
     const beganAt = this.#now();
     const leftMs = this.#pauseUntil - beganAt;
     if (0 < leftMs)
       throw new DatabaseError(
         "HOLDFAST_PG_SEED",
-        `copying from ${member} has failed ${this.#failures === 1 ? "once" : `${this.#failures} times`} (${this.#because}); the next attempt starts in ${Math.ceil(leftMs / 1000)} s, or at once after a restart of this agent`,
+        `copying from ${member} has failed ${this.#failures === 1 ? "once" : `${this.#failures} times`} (${this.#lastError}); the next attempt starts in ${Math.ceil(leftMs / 1000)} s, or at once after a restart of this agent`,
         { retryable: true },
       );
     try {
-      const done = await copy();
+      const result = await copy();
       this.reset();
-      return done;
+      return result;
     } catch (error) {
       // A refused attempt has copied nothing.
       const isRefused = error instanceof DatabaseError && !error.retryable;
@@ -53,7 +53,7 @@ export class CopyPace {
       const endedAt = this.#now();
       const pauseMs = Math.max(endedAt - beganAt, pauseFirstMs * 2 ** Math.min(this.#failures, 10));
       this.#failures += 1;
-      this.#because = error instanceof Error ? error.message : String(error);
+      this.#lastError = error instanceof Error ? error.message : String(error);
       this.#pauseUntil = endedAt + Math.min(pauseMaxMs, pauseMs);
       throw error;
     }

@@ -20,10 +20,10 @@ import type { Upstream } from "../../../ports/database.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { isOurSlot, slotOf } from "../server/settings/slot-settings.ts";
-import { makePrivateFolder, syncFolder, writeDurable } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { openUpstream } from "./open-upstream.ts";
-import { raiseSettings } from "./replay.ts";
-import { readTold } from "./told-slots.ts";
+import { readPublishedSlots } from "./published-slots.ts";
+import { restartWithRequiredSettings } from "./replay.ts";
 import { segmentSize } from "./wal-files.ts";
 
 interface LogicalSlot {
@@ -39,14 +39,14 @@ const columns = `slot_name as name, database, confirmed_flush_lsn::text as confi
   catalog_xmin::text::bigint::float8 as xmin,
   coalesce(wal_status, '') <> 'lost' and coalesce(to_jsonb(s) ->> 'conflicting', 'false') = 'false' as "isUsable"`;
 
-const askWithinMs = 5000;
+const queryTimeoutMs = 5000;
 /** An advance decodes the WAL since the last one. */
 const advanceWithinMs = 60_000;
 
-export class SlotCopies {
+export class LogicalSlotSync {
   readonly #server: Server;
   /** Slot -> its `catalog_xmin` on the primary when the catalog rows for the copy were first protected (SLOTCOPY-3). */
-  readonly #floors = new Map<string, number>();
+  readonly #safeCatalogXmins = new Map<string, number>();
   /** Slots that the standby lacks and can copy by a restart. */
   missing: readonly string[] = [];
 
@@ -55,30 +55,32 @@ export class SlotCopies {
   }
 
   /** Marks all copies incomplete, because the primary may have removed catalog rows that they need. */
-  forget(): void {
-    this.#floors.clear();
+  reset(): void {
+    this.#safeCatalogXmins.clear();
     this.missing = [];
     this.#server.slotCopies = new Set();
   }
 
   /** Advances each copy towards the primary's slot. Resolves with the names of the complete copies. */
-  async keep(upstream: Upstream, names: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
-    const theirs = await askPrimary(this.#server, upstream, signal);
-    const ours = await this.#server.query<LogicalSlot>(
+  async sync(upstream: Upstream, names: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    const primarySlots = await queryPrimarySlots(this.#server, upstream, signal);
+    const localSlots = await this.#server.query<LogicalSlot>(
       `select ${columns} from pg_replication_slots as s where slot_type = 'logical' and not temporary`,
     );
     const [{ replayed } = { replayed: null }] = await this.#server.query<{ replayed: string | null }>(
       "select pg_last_wal_replay_lsn()::text as replayed",
     );
-    const guard = theirs.find(({ name }) => name === slotOf(this.#server.place.conf.member.name))?.xmin;
+    const protectedXmin = primarySlots.find(
+      ({ name }) => name === slotOf(this.#server.context.conf.member.name),
+    )?.xmin;
     const complete: string[] = [];
     const missing: string[] = [];
     for (const name of names) {
-      const slot = theirs.find((each) => each.name === name);
-      const copy = ours.find((each) => each.name === name);
+      const slot = primarySlots.find((each) => each.name === name);
+      const copy = localSlots.find((each) => each.name === name);
       if (!slot?.isUsable || slot.confirmed === null || slot.xmin === null || slot.restart === null) continue;
       if (copy === undefined) {
-        this.#floors.delete(name);
+        this.#safeCatalogXmins.delete(name);
         if (this.#hasWal(parseLsn(slot.restart))) missing.push(name);
         continue;
       }
@@ -87,25 +89,31 @@ export class SlotCopies {
         continue;
       }
       // SLOTCOPY-3: if the standby's physical slot was recreated, the primary may have removed catalog rows in between.
-      if (!guard || !isUpTo(guard, copy.xmin)) this.#floors.delete(name);
-      else if (!this.#floors.has(name)) this.#floors.set(name, slot.xmin);
-      const floor = this.#floors.get(name);
+      if (!protectedXmin || !xidPrecedesOrEquals(protectedXmin, copy.xmin))
+        this.#safeCatalogXmins.delete(name);
+      else if (!this.#safeCatalogXmins.has(name)) this.#safeCatalogXmins.set(name, slot.xmin);
+      const safeCatalogXmin = this.#safeCatalogXmins.get(name);
       const isAhead = parseLsn(slot.confirmed) < parseLsn(copy.confirmed);
-      if (!isAhead && floor !== undefined && isUpTo(floor, copy.xmin)) complete.push(name);
+      if (!isAhead && safeCatalogXmin !== undefined && xidPrecedesOrEquals(safeCatalogXmin, copy.xmin))
+        complete.push(name);
       // SLOTCOPY-2
-      const goal = Math.min(parseLsn(slot.confirmed), parseLsn(replayed ?? "0/0"));
-      if (parseLsn(copy.confirmed) < goal) await this.#advance(copy, goal);
+      const targetLsn = Math.min(parseLsn(slot.confirmed), parseLsn(replayed ?? "0/0"));
+      if (parseLsn(copy.confirmed) < targetLsn) await this.#advance(copy, targetLsn);
     }
     this.missing = missing;
     this.#server.slotCopies = new Set(complete);
     return complete;
   }
 
-  async #advance({ name, database }: LogicalSlot, goal: Lsn): Promise<void> {
+  async #advance({ name, database }: LogicalSlot, targetLsn: Lsn): Promise<void> {
     // PostgreSQL would log two lines for each advance.
-    const session = this.#server.openSession(advancer, database ?? undefined, "-c log_min_messages=fatal");
+    const session = this.#server.openSession(
+      applicationName,
+      database ?? undefined,
+      "-c log_min_messages=fatal",
+    );
     try {
-      const values = [name, formatLsn(goal)];
+      const values = [name, formatLsn(targetLsn)];
       await session.query("select pg_replication_slot_advance($1, $2)", values, advanceWithinMs);
     } catch (error) {
       // 58P01: its WAL is gone. 55000: the slot is no longer valid. A new copy replaces it.
@@ -118,26 +126,26 @@ export class SlotCopies {
 
   /** A copy needs the WAL from its slot's position on. A new standby has it once the consumer has read further. */
   #hasWal(from: Lsn): boolean {
-    const folder = join(this.#server.dataDir, "pg_wal");
-    const segment = segmentName(0, from, segmentSize(folder)).slice(8);
-    return readdirSync(folder).some((name) => name.length === 24 && name.endsWith(segment));
+    const directory = join(this.#server.dataDir, "pg_wal");
+    const segment = segmentName(0, from, segmentSize(directory)).slice(8);
+    return readdirSync(directory).some((name) => name.length === 24 && name.endsWith(segment));
   }
 }
 
-const advancer = "holdfast-slots";
+const applicationName = "holdfast-slots";
 
 /** Compares transaction IDs, allowing for wraparound. */
-function isUpTo(a: number, b: number): boolean {
+function xidPrecedesOrEquals(a: number, b: number): boolean {
   return ((a - b) | 0) <= 0;
 }
 
-async function askPrimary(
+async function queryPrimarySlots(
   server: Server,
   upstream: Upstream,
   signal: AbortSignal,
 ): Promise<readonly LogicalSlot[]> {
-  const both = AbortSignal.any([signal, AbortSignal.timeout(askWithinMs)]);
-  const connection = await openUpstream(server, upstream, both);
+  const combined = AbortSignal.any([signal, AbortSignal.timeout(queryTimeoutMs)]);
+  const connection = await openUpstream(server, upstream, combined);
   try {
     const rows = await connection.sql(`select ${columns} from pg_replication_slots as s where not temporary`);
     return rows as unknown as readonly LogicalSlot[];
@@ -163,21 +171,21 @@ export async function copySlots(
   } finally {
     connection.close();
   }
-  const { account } = server.place;
-  const folder = join(server.dataDir, "pg_replslot");
+  const { account } = server.context;
+  const directory = join(server.dataDir, "pg_replslot");
   const remove = () =>
-    Promise.all(states.map(({ name }) => rm(join(folder, name), { recursive: true, force: true })));
-  await raiseSettings(server, signal, async () => {
+    Promise.all(states.map(({ name }) => rm(join(directory, name), { recursive: true, force: true })));
+  await restartWithRequiredSettings(server, signal, async () => {
     await remove();
     for (const { name, state } of states) {
       // PostgreSQL removes leftover directories with this suffix.
-      const made = join(folder, `${name}.tmp`);
-      await rm(made, { recursive: true, force: true });
-      await makePrivateFolder(made, account);
-      await writeDurable(join(made, "state"), state, account);
-      await rename(made, join(folder, name));
+      const temporary = join(directory, `${name}.tmp`);
+      await rm(temporary, { recursive: true, force: true });
+      await makePrivateDirectory(temporary, account);
+      await writeDurable(join(temporary, "state"), state, account);
+      await rename(temporary, join(directory, name));
     }
-    await syncFolder(folder);
+    await syncDirectory(directory);
   }).catch(async (error: unknown) => {
     if (signal.aborted || server.hasProcesses()) throw error;
     await remove();
@@ -187,34 +195,34 @@ export async function copySlots(
 }
 
 /** How much WAL a consumer may have confirmed that the new primary never had. */
-const leapBytes = 8 * 1024 * 1024;
+const walSkipBytes = 8 * 1024 * 1024;
 
-/** Runs on a new primary before clients write. `isLoss` is true after a failover, and false after a switchover. */
-export async function settleCopies(server: Server, isLoss: boolean): Promise<void> {
+/** Runs on a new primary before clients write. `isFailover` is true after a failover, and false after a switchover. */
+export async function finalizeSyncedSlots(server: Server, isFailover: boolean): Promise<void> {
   const names = readdirSync(join(server.dataDir, "pg_replslot")).filter(
     (name) => !isOurSlot(name) && !name.endsWith(".tmp"),
   );
   if (names.length === 0) return;
-  const told = (await readTold(server))?.slots ?? [];
-  const kept = names.filter((name) => server.slotCopies.has(name));
-  for (const name of names.filter((each) => told.includes(each) && !kept.includes(each))) {
+  const published = (await readPublishedSlots(server))?.slots ?? [];
+  const complete = names.filter((name) => server.slotCopies.has(name));
+  for (const name of names.filter((each) => published.includes(each) && !complete.includes(each))) {
     await server.query(
       `select pg_terminate_backend(active_pid, 1000) from pg_replication_slots where slot_name = $1 and active`,
       [name],
     );
     await server.query("select pg_drop_replication_slot($1)", [name]);
-    server.note(
-      `logical replication slot ${name} was not complete on ${server.place.conf.member.name}, and is dropped: its consumer must start from a new copy`,
+    server.log(
+      `logical replication slot ${name} was not complete on ${server.context.conf.member.name}, and is dropped: its consumer must start from a new copy`,
     );
   }
   // SLOTCOPY-4
-  if (!isLoss || kept.length === 0) return;
+  if (!isFailover || complete.length === 0) return;
   const position = async () => {
     const [row] = await server.query<{ at: string }>("select pg_current_wal_insert_lsn()::text as at");
     return parseLsn(row?.at ?? "0/0");
   };
   const begin = await position();
-  while ((await position()) < begin + leapBytes) {
+  while ((await position()) < begin + walSkipBytes) {
     await server.query("select pg_logical_emit_message(false, 'holdfast', 'leap')");
     await server.query("select pg_switch_wal()");
   }

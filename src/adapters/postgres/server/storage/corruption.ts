@@ -7,32 +7,32 @@
 import type { Incarnation } from "../../../../core/model/id.ts";
 import type { Damage } from "../../../../core/model/record.ts";
 import type { WallMs } from "../../../../core/model/time.ts";
-import type { DamageMark, MemberFile } from "./member-file.ts";
+import type { CorruptionRecord, MemberFile } from "./member-file.ts";
 
-export class DamageWatch {
+export class CorruptionWatch {
   readonly #file: MemberFile;
   readonly #wall: () => WallMs;
-  #mark: DamageMark | null;
+  #record: CorruptionRecord | null;
   #isWriting = false;
 
   constructor(file: MemberFile, wall: () => WallMs) {
     this.#file = file;
     this.#wall = wall;
-    this.#mark = file.memory.damage ?? null;
+    this.#record = file.state.damage ?? null;
   }
 
   /** The known corruption of the current incarnation. */
   get known(): Damage | undefined {
-    if (this.#mark === null || this.#mark.incarnation !== this.#file.memory.incarnation) return undefined;
-    const { failures, since } = this.#mark;
+    if (this.#record === null || this.#record.incarnation !== this.#file.state.incarnation) return undefined;
+    const { failures, since } = this.#record;
     return { failures, since };
   }
 
   /** `failures` is PostgreSQL's count of checksum failures since its last crash. */
-  take(incarnation: Incarnation | null, failures: number): void {
+  update(incarnation: Incarnation | null, failures: number): void {
     const before = this.known;
     if (incarnation !== null && (before?.failures ?? 0) < failures)
-      this.#mark = { incarnation, failures, since: before?.since ?? this.#wall() };
+      this.#record = { incarnation, failures, since: before?.since ?? this.#wall() };
     this.#write();
   }
 
@@ -41,12 +41,13 @@ export class DamageWatch {
    * count is written only when it has doubled, since each write costs two fsyncs.
    */
   #write(): void {
-    if (this.#isWriting || this.#mark === null) return;
-    const { damage } = this.#file.memory;
-    if (damage?.incarnation === this.#mark.incarnation && this.#mark.failures < 2 * damage.failures) return;
+    if (this.#isWriting || this.#record === null) return;
+    const { damage } = this.#file.state;
+    if (damage?.incarnation === this.#record.incarnation && this.#record.failures < 2 * damage.failures)
+      return;
     this.#isWriting = true;
     void this.#file
-      .update({ damage: this.#mark })
+      .update({ damage: this.#record })
       .catch(() => undefined)
       .finally(() => {
         this.#isWriting = false;
@@ -62,11 +63,11 @@ export class DamageWatch {
  */
 
 /** Operating system errors that do not indicate corruption, whichever file they concern. */
-export const refusedByMachine =
+export const hostErrors =
   /Permission denied|No space left on device|Cannot allocate memory|Too many open files|Disk quota exceeded/;
 
 /** Messages of PostgreSQL 15 to 18 (xlogrecovery.c, xlog.c, miscinit.c, bufmgr.c), in English (LC_ALL). */
-const damages: readonly RegExp[] = [
+const corruptionPatterns: readonly RegExp[] = [
   /PANIC:/,
   /checkpoint record/,
   /control file/,
@@ -78,7 +79,7 @@ const damages: readonly RegExp[] = [
   /could not (open|read|stat) (file|directory) "([^"]*\/)?(PG_VERSION|global|base|pg_[a-z]+)(\/[^"]*)?"/,
 ];
 
-/** `said`: the last lines of the server's log, also within an error message. */
-export function namesDamage(said: string): boolean {
-  return !refusedByMachine.test(said) && damages.some((damage) => damage.test(said));
+/** `output`: the last lines of the server's log, also within an error message. */
+export function indicatesCorruption(output: string): boolean {
+  return !hostErrors.test(output) && corruptionPatterns.some((pattern) => pattern.test(output));
 }

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { messageOf } from "../../../../core/model/error-code.ts";
 import type { MemberInspection } from "../../../../core/model/inspection.ts";
 import type { InstantMs } from "../../../../core/model/time.ts";
-import { Beside } from "../../beside.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "./durable-file.ts";
@@ -20,22 +20,22 @@ import { writeDurable } from "./durable-file.ts";
  * The pause after the first I/O error, which outlasts a bus reset, and doubles with each further error. The maximum bounds
  * how long an operator has to wait.
  */
-const restFirstMs = 5000;
-const restMaxMs = 600_000;
+const backoffFirstMs = 5000;
+const backoffMaxMs = 600_000;
 
 /** After an I/O error, a file system may become read-only. */
-const ownCodes = ["EIO", "EROFS"];
+const ioErrorCodes = ["EIO", "EROFS"];
 /** The same errors in the log of a server that did not start, in English. */
-const saidByServer = /Input\/output error|Read-only file system/;
+const ioErrorInLog = /Input\/output error|Read-only file system/;
 
-export class DiskTrouble {
+export class DiskErrorBackoff {
   readonly #member: string;
-  readonly #probe: string;
+  readonly #probeFile: string;
   readonly #account: OsUser;
   readonly #now: () => InstantMs;
   #failures = 0;
   #because = "";
-  #restUntil = Number.NEGATIVE_INFINITY;
+  #retryAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: {
     readonly member: string;
@@ -44,45 +44,45 @@ export class DiskTrouble {
     readonly now: () => InstantMs;
   }) {
     this.#member = options.member;
-    this.#probe = join(options.stateDir, "disk-probe");
+    this.#probeFile = join(options.stateDir, "disk-probe");
     this.#account = options.account;
     this.#now = options.now;
   }
 
-  /** Runs `act`, which needs the disk, or throws HOLDFAST_PG_DISK with the reason. */
-  async guard<T>(act: () => Promise<T>): Promise<T> {
-    if (0 < this.#failures) await this.#look();
+  /** Runs `action`, which needs the disk, or throws HOLDFAST_PG_DISK with the reason. */
+  async guard<T>(action: () => Promise<T>): Promise<T> {
+    if (0 < this.#failures) await this.#check();
     try {
-      const done = await act();
+      const result = await action();
       this.#failures = 0;
-      return done;
+      return result;
     } catch (error) {
-      this.#note(error);
+      this.#recordFailure(error);
       throw error;
     }
   }
 
-  #note(error: unknown): void {
+  #recordFailure(error: unknown): void {
     if (!isIoError(error)) return;
-    const restMs = Math.min(restMaxMs, restFirstMs * 2 ** Math.min(this.#failures, 10));
+    const backoffMs = Math.min(backoffMaxMs, backoffFirstMs * 2 ** Math.min(this.#failures, 10));
     this.#failures += 1;
     this.#because = messageOf(error);
-    this.#restUntil = this.#now() + restMs;
+    this.#retryAt = this.#now() + backoffMs;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const failed = `the disk of ${this.#member} has failed (${this.#because})`;
     const advice =
       "check it (dmesg, smartctl), and repair or replace it; move unreadable data away; restart the agent to try at once";
     try {
       // DISK-1
-      await writeDurable(this.#probe, "x".repeat(8192), this.#account);
-      await rm(this.#probe, { force: true });
+      await writeDurable(this.#probeFile, "x".repeat(8192), this.#account);
+      await rm(this.#probeFile, { force: true });
     } catch (cause) {
       throw this.#error(`${failed} and accepts no writes (${messageOf(cause)}): ${advice}`, cause);
     }
     // DISK-2
-    const leftMs = this.#restUntil - this.#now();
+    const leftMs = this.#retryAt - this.#now();
     if (0 < leftMs)
       throw this.#error(`${failed}; the next attempt is in ${Math.ceil(leftMs / 1000)} s: ${advice}`);
   }
@@ -96,8 +96,8 @@ export class DiskTrouble {
 export function isIoError(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   const { code } = error as NodeJS.ErrnoException;
-  if (code === "HOLDFAST_PG_START" && saidByServer.test(error.message)) return true;
-  return (code !== undefined && ownCodes.includes(code)) || isIoError(error.cause);
+  if (code === "HOLDFAST_PG_START" && ioErrorInLog.test(error.message)) return true;
+  return (code !== undefined && ioErrorCodes.includes(code)) || isIoError(error.cause);
 }
 
 /** Free space on the disks of a member. WAL and tablespaces may have disks of their own, through links in the data directory. */
@@ -107,27 +107,27 @@ type Space = Pick<MemberInspection, "full" | "freePercent" | "leastFree">;
 const spaceMinBytes = 64 * 1024;
 
 export class DiskSpace {
-  readonly #folder: string;
-  readonly #beside = new Beside();
+  readonly #directory: string;
+  readonly #task = new BackgroundTask();
   /** The latest measurement. */
   found: Space = { full: false, freePercent: null };
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   /** Measures in the background, so that a hung disk does not block the caller. */
-  look(): void {
-    this.#beside.run(0, async () => {
-      this.found = await this.#look();
+  refresh(): void {
+    this.#task.run(0, async () => {
+      this.found = await this.#check();
     });
   }
 
-  async #look(): Promise<Space> {
-    const links = join(this.#folder, "pg_tblspc");
+  async #check(): Promise<Space> {
+    const links = join(this.#directory, "pg_tblspc");
     const tablespaces = (await readdir(links).catch(() => [])).map((name) => join(links, name));
-    const data = await spaceIn(this.#folder);
-    const wal = await spaceIn(join(this.#folder, "pg_wal")).catch(() => data);
+    const data = await spaceIn(this.#directory);
+    const wal = await spaceIn(join(this.#directory, "pg_wal")).catch(() => data);
     const others = [];
     // Measure sequentially, so that a hung disk blocks only one of the four threads that serve all file and DNS calls.
     for (const path of tablespaces) others.push(await spaceIn(path).catch(() => data));

@@ -5,16 +5,16 @@ import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import { ReplicationConnection } from "./replication.ts";
 import type { Slot } from "./slot-plan.ts";
 
-const markWithinMs = 5000;
+const alterTimeoutMs = 5000;
 /** After this delay, ALTER_REPLICATION_SLOT is waiting for the slot, ahead of a consumer that reconnects. */
-const inLineAfterMs = 200;
+const queuedAfterMs = 200;
 
-export class SlotMarks {
+export class SlotFailoverFlags {
   readonly #server: Server;
   readonly #closing: AbortSignal;
   /** Slots whose consumer was disconnected once. */
-  readonly #disturbed = new Set<string>();
-  #isMarking = false;
+  readonly #disconnected = new Set<string>();
+  #isAltering = false;
 
   constructor(server: Server, closing: AbortSignal) {
     this.#server = server;
@@ -22,47 +22,47 @@ export class SlotMarks {
   }
 
   /** Enables `failover` on one slot, unless another change is in progress. */
-  async markNext(slots: readonly Slot[]): Promise<void> {
+  async enableNext(slots: readonly Slot[]): Promise<void> {
     const next = slots.find(
       ({ name, pid, failover, status }) =>
         failover === false &&
         status !== "lost" &&
         // A consumer is disconnected once per slot, whether it helped or not.
-        (pid === null || !this.#disturbed.has(name)),
+        (pid === null || !this.#disconnected.has(name)),
     );
-    if (next === undefined || this.#isMarking) return;
-    this.#isMarking = true;
+    if (next === undefined || this.#isAltering) return;
+    this.#isAltering = true;
     try {
-      await this.#mark(next);
+      await this.#enable(next);
     } finally {
-      this.#isMarking = false;
+      this.#isAltering = false;
     }
   }
 
   /** PostgreSQL alters only inactive slots, so this disconnects the consumer while the command waits, as a change of primary would. */
-  async #mark({ name, pid }: Slot): Promise<void> {
-    const { conf, secrets } = this.#server.place;
+  async #enable({ name, pid }: Slot): Promise<void> {
+    const { conf, secrets } = this.#server.context;
     // Use the Unix socket, whose authentication rules and encryption never change.
     const target = {
       address: { host: conf.socketDir, port: conf.member.address.port },
       user: "holdfast",
       password: secrets.admin,
       database: adoptedDatabase,
-      timeoutMs: markWithinMs,
+      timeoutMs: alterTimeoutMs,
     };
-    const signal = AbortSignal.any([this.#closing, AbortSignal.timeout(markWithinMs)]);
+    const signal = AbortSignal.any([this.#closing, AbortSignal.timeout(alterTimeoutMs)]);
     const connection = await ReplicationConnection.open(target, "database", signal);
     try {
-      const marked = connection.sql(`ALTER_REPLICATION_SLOT "${name}" (FAILOVER)`);
+      const altered = connection.sql(`ALTER_REPLICATION_SLOT "${name}" (FAILOVER)`);
       if (pid !== null) {
-        await Promise.race([marked, pause(inLineAfterMs)]);
-        this.#server.note(
+        await Promise.race([altered, pause(queuedAfterMs)]);
+        this.#server.log(
           `the consumer of logical replication slot ${name} is disconnected once, so that standbys can keep a copy of the slot`,
         );
-        this.#disturbed.add(name);
+        this.#disconnected.add(name);
         await this.#server.query("select pg_terminate_backend($1)", [pid]);
       }
-      await marked;
+      await altered;
     } finally {
       connection.close();
     }

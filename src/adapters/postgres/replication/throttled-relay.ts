@@ -3,14 +3,14 @@ import { connect, createServer, type Socket } from "node:net";
 import type { Address } from "../../../core/model/topology.ts";
 import { keepAliveAfterMs } from "../server/settings/settings.ts";
 
-export interface BoundedRelay {
+export interface ThrottledRelay {
   /** An address on this host. */
   readonly address: Address;
   close(): Promise<void>;
 }
 
 /** `bytesPerSecond` limits the data from `target` on each connection. If the upstream fails, the client's connection is closed. */
-export async function openBoundedRelay(target: Address, bytesPerSecond: number): Promise<BoundedRelay> {
+export async function openThrottledRelay(target: Address, bytesPerSecond: number): Promise<ThrottledRelay> {
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
     const upstream = connect({ ...target, keepAlive: true, keepAliveInitialDelay: keepAliveAfterMs });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";
-import { DeclaredObjects } from "../../../../../src/adapters/postgres/server/declared.ts";
+import { DeclaredObjects } from "../../../../../src/adapters/postgres/server/declared-objects.ts";
 import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { defaultsOf } from "../../../../../src/core/model/database/postgres.ts";
@@ -108,16 +108,16 @@ test("the default database and role are only for topologies that name no others"
 test("the error of a broken connection says what it was for, and is gone once the member is no primary any more", async () => {
   const noted: string[] = [];
   const server = {
-    place: { conf: { store: { roles: [] } } },
-    note: (text: string) => noted.push(text),
+    context: { conf: { store: { roles: [] } } },
+    log: (text: string) => noted.push(text),
     openSession: () => {
       throw new Error("write EPIPE");
     },
   } as unknown as Server;
   const declared = new DeclaredObjects(server, () => ({}));
-  await declared.make();
+  await declared.reconcile();
   assert.equal(declared.problem, "cannot check the databases and roles of the topology: write EPIPE");
   assert.deepEqual(noted, [declared.problem]);
-  declared.forget();
+  declared.reset();
   assert.equal(declared.problem, "");
 });

@@ -9,54 +9,54 @@
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { Beside } from "../beside.ts";
+import { BackgroundTask } from "../background-task.ts";
 import type { Server } from "../server/server.ts";
-import { alteredFile } from "../server/settings/configuration.ts";
-import { givenIn } from "../server/settings/settings.ts";
+import { autoConfFile } from "../server/settings/configuration.ts";
+import { userSettingsOf } from "../server/settings/settings.ts";
 import { measureWal, slotLimitMb } from "../server/settings/wal-budget.ts";
 
 /** Far below the default `wal_keep_size`, so that the setting is raised in time. */
 const behindMinBytes = 32 * 2 ** 20;
 const measureEveryMs: SpanMs = 10_000;
 /** The WAL is released when all standbys have been current for this long. */
-const keptForMs: SpanMs = 60_000;
+const releaseAfterMs: SpanMs = 60_000;
 
-export class KeptWal {
+export class WalRetention {
   readonly #server: Server;
   readonly #now: () => InstantMs;
-  readonly #beside: Beside;
+  readonly #task: BackgroundTask;
   /** The primary's position when all standbys were last current. */
   #currentAt: Lsn | null = null;
   #laggedAt: InstantMs;
   #isNeeded: boolean;
   /** The `wal_keep_size` to write to the role file, in MB; null if no change is needed. */
-  wanted: number | null = null;
+  wantedKeepSizeMb: number | null = null;
   /** The default `max_slot_wal_keep_size` no longer fits the free space. */
   isLimitOutdated = false;
 
   constructor(server: Server, now: () => InstantMs) {
     this.#server = server;
     this.#now = now;
-    this.#beside = new Beside(now);
-    this.#beside.waitFor(measureEveryMs);
+    this.#task = new BackgroundTask(now);
+    this.#task.scheduleIn(measureEveryMs);
     this.#laggedAt = now();
-    this.#isNeeded = server.files.keptWalMb > 0;
+    this.#isNeeded = server.files.walKeepSizeMb > 0;
   }
 
   /** Called with each inspection, and measures in the background. `primary` is null on a standby. */
-  look(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
+  refresh(primary: Pick<MemberInspection, "inserted" | "replicas"> | null): void {
     const isNeeded = primary !== null && this.#needsWal(primary);
     if (primary === null) this.#currentAt = null;
-    if (isNeeded !== this.#isNeeded) this.#beside.waitFor(0);
+    if (isNeeded !== this.#isNeeded) this.#task.scheduleIn(0);
     this.#isNeeded = isNeeded;
-    if (!isNeeded && this.#server.files.keptWalMb > 0) this.wanted = 0;
-    this.#beside.run(isNeeded && this.#server.files.keptWalMb === 0 ? 1000 : measureEveryMs, () =>
+    if (!isNeeded && this.#server.files.walKeepSizeMb > 0) this.wantedKeepSizeMb = 0;
+    this.#task.run(isNeeded && this.#server.files.walKeepSizeMb === 0 ? 1000 : measureEveryMs, () =>
       this.#measure(),
     );
   }
 
   #needsWal({ inserted, replicas }: Pick<MemberInspection, "inserted" | "replicas">): boolean {
-    const { store, member: own } = this.#server.place.conf;
+    const { store, member: own } = this.#server.context.conf;
     const confirming = replicas.filter(({ isMute }) => !isMute);
     const isAbsent = store.members.some(
       ({ name }) => name !== own.name && confirming.every(({ member }) => member !== name),
@@ -67,18 +67,20 @@ export class KeptWal {
     else this.#currentAt = Math.min(inserted, ...confirming.map(({ flushed }) => flushed));
     this.#currentAt ??= inserted;
     return this.#isNeeded
-      ? this.#now() < this.#laggedAt + keptForMs
+      ? this.#now() < this.#laggedAt + releaseAfterMs
       : this.#currentAt + behindMinBytes < inserted;
   }
 
   async #measure(): Promise<void> {
-    const { dataDir, place, files } = this.#server;
+    const { dataDir, context, files } = this.#server;
     const { usedMb, budgetMb } = await measureWal(dataDir);
     // Far below every limit, there is no reason to query or reload the server.
     if (this.#server.isStopping || (!this.#isNeeded && usedMb < slotLimitMb(0) / 2)) return;
-    const { wal_keep_size: minimum = "256MB", max_slot_wal_keep_size: configured } = givenIn(place.conf);
+    const { wal_keep_size: minimum = "256MB", max_slot_wal_keep_size: configured } = userSettingsOf(
+      context.conf,
+    );
     const [row] = await this.#server.query<{ limit_mb: number; minimum_mb: number; is_altered: boolean }>(
-      `select setting::int as limit_mb, (pg_size_bytes($1) >> 20)::int as minimum_mb, sourcefile like '%/${alteredFile}' as is_altered
+      `select setting::int as limit_mb, (pg_size_bytes($1) >> 20)::int as minimum_mb, sourcefile like '%/${autoConfFile}' as is_altered
        from pg_settings where name = 'max_slot_wal_keep_size'`,
       [/\d$/.test(minimum) ? `${minimum}MB` : minimum],
     );
@@ -86,8 +88,8 @@ export class KeptWal {
     const isDefault = configured === undefined && !row.is_altered;
     this.isLimitOutdated = isDefault && differs(row.limit_mb, slotLimitMb(budgetMb));
     const limitMb = isDefault || row.limit_mb < 0 ? budgetMb : Math.min(budgetMb, row.limit_mb);
-    const keptMb = Math.max(row.minimum_mb, limitMb);
-    if (this.#isNeeded && differs(files.keptWalMb, keptMb)) this.wanted = keptMb;
+    const keepSizeMb = Math.max(row.minimum_mb, limitMb);
+    if (this.#isNeeded && differs(files.walKeepSizeMb, keepSizeMb)) this.wantedKeepSizeMb = keepSizeMb;
   }
 }
 

@@ -13,39 +13,39 @@ import { positionOfStandby } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
 import { isOurSlot } from "../server/settings/slot-settings.ts";
 import { readOwnHistory } from "./local-timeline.ts";
-import { changeSlots, type PhysicalSlot, type SlotAct } from "./slot-plan.ts";
+import { changeSlots, type PhysicalSlot, type SlotChange } from "./slot-plan.ts";
 
 /** The names of the user-created physical slots. */
-export function movingSlots(slots: readonly PhysicalSlot[]): readonly string[] {
+export function userPhysicalSlots(slots: readonly PhysicalSlot[]): readonly string[] {
   return slots.filter(({ name, isLogical }) => !isLogical && !isOurSlot(name)).map(({ name }) => name);
 }
 
-export class MovingSlots {
+export class UserPhysicalSlots {
   readonly #server: Server;
   /** Slots that the primary has had while this standby followed it. */
-  readonly #told = new Set<string>();
+  readonly #published = new Set<string>();
 
   constructor(server: Server) {
     this.#server = server;
   }
 
-  forget(): void {
-    this.#told.clear();
+  reset(): void {
+    this.#published.clear();
   }
 
-  /** To be called on a standby that streams. `told`: the slots of its primary. */
-  async follow(told: readonly string[], slots: readonly PhysicalSlot[]): Promise<void> {
+  /** To be called on a standby that streams. `published`: the slots of its primary. */
+  async sync(published: readonly string[], slots: readonly PhysicalSlot[]): Promise<void> {
     const own = slots.filter(({ isLogical }) => !isLogical);
-    for (const name of told) {
-      this.#told.add(name);
+    for (const name of published) {
+      this.#published.add(name);
       const slot = own.find((one) => one.name === name);
       if (slot === undefined) await this.#change("make", name);
       else if (!slot.isActive && slot.keepsFrom !== null && (await this.#isLeftOver(slot.keepsFrom)))
         await this.#change("make-again", name);
     }
-    for (const name of this.#told) {
-      if (told.includes(name)) continue;
-      this.#told.delete(name);
+    for (const name of this.#published) {
+      if (published.includes(name)) continue;
+      this.#published.delete(name);
       if (own.some((one) => one.name === name && !one.isActive && one.keepsFrom === null))
         await this.#change("drop", name);
     }
@@ -57,7 +57,7 @@ export class MovingSlots {
     return current !== undefined && parseLsn(keepsFrom) < current.begin;
   }
 
-  #change(kind: SlotAct["kind"], name: string): Promise<void> {
+  #change(kind: SlotChange["kind"], name: string): Promise<void> {
     return changeSlots(this.#server, [{ kind, name }]);
   }
 }

@@ -4,7 +4,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { KeptTails, keptFile } from "../../../../src/adapters/postgres/changes/kept-tails.ts";
+import {
+  beforeRestoreMarker,
+  RetainedData,
+} from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
 
@@ -13,19 +16,19 @@ test("lost writes are reported even if a scan ran while they were still being sa
   const [copied, former] = [join(root, "3-new"), join(root, "2-former")];
   for (const folder of [copied, former]) mkdirSync(folder);
   writeFileSync(join(former, "PG_VERSION"), "15");
-  const tails = new KeptTails(root, join(root, "data"));
-  tails.look();
-  await until(() => tails.former !== "" || undefined, 5, within(5000));
+  const tails = new RetainedData(root, join(root, "data"));
+  tails.refresh();
+  await until(() => tails.unreadableDataMessage !== "" || undefined, 5, within(5000));
   const transactions = [{ xid: 7, lsn: "0/1", committedAt: "2026-01-01T00:00:00.000Z" }];
   writeFileSync(
     join(copied, "transactions.json"),
     JSON.stringify({ epoch: 3, transactions, tables: ["orders.public.paid"], early: false }),
   );
-  tails.lookSoon();
-  tails.look();
-  await until(() => tails.found.length > 0 || undefined, 5, within(5000));
+  tails.refreshSoon();
+  tails.refresh();
+  await until(() => tails.divergedWrites.length > 0 || undefined, 5, within(5000));
   assert.deepEqual(
-    tails.found.map(({ epoch, transactions: count }) => [epoch, count]),
+    tails.divergedWrites.map(({ epoch, transactions: count }) => [epoch, count]),
     [[3, 1]],
   );
   rmSync(root, { recursive: true });
@@ -33,11 +36,11 @@ test("lost writes are reported even if a scan ran while they were still being sa
 
 test("after a restore is undone, the diagnostic warns that a second undo brings back the rejected data", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
-  const tails = new KeptTails(root, join(root, "data"));
+  const tails = new RetainedData(root, join(root, "data"));
   const remarkAfter = async (name: string, mark: object) => {
     mkdirSync(join(root, name));
-    writeFileSync(join(root, name, keptFile), JSON.stringify(mark));
-    await tails.lookNow();
+    writeFileSync(join(root, name, beforeRestoreMarker), JSON.stringify(mark));
+    await tails.scan();
     return tails.beforeRestore?.text.replaceAll(`${root}/`, "") ?? "";
   };
   assert.match(

@@ -3,54 +3,54 @@ import type { Dirent } from "node:fs";
 import { readFile, readlink, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
-import { isOwnFolder, listFolder } from "./own-files.ts";
+import { isManagedDirectory, listDirectory } from "./managed-files.ts";
 
 /** Base backups leave out files whose names begin with `pgsql_tmp`. */
-export const workName = "pgsql_tmp.holdfast";
+export const stagingName = "pgsql_tmp.holdfast";
 
 /** Entries that file systems, file managers and storage systems create in any directory. */
-const harmless =
+const systemEntries =
   /^(lost\+found|\.snapshots?|\.zfs|\.nfs.*|\.DS_Store|\.Spotlight-V100|\.fseventsd|\.Trash.*|\.directory|Thumbs\.db|desktop\.ini|System Volume Information|\$RECYCLE\.BIN)$/;
 
 /**
  * The directory for diverged data if the data has a disk of its own. The data lies one level deeper, so that neither backups nor
  * rewinds copy it.
  */
-export const asideName = "holdfast-diverged";
+export const retainedName = "holdfast-diverged";
 
-/** The name prefix, inside `asideName`, of data that a major upgrade or its rollback has replaced. */
-export const keptVersionPrefix = "pgsql_tmp.kept-";
+/** The name prefix, inside `retainedName`, of data that a major upgrade or its rollback has replaced. */
+export const retainedVersionPrefix = "pgsql_tmp.kept-";
 
 /** Holds a directory for each time that something was set aside. */
-export const asideIn = (stateDir: string) => join(stateDir, "diverged");
+export const retainedDirectoryIn = (stateDir: string) => join(stateDir, "diverged");
 
 /** Checks a directory that has no data yet. Throws HOLDFAST_PG_FOREIGN_DATA if it contains foreign files (FOLDER-1). */
-export async function refuseOccupied(dataDir: string, member: string): Promise<void> {
-  await refuseUnmounted(dataDir, member);
-  const entries = await listDataFolder(dataDir, member);
+export async function requireNoForeignFiles(dataDir: string, member: string): Promise<void> {
+  await requireMounted(dataDir, member);
+  const entries = await listDataDirectory(dataDir, member);
   // An operator has prepared a separate disk for the WAL (FOLDER-3).
-  const isReadied = (entry: Dirent) => entry.name === "pg_wal" && entry.isSymbolicLink();
-  refuseOthers(
-    entries.filter((entry) => !isReadied(entry)),
+  const isWalLink = (entry: Dirent) => entry.name === "pg_wal" && entry.isSymbolicLink();
+  rejectForeignEntries(
+    entries.filter((entry) => !isWalLink(entry)),
     `the data folder ${dataDir} of ${member} holds`,
     "set dataDir to an empty or a new folder, or move them away",
   );
   const wal = await findLinkedWal(dataDir);
   if (wal !== null)
-    refuseOthers(
-      await listFolder(wal),
+    rejectForeignEntries(
+      await listDirectory(wal),
       `pg_wal in the data folder ${dataDir} of ${member} links to ${wal}, which holds`,
       "point it to an empty folder, or remove the link",
     );
 }
 
-function refuseOthers(entries: readonly Dirent[], where: string, advice: string): void {
-  const others = entries
+function rejectForeignEntries(entries: readonly Dirent[], where: string, advice: string): void {
+  const foreign = entries
     .map(({ name }) => name)
-    .filter((name) => ![workName, asideName].includes(name) && !harmless.test(name));
-  if (others.length === 0) return;
-  const shown = others.toSorted().slice(0, 5).join(", ");
-  const more = others.length > 5 ? ` and ${others.length - 5} more` : "";
+    .filter((name) => ![stagingName, retainedName].includes(name) && !systemEntries.test(name));
+  if (foreign.length === 0) return;
+  const shown = foreign.toSorted().slice(0, 5).join(", ");
+  const more = foreign.length > 5 ? ` and ${foreign.length - 5} more` : "";
   throw new DatabaseError(
     "HOLDFAST_PG_FOREIGN_DATA",
     `${where} files that Holdfast did not make (${shown}${more}): they are left as they are; ${advice}`,
@@ -74,9 +74,9 @@ export async function findLinkedWal(dataDir: string): Promise<string | null> {
 }
 
 /** Refuses links inside the data directory before anything is copied, because a new copy would replace them with directories. */
-export async function refuseLinks(dataDir: string, member: string): Promise<void> {
-  const links = (await listFolder(dataDir)).filter((entry) => entry.isSymbolicLink());
-  const found = links.find(({ name }) => name !== "pg_wal" && isOwnFolder(name));
+export async function requireNoLinks(dataDir: string, member: string): Promise<void> {
+  const links = (await listDirectory(dataDir)).filter((entry) => entry.isSymbolicLink());
+  const found = links.find(({ name }) => name !== "pg_wal" && isManagedDirectory(name));
   if (found)
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
@@ -84,9 +84,9 @@ export async function refuseLinks(dataDir: string, member: string): Promise<void
     );
 }
 
-async function listDataFolder(dataDir: string, member: string) {
+async function listDataDirectory(dataDir: string, member: string) {
   try {
-    return await listFolder(dataDir);
+    return await listDirectory(dataDir);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ENOTDIR") throw error;
     throw new DatabaseError(
@@ -99,13 +99,13 @@ async function listDataFolder(dataDir: string, member: string) {
 /** Detects that a data directory's disk is not mounted: the data is hidden, not lost, and a reseed would fill the wrong disk. */
 
 /** Throws HOLDFAST_PG_DISK if /etc/fstab lists a mount point at or above the directory that is not mounted. */
-export async function refuseUnmounted(dataDir: string, member: string): Promise<void> {
+export async function requireMounted(dataDir: string, member: string): Promise<void> {
   const mounted = await mountPointsIn("/proc/self/mounts");
   // Not Linux.
   if (mounted.length === 0) return;
-  const folder = await withoutLinks(dataDir);
+  const directory = await withoutLinks(dataDir);
   const missing = (await mountPointsIn("/etc/fstab")).find(
-    (place) => `${folder}${sep}`.startsWith(`${place}${sep}`) && !mounted.includes(place),
+    (mountPoint) => `${directory}${sep}`.startsWith(`${mountPoint}${sep}`) && !mounted.includes(mountPoint),
   );
   if (missing !== undefined)
     throw new DatabaseError(
@@ -119,10 +119,13 @@ export async function refuseUnmounted(dataDir: string, member: string): Promise<
 async function mountPointsIn(table: string): Promise<readonly string[]> {
   const lines = (await readFile(table, "utf8").catch(() => "")).split("\n");
   return lines.flatMap((line) => {
-    const [device = "#", place = "", , options = ""] = line.trim().split(/\s+/);
-    if (device.startsWith("#") || !place.startsWith("/") || options.split(",").includes("noauto")) return [];
+    const [device = "#", mountPoint = "", , options = ""] = line.trim().split(/\s+/);
+    if (device.startsWith("#") || !mountPoint.startsWith("/") || options.split(",").includes("noauto"))
+      return [];
     return [
-      resolve(place.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)))),
+      resolve(
+        mountPoint.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
+      ),
     ];
   });
 }

@@ -7,7 +7,7 @@
 import { lstat, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-const folders = new Set([
+const directories = new Set([
   "base",
   "global",
   "pg_commit_ts",
@@ -53,7 +53,7 @@ const files = new Set([
 ]);
 
 /** The names of files inside the directories listed above. */
-const inner = [
+const nestedPatterns = [
   // Relations, and temporary relations of ended sessions.
   /^(t\d+_)?\d+(_(fsm|vm|init))?(\.\d+)?$/,
   // WAL, its history, backup and status files; commit logs; prepared transactions.
@@ -66,69 +66,69 @@ const inner = [
 ];
 
 /** Such as `.pg_hba.conf.1234.7`, left by a process of Holdfast that was killed while it wrote. */
-const unfinished = /^\.(.+)\.\d+\.\d+$/;
+const temporaryPattern = /^\.(.+)\.\d+\.\d+$/;
 
 /** Whether PostgreSQL or Holdfast makes an entry of this name at the top of a data directory. */
-export function isOwnAtTop(name: string): boolean {
-  return folders.has(name) || files.has(unfinished.exec(name)?.[1] ?? name);
+export function isManagedAtTop(name: string): boolean {
+  return directories.has(name) || files.has(temporaryPattern.exec(name)?.[1] ?? name);
 }
 
-export function isOwnFolder(name: string): boolean {
-  return folders.has(name);
+export function isManagedDirectory(name: string): boolean {
+  return directories.has(name);
 }
 
-function isOwnBelow(name: string): boolean {
-  const whole = unfinished.exec(name)?.[1] ?? name;
-  return inner.some((pattern) => pattern.test(whole));
+function isManagedNested(name: string): boolean {
+  const finalName = temporaryPattern.exec(name)?.[1] ?? name;
+  return nestedPatterns.some((pattern) => pattern.test(finalName));
 }
 
 /** Paths of all files below a data directory that belong to neither PostgreSQL nor Holdfast. */
-export async function findOthers(folder: string, isTop = true): Promise<readonly string[]> {
+export async function findUserFiles(directory: string, isTop = true): Promise<readonly string[]> {
   const found: string[] = [];
-  for (const entry of await listFolder(folder)) {
-    const path = join(folder, entry.name);
-    const isOwn = isTop ? isOwnAtTop(entry.name) : entry.isDirectory() || isOwnBelow(entry.name);
-    if (!isOwn) found.push(path);
-    else if (entry.isDirectory()) found.push(...(await findOthers(path, false)));
+  for (const entry of await listDirectory(directory)) {
+    const path = join(directory, entry.name);
+    const isManaged = isTop ? isManagedAtTop(entry.name) : entry.isDirectory() || isManagedNested(entry.name);
+    if (!isManaged) found.push(path);
+    else if (entry.isDirectory()) found.push(...(await findUserFiles(path, false)));
   }
   return found;
 }
 
-/** Removes an old data or WAL directory. Users' files in it move to the same relative paths under `heir`. */
-export async function discard(folder: string, heir: string, isTop = true): Promise<void> {
-  await moveFiles(await findOthers(folder, isTop), folder, heir);
-  await rm(folder, { recursive: true, force: true });
+/** Removes an old data or WAL directory. Users' files in it move to the same relative paths under `userFilesTarget`. */
+export async function discard(directory: string, userFilesTarget: string, isTop = true): Promise<void> {
+  await moveFiles(await findUserFiles(directory, isTop), directory, userFilesTarget);
+  await rm(directory, { recursive: true, force: true });
 }
 
 /**
  * Moves PostgreSQL's and Holdfast's top-level entries to another directory on the same filesystem. Symlinks stay, except one
  * named PG_VERSION: users do not relocate that file on purpose, and it would block the creation of new data.
  */
-export async function moveOwn(from: string, to: string): Promise<void> {
-  const entries = (await listFolder(from)).filter(
+export async function moveManaged(from: string, to: string): Promise<void> {
+  const entries = (await listDirectory(from)).filter(
     (entry) => !entry.isSymbolicLink() || entry.name === "PG_VERSION",
   );
-  const names = entries.map(({ name }) => name).filter(isOwnAtTop);
+  const names = entries.map(({ name }) => name).filter(isManagedAtTop);
   // A directory counts as data only if it has this file. So it leaves first and arrives last.
   for (const name of names.toSorted((a, b) => Number(b === "PG_VERSION") - Number(a === "PG_VERSION")))
     await rename(join(from, name), join(to, name));
 }
 
-/** Like `moveOwn`, for a WAL directory. */
+/** Like `moveManaged`, for a WAL directory. */
 export async function moveWal(from: string, to: string): Promise<void> {
-  for (const entry of await listFolder(from)) {
-    const isOwn = entry.isDirectory()
+  for (const entry of await listDirectory(from)) {
+    const isManaged = entry.isDirectory()
       ? ["archive_status", "summaries"].includes(entry.name)
-      : isOwnBelow(entry.name);
-    if (isOwn) await rename(join(from, entry.name), join(to, entry.name));
+      : isManagedNested(entry.name);
+    if (isManaged) await rename(join(from, entry.name), join(to, entry.name));
   }
 }
 
 /** Moves new data into place, without overwriting users' files. */
 export async function moveAll(from: string, to: string): Promise<void> {
-  const names = (await listFolder(from)).map(({ name }) => name);
+  const names = (await listDirectory(from)).map(({ name }) => name);
   for (const name of names.toSorted((a, b) => Number(a === "PG_VERSION") - Number(b === "PG_VERSION")))
-    if (!(await isThere(join(to, name)))) await rename(join(from, name), join(to, name));
+    if (!(await exists(join(to, name)))) await rename(join(from, name), join(to, name));
 }
 
 /**
@@ -144,7 +144,7 @@ export async function moveFiles(paths: readonly string[], from: string, to: stri
 }
 
 /** The entries of a directory; empty if it does not exist. */
-export async function listFolder(path: string) {
+export async function listDirectory(path: string) {
   try {
     return await readdir(path, { withFileTypes: true });
   } catch (error) {
@@ -153,7 +153,7 @@ export async function listFolder(path: string) {
   }
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   try {
     await lstat(path);
     return true;

@@ -1,7 +1,7 @@
 /** Looks that take their time beside an inspection: one at a time, and none before it is due. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 
-export class Beside {
+export class BackgroundTask {
   readonly #now: () => InstantMs;
   #isBusy = false;
   #dueAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -10,13 +10,13 @@ export class Beside {
     this.#now = now;
   }
 
-  /** `everyMs`: from the beginning of one look to the next. Whatever `look` cannot do, the next one tries again. */
-  run(everyMs: SpanMs, look: () => Promise<unknown>): void {
+  /** `everyMs`: from the beginning of one look to the next. Whatever `task` cannot do, the next one tries again. */
+  run(everyMs: SpanMs, task: () => Promise<unknown>): void {
     const now = this.#now();
     if (this.#isBusy || now < this.#dueAt) return;
     this.#dueAt = now + everyMs;
     this.#isBusy = true;
-    void look()
+    void task()
       .catch(() => undefined)
       .finally(() => {
         this.#isBusy = false;
@@ -24,7 +24,7 @@ export class Beside {
   }
 
   /** The next look is due in so long. */
-  waitFor(spanMs: SpanMs): void {
+  scheduleIn(spanMs: SpanMs): void {
     this.#dueAt = this.#now() + spanMs;
   }
 }

@@ -14,13 +14,13 @@ import { existsSync } from "node:fs";
 import { link, readdir, readFile, rename, rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { Beside } from "../beside.ts";
+import { BackgroundTask } from "../background-task.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
 import { unarchivedIn } from "../server/settings/server-files.ts";
-import { givenIn } from "../server/settings/settings.ts";
-import { makePrivateFolder, writeDurable } from "../server/storage/durable-file.ts";
-import { asideName, findLinkedWal } from "../server/storage/occupied.ts";
+import { userSettingsOf } from "../server/settings/settings.ts";
+import { findLinkedWal, retainedName } from "../server/storage/directory-checks.ts";
+import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 
 const everyMs: SpanMs = 5000;
 /** The same delay as PostgreSQL's archiver uses after a failure. */
@@ -28,39 +28,40 @@ const retryMs: SpanMs = 60_000;
 /** Long enough to upload a segment over a slow link. */
 const archivedWithinMs: SpanMs = 300_000;
 
-const folderOf = ({ place }: Server) => unarchivedIn(place.stateDir);
+const directoryOf = ({ context }: Server) => unarchivedIn(context.stateDir);
 
-function commandOf({ place }: Server): string {
-  const { archive_mode: mode = "off", archive_command: command = "" } = givenIn(place.conf);
+function archiveCommandOf({ context }: Server): string {
+  const { archive_mode: mode = "off", archive_command: command = "" } = userSettingsOf(context.conf);
   // With `always`, a standby archives by itself.
   return /^(on|true|yes|1)$/i.test(mode) ? command.trim() : "";
 }
 
 /** LEFTWAL-1. To be called before a start as a standby. */
-export async function keepLeftWal(server: Server): Promise<void> {
-  if (commandOf(server) === "") return;
+export async function saveUnarchivedWal(server: Server): Promise<void> {
+  if (archiveCommandOf(server) === "") return;
   const walDir = join(server.dataDir, "pg_wal");
   // The directory may be missing: PostgreSQL recreates it.
-  const known = await readdir(join(walDir, "archive_status")).catch(() => []);
-  const ready = known.filter((name) => name.endsWith(".ready"));
+  const statusFiles = await readdir(join(walDir, "archive_status")).catch(() => []);
+  const ready = statusFiles.filter((name) => name.endsWith(".ready"));
   if (ready.length === 0) return;
-  const { account, stateDir } = server.place;
-  const folder = folderOf(server);
-  await makePrivateFolder(join(stateDir, "unarchived"), account);
-  if (!existsSync(folder)) {
+  const { account, stateDir } = server.context;
+  const directory = directoryOf(server);
+  await makePrivateDirectory(join(stateDir, "unarchived"), account);
+  if (!existsSync(directory)) {
     // The path may be a dangling symlink to a disk that was replaced.
-    await rm(folder, { force: true });
+    await rm(directory, { force: true });
     const wal = await findLinkedWal(server.dataDir);
     if (wal !== null) {
-      const near = join(wal, asideName, "pgsql_tmp.unarchived");
-      for (const each of [join(wal, asideName), near]) await makePrivateFolder(each, account);
-      await symlink(near, folder);
+      const onWalDisk = join(wal, retainedName, "pgsql_tmp.unarchived");
+      for (const each of [join(wal, retainedName), onWalDisk]) await makePrivateDirectory(each, account);
+      await symlink(onWalDisk, directory);
     }
   }
-  for (const each of [folder, join(folder, "archive_status")]) await makePrivateFolder(each, account);
+  for (const each of [directory, join(directory, "archive_status")])
+    await makePrivateDirectory(each, account);
   for (const status of ready) {
     const name = status.slice(0, -".ready".length);
-    const [from, to] = [join(walDir, name), join(folder, name)];
+    const [from, to] = [join(walDir, name), join(directory, name)];
     // After a crash, PostgreSQL may have the status of a file that is gone.
     if (!existsSync(from)) continue;
     await link(from, to).catch(async (error: NodeJS.ErrnoException) => {
@@ -68,15 +69,15 @@ export async function keepLeftWal(server: Server): Promise<void> {
       if (error.code === "EXDEV") await writeDurable(to, await readFile(from), account);
       else if (error.code !== "EEXIST") throw error;
     });
-    await writeDurable(join(folder, "archive_status", status), "", account);
+    await writeDurable(join(directory, "archive_status", status), "", account);
     const done = join(walDir, "archive_status", `${name}.done`);
     await rename(join(walDir, "archive_status", status), done);
   }
 }
 
-export class LeftWal {
+export class UnarchivedWal {
   readonly #server: Server;
-  readonly #beside = new Beside();
+  readonly #task = new BackgroundTask();
   /** Why files are still unarchived; empty if there are none, or the command succeeds. */
   problem = "";
 
@@ -85,34 +86,34 @@ export class LeftWal {
   }
 
   /** LEFTWAL-2. To be called with each inspection. */
-  look(): void {
-    this.#beside.run(everyMs, async () => {
+  refresh(): void {
+    this.#task.run(everyMs, async () => {
       try {
         await this.#archive();
         this.problem = "";
       } catch (error) {
-        this.#beside.waitFor(retryMs);
-        const { member } = this.#server.place.conf;
-        this.problem = `WAL that ${member.name} had not archived as the primary waits in ${folderOf(this.#server)} for archive_command (${(error as Error).message}): remove a file there if the archive has it`;
+        this.#task.scheduleIn(retryMs);
+        const { member } = this.#server.context.conf;
+        this.problem = `WAL that ${member.name} had not archived as the primary waits in ${directoryOf(this.#server)} for archive_command (${(error as Error).message}): remove a file there if the archive has it`;
       }
     });
   }
 
   async #archive(): Promise<void> {
-    const command = commandOf(this.#server);
-    const folder = folderOf(this.#server);
-    const names = command === "" ? [] : await readdir(folder).catch(() => []);
+    const command = archiveCommandOf(this.#server);
+    const directory = directoryOf(this.#server);
+    const names = command === "" ? [] : await readdir(directory).catch(() => []);
     let failure: unknown;
     for (const name of names.filter((one) => /^[0-9A-F]{8}/.test(one)).sort()) {
-      const path = join(folder, name);
+      const path = join(directory, name);
       const values: Readonly<Record<string, string>> = { "%p": path, "%f": name, "%%": "%" };
       const text = command.replace(/%[pf%]/g, (word) => values[word] ?? word);
-      const { binaries, account } = this.#server.place;
+      const { binaries, account } = this.#server.context;
       const signal = AbortSignal.timeout(archivedWithinMs);
       const cwd = this.#server.dataDir;
       try {
         await runTool({ binaries, account, program: "/bin/sh", args: ["-c", text], cwd, signal });
-        await rm(join(folder, "archive_status", `${name}.ready`), { force: true });
+        await rm(join(directory, "archive_status", `${name}.ready`), { force: true });
         await rm(path, { force: true });
       } catch (error) {
         failure ??= error;

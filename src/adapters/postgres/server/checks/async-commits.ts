@@ -12,31 +12,31 @@ import type { EarlyCommits } from "../../../../core/model/database/postgres.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
-import { byHand } from "./psql-command.ts";
+import { psqlInstruction } from "./psql-command.ts";
 
 /** A field is null if it does not restrict the setting: a setting with neither role nor database applies to all roles. */
-export interface EarlyRow {
+export interface AsyncCommitRow {
   readonly role: string | null;
   readonly database: string | null;
   readonly subscription: string | null;
 }
 
-const waits = "('on', 'true', 'yes', '1', 'remote_apply')";
+const synchronousValues = "('on', 'true', 'yes', '1', 'remote_apply')";
 
-export const lookAtEarly: Prepared = {
+export const asyncCommitsQuery: Prepared = {
   name: "early-commits",
   text: `
   select r.rolname as role, d.datname as database, null as subscription from pg_db_role_setting as s
     left join pg_roles as r on r.oid = s.setrole left join pg_database as d on d.oid = s.setdatabase
     where r.rolcanlogin is not false and exists (select from unnest(s.setconfig) as one
-      where one like 'synchronous_commit=%' and lower(split_part(one, '=', 2)) not in ${waits})
+      where one like 'synchronous_commit=%' and lower(split_part(one, '=', 2)) not in ${synchronousValues})
   union all select null, datname, subname from pg_subscription join pg_database as d on d.oid = subdbid
-    where lower(subsynccommit) not in ${waits}
+    where lower(subsynccommit) not in ${synchronousValues}
   order by 3 nulls first, 2, 1 limit 20`,
 };
 
 /** A session keeps the settings that its role and database had when it began. */
-const lookAtSessions: Prepared = {
+const sessionsQuery: Prepared = {
   name: "oldest-sessions",
   text: `
   select usename as role, datname as database, extract(epoch from min(backend_start))::float8 as since,
@@ -52,7 +52,7 @@ interface Sessions {
 }
 
 /** Finds synchronous standby names that more than one connection uses. */
-const lookAtTwins: Prepared = {
+const duplicateStandbysQuery: Prepared = {
   name: "twin-standbys",
   text: `
   select lower(application_name) as name,
@@ -61,60 +61,65 @@ const lookAtTwins: Prepared = {
   group by 1 having count(*) > 1 order by 1`,
 };
 
-interface Twins {
+interface DuplicateStandby {
   readonly name: string;
   readonly places: readonly string[];
 }
 
-export class EarlyWatch {
+export class AsyncCommitWatch {
   readonly #server: Server;
-  #before: readonly EarlyRow[] = [];
+  #before: readonly AsyncCommitRow[] = [];
   /** Settings that were reset, and when that was noticed, by the server's clock. */
-  #ended: readonly (EarlyRow & { readonly at: number })[] = [];
-  #twins: readonly Twins[] = [];
+  #resetSettings: readonly (AsyncCommitRow & { readonly at: number })[] = [];
+  #duplicates: readonly DuplicateStandby[] = [];
 
   constructor(server: Server) {
     this.#server = server;
   }
 
   /** Call this on a primary. Reports nothing with asynchronous replication, where no commit waits and the RPO reflects that. */
-  async look(timeoutMs: number): Promise<readonly EarlyCommits[]> {
-    if (this.#server.place.conf.store.replication !== "synchronous") return [];
-    const found = await this.#server.watch<EarlyRow>(lookAtEarly, timeoutMs);
-    const isSame = (a: EarlyRow) => (b: EarlyRow) =>
+  async check(timeoutMs: number): Promise<readonly EarlyCommits[]> {
+    if (this.#server.context.conf.store.replication !== "synchronous") return [];
+    const found = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
+    const isSame = (a: AsyncCommitRow) => (b: AsyncCommitRow) =>
       a.role === b.role && a.database === b.database && a.subscription === b.subscription;
     const gone = this.#before.filter((row) => row.subscription === null && !found.some(isSame(row)));
     this.#before = found;
-    this.#ended = this.#ended.filter((row) => !found.some(isSame(row)));
-    if (gone.length + this.#ended.length > 0) {
-      const sessions = await this.#server.watch<Sessions>(lookAtSessions, timeoutMs);
+    this.#resetSettings = this.#resetSettings.filter((row) => !found.some(isSame(row)));
+    if (gone.length + this.#resetSettings.length > 0) {
+      const sessions = await this.#server.watch<Sessions>(sessionsQuery, timeoutMs);
       const now = sessions[0]?.now ?? 0;
-      this.#ended = [...this.#ended, ...gone.map((row) => ({ ...row, at: now }))].filter((row) =>
-        sessions.some(
-          ({ role, database, since }) =>
-            since < row.at && (row.role ?? role) === role && (row.database ?? database) === database,
-        ),
+      this.#resetSettings = [...this.#resetSettings, ...gone.map((row) => ({ ...row, at: now }))].filter(
+        (row) =>
+          sessions.some(
+            ({ role, database, since }) =>
+              since < row.at && (row.role ?? role) === role && (row.database ?? database) === database,
+          ),
       );
     }
     return [
       ...found.map((row) => ({
-        who: whoCommits(row),
-        mend: byHand(this.#server, mendEarly(row), row.subscription === null ? undefined : row.database),
+        who: describeScope(row),
+        mend: psqlInstruction(
+          this.#server,
+          synchronousCommitSql(row),
+          row.subscription === null ? undefined : row.database,
+        ),
       })),
-      ...this.#ended.map((row) => ({
-        who: `${whoCommits(row)} in sessions from before that was reset`,
+      ...this.#resetSettings.map((row) => ({
+        who: `${describeScope(row)} in sessions from before that was reset`,
         mend: "let these sessions connect again",
       })),
-      ...(await this.#lookForTwins(timeoutMs)),
+      ...(await this.#findDuplicateStandbys(timeoutMs)),
     ];
   }
 
   /** Reports only duplicates seen in two consecutive checks: a standby that reconnects is listed twice until `wal_sender_timeout`. */
-  async #lookForTwins(timeoutMs: number): Promise<readonly EarlyCommits[]> {
-    const before = this.#twins;
-    this.#twins = await this.#server.watch<Twins>(lookAtTwins, timeoutMs);
-    return this.#twins
-      .filter(({ places }) => before.some((twins) => twins.places.join() === places.join()))
+  async #findDuplicateStandbys(timeoutMs: number): Promise<readonly EarlyCommits[]> {
+    const before = this.#duplicates;
+    this.#duplicates = await this.#server.watch<DuplicateStandby>(duplicateStandbysQuery, timeoutMs);
+    return this.#duplicates
+      .filter(({ places }) => before.some((duplicate) => duplicate.places.join() === places.join()))
       .map(({ name, places }) => ({
         who: "all sessions",
         cause: `${places.length} receivers of WAL confirm them as ${name}, from ${places.join(", ")}`,
@@ -124,18 +129,21 @@ export class EarlyWatch {
 }
 
 /** `role app in database orders` */
-export function whoCommits({ role, database, subscription }: EarlyRow): string {
+export function describeScope({ role, database, subscription }: AsyncCommitRow): string {
   if (subscription !== null) return `subscription ${subscription} in database ${database}`;
   if (role === null) return database === null ? "every role" : `database ${database}`;
   return database === null ? `role ${role}` : `role ${role} in database ${database}`;
 }
 
 /** The statement that makes these commits synchronous. For a subscription, it must run in the subscription's database. */
-export function mendEarly({ role, database, subscription }: EarlyRow): string {
+export function synchronousCommitSql({ role, database, subscription }: AsyncCommitRow): string {
   if (subscription !== null)
     return `alter subscription ${quoteIdentifier(subscription)} set (synchronous_commit = on)`;
-  const where = database === null ? "" : `database ${quoteIdentifier(database)}`;
-  const who = role === null ? "role all" : `role ${quoteIdentifier(role)}`;
-  const whom = role === null && where !== "" ? where : [who, where].filter(Boolean).join(" in ");
-  return `alter ${whom} reset synchronous_commit`;
+  const databaseClause = database === null ? "" : `database ${quoteIdentifier(database)}`;
+  const roleClause = role === null ? "role all" : `role ${quoteIdentifier(role)}`;
+  const target =
+    role === null && databaseClause !== ""
+      ? databaseClause
+      : [roleClause, databaseClause].filter(Boolean).join(" in ");
+  return `alter ${target} reset synchronous_commit`;
 }

@@ -9,7 +9,7 @@ import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core
 import { messageOf } from "../../../core/model/error-code.ts";
 import { secondOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { alike, hasPassword, verifierOf } from "./passwords.ts";
+import { hasPassword, mirrorRoleSql, verifierOf } from "./passwords.ts";
 import { quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
@@ -29,7 +29,7 @@ export class DeclaredObjects {
   readonly #readPasswords: ReadPasswords;
   #nextAt: number | null = null;
   #isBusy = false;
-  #isMade = false;
+  #isComplete = false;
   #passwords = "";
   /** What could not be created, each with the reason; empty: everything exists. */
   problem = "";
@@ -40,81 +40,86 @@ export class DeclaredObjects {
   }
 
   /** Called with each inspection of a primary. */
-  look(): void {
-    const { databases, roles } = this.#server.place.conf.store;
+  refresh(): void {
+    const { databases, roles } = this.#server.context.conf.store;
     if ((databases === undefined && roles === undefined) || this.#isBusy) return;
     this.#nextAt ??= performance.now() + firstAfterMs;
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
-    void this.make();
+    void this.reconcile();
   }
 
   /** Whether the database has the passwords of `roles.json`. If not, the next inspection applies them. */
   isCurrent(): boolean {
-    const { roles = [] } = this.#server.place.conf.store;
+    const { roles = [] } = this.#server.context.conf.store;
     if (roles.length === 0 || JSON.stringify(this.#readPasswords()) === this.#passwords) return true;
     this.#nextAt = Math.min(this.#nextAt ?? 0, performance.now());
     return false;
   }
 
   /** Called when the member is not a primary. If it becomes one again, it checks everything again. */
-  forget(): void {
+  reset(): void {
     this.#nextAt = null;
-    this.#isMade = false;
+    this.#isComplete = false;
     this.problem = "";
   }
 
   /** `isNew`: the cluster was just created. Never rejects. */
-  async make(isNew = false): Promise<void> {
+  async reconcile(isNew = false): Promise<void> {
     this.#isBusy = true;
     const problems: string[] = [];
     try {
       const passwords = this.#readPasswords();
       const text = JSON.stringify(passwords);
-      if (this.#isMade && text === this.#passwords) return;
-      await makeDeclared(this.#server, passwords, isNew, problems);
+      if (this.#isComplete && text === this.#passwords) return;
+      await createDeclared(this.#server, passwords, isNew, problems);
       this.#passwords = text;
     } catch (error) {
       problems.push(`cannot check the databases and roles of the topology: ${messageOf(error)}`);
     } finally {
       this.#isBusy = false;
     }
-    this.#isMade = problems.length === 0;
+    this.#isComplete = problems.length === 0;
     const problem = problems.join("; ");
-    if (problem !== "" && problem !== this.problem) this.#server.note(problem);
+    if (problem !== "" && problem !== this.problem) this.#server.log(problem);
     this.problem = problem;
   }
 }
 
-async function makeDeclared(
+async function createDeclared(
   server: Server,
   passwords: Readonly<Record<string, string>>,
   isNew: boolean,
   problems: string[],
 ): Promise<void> {
-  const { store } = server.place.conf;
+  const { store } = server.context.conf;
   const session = server.openSession("holdfast-declared");
-  const tell = (what: string) => (error: unknown) => void problems.push(`${what}: ${messageOf(error)}`);
+  const recordError = (what: string) => (error: unknown) =>
+    void problems.push(`${what}: ${messageOf(error)}`);
   try {
-    await makeRoles(session, store, passwords, problems);
-    const rows = await ask<{ name: string }>(session, "select datname as name from pg_database");
+    await createRoles(session, store, passwords, problems);
+    const rows = await query<{ name: string }>(session, "select datname as name from pg_database");
     for (const { name, owner, extensions } of store.databases ?? []) {
-      const isThere = rows.some((row) => row.name === name);
+      const exists = rows.some((row) => row.name === name);
       const [database, role] = [quoteIdentifier(name), quoteIdentifier(owner)];
       try {
-        if (!isThere) {
-          await ask(session, `create database ${database} owner ${role} template template0 encoding 'UTF8'`);
-          server.note(`created database ${name}, owned by ${owner}`);
+        if (!exists) {
+          await query(
+            session,
+            `create database ${database} owner ${role} template template0 encoding 'UTF8'`,
+          );
+          server.log(`created database ${name}, owned by ${owner}`);
         } else if (isNew && name === defaultDatabase && owner !== defaultRole)
-          await ask(session, `alter database ${database} owner to ${role}`);
-        if (!isThere || extensions.length > 0) await fill(server, name, !isThere, extensions, problems);
+          await query(session, `alter database ${database} owner to ${role}`);
+        if (!exists || extensions.length > 0)
+          await setUpDatabase(server, name, !exists, extensions, problems);
       } catch (error) {
         // This happens when "holdfast init" declared a database, and a cluster with other role names was adopted afterwards.
-        if (!isThere && (error as { code?: string }).code === "42704")
+        if (!exists && (error as { code?: string }).code === "42704")
           problems.push(
             `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or take it out there if you do not need it`,
           );
-        else tell(`cannot create database ${name}`)(error);
+        else recordError(`cannot create database ${name}`)(error);
       }
     }
   } finally {
@@ -122,30 +127,30 @@ async function makeDeclared(
   }
 }
 
-async function makeRoles(
+async function createRoles(
   session: Session,
   { roles = [] }: PostgresConfig,
   passwords: Readonly<Record<string, string>>,
   problems: string[],
 ): Promise<void> {
-  const known = await ask<{ name: string; verifier: string | null; limit: number }>(
+  const known = await query<{ name: string; verifier: string | null; limit: number }>(
     session,
     "select rolname as name, rolpassword as verifier, rolconnlimit as limit from pg_authid",
   );
   const find = (name: string) => known.find((row) => row.name === name);
   for (const { name, login } of roles)
     if (!find(name))
-      await ask(session, `create role ${quoteIdentifier(name)} ${login ? "login" : "nologin"}`);
-  const members = await ask<{ name: string; of: string }>(
+      await query(session, `create role ${quoteIdentifier(name)} ${login ? "login" : "nologin"}`);
+  const members = await query<{ name: string; of: string }>(
     session,
     "select m.rolname as name, r.rolname as of from pg_auth_members join pg_roles m on m.oid = member join pg_roles r on r.oid = roleid",
   );
   for (const { name, login, memberOf, connectionsMax } of roles) {
     if (connectionsMax !== undefined && find(name)?.limit !== connectionsMax)
-      await ask(session, `alter role ${quoteIdentifier(name)} connection limit ${connectionsMax}`);
+      await query(session, `alter role ${quoteIdentifier(name)} connection limit ${connectionsMax}`);
     for (const group of memberOf)
       if (!members.some((row) => row.name === name && row.of === group))
-        await ask(session, `grant ${quoteIdentifier(group)} to ${quoteIdentifier(name)}`).catch((error) => {
+        await query(session, `grant ${quoteIdentifier(group)} to ${quoteIdentifier(name)}`).catch((error) => {
           problems.push(`cannot make role ${name} a member of ${group}: ${messageOf(error)}`);
         });
     // The password of this role has always been in `postgres.json`.
@@ -155,7 +160,7 @@ async function makeRoles(
       const verifier = find(role)?.verifier ?? null;
       if (verifier !== null && (await hasPassword(verifier, password))) return;
       // The statement contains a verifier instead of the password, so it may appear in a log.
-      await ask(
+      await query(
         session,
         `alter role ${quoteIdentifier(role)} password ${quoteText(await verifierOf(password))}`,
       );
@@ -163,10 +168,10 @@ async function makeRoles(
     const password = passwordOf(name);
     if (password !== undefined) await renew(name, password);
     const second = secondOf(name);
-    const other = roles.some((role) => role.name === second) ? undefined : passwordOf(second);
-    if (other !== undefined) {
-      await ask(session, alike(name, second));
-      await renew(second, other);
+    const secondPassword = roles.some((role) => role.name === second) ? undefined : passwordOf(second);
+    if (secondPassword !== undefined) {
+      await query(session, mirrorRoleSql(name, second));
+      await renew(second, secondPassword);
     }
     if (password === undefined && (find(name)?.verifier ?? null) === null)
       problems.push(
@@ -175,7 +180,7 @@ async function makeRoles(
   }
 }
 
-async function fill(
+async function setUpDatabase(
   server: Server,
   database: string,
   isNew: boolean,
@@ -186,22 +191,22 @@ async function fill(
   try {
     // PostgreSQL reports a commit as successful even if its wait for synchronous replication was cancelled.
     if (isNew)
-      await ask(
+      await query(
         session,
         `revoke execute on function pg_cancel_backend(integer) from public;
          revoke execute on function pg_terminate_backend(integer, bigint) from public`,
       );
-    const there = await ask<{ name: string }>(session, "select extname as name from pg_extension");
-    const [hasPublic] = await ask(session, "select from pg_namespace where nspname = 'public'");
+    const installed = await query<{ name: string }>(session, "select extname as name from pg_extension");
+    const [hasPublic] = await query(session, "select from pg_namespace where nspname = 'public'");
     const schema = hasPublic ? "schema public" : "";
     for (const extension of extensions) {
-      if (there.some(({ name }) => name === extension)) continue;
+      if (installed.some(({ name }) => name === extension)) continue;
       // With `cascade`, an extension that requires another schema gets that one.
-      await ask(
+      await query(
         session,
         `create extension if not exists ${quoteIdentifier(extension)} ${schema} cascade`,
       ).then(
-        () => server.note(`created extension ${extension} in database ${database}`),
+        () => server.log(`created extension ${extension} in database ${database}`),
         (error: unknown) =>
           problems.push(
             `cannot create extension ${extension} in database ${database}: ${messageOf(error)}; install it on the host of every member`,
@@ -213,6 +218,6 @@ async function fill(
   }
 }
 
-function ask<R extends Record<string, unknown>>(session: Session, text: string): Promise<readonly R[]> {
+function query<R extends Record<string, unknown>>(session: Session, text: string): Promise<readonly R[]> {
   return session.query<R>(text, [], statementWithinMs);
 }

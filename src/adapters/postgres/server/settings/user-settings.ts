@@ -14,8 +14,8 @@ import { runTool } from "../process/postmaster.ts";
 import type { Settings } from "./settings.ts";
 
 /** The agent's own options override the topology. PostgreSQL ignores case in names. */
-export function givenSettings(store: PostgresConfig, own: Settings): Settings {
-  const plain = Object.entries(own).map(([name, value]) => [name.toLowerCase(), value] as const);
+export function mergeUserSettings(store: PostgresConfig, agentSettings: Settings): Settings {
+  const plain = Object.entries(agentSettings).map(([name, value]) => [name.toLowerCase(), value] as const);
   return {
     ...(store.preload?.length && { shared_preload_libraries: store.preload.join(", ") }),
     ...store.settings,
@@ -27,7 +27,7 @@ export function givenSettings(store: PostgresConfig, own: Settings): Settings {
  * Checks the settings. A new cluster is not created with a wrong one. A member that has data runs without it and reports that,
  * because a region without an agent would be worse than a missing setting.
  */
-export async function judgeSettings(
+export async function validateSettings(
   {
     member,
     settings = {},
@@ -45,16 +45,16 @@ export async function judgeSettings(
   },
   installed: Installed,
 ): Promise<{ readonly overrides: Settings; readonly refused: string }> {
-  const { wrong, told } = found ?? (await findRefused({ member, settings, store }, installed));
-  const owned = wrong.some(({ name }) => whyOwned(name, settings[name]) !== "");
-  if (owned || (wrong.length > 0 && !existsSync(join(member.dataDir, "PG_VERSION"))))
-    throw new DatabaseError("HOLDFAST_PG_SETTING", told.join("\n"));
-  for (const text of told) note?.(`${text}; ${member.name} runs without it`);
-  const names = new Set(wrong.map(({ name }) => name));
-  const kept = Object.entries(settings).filter(([name]) => !names.has(name));
+  const { invalid, messages } = found ?? (await findRefused({ member, settings, store }, installed));
+  const setsManaged = invalid.some(({ name }) => whyOwned(name, settings[name]) !== "");
+  if (setsManaged || (invalid.length > 0 && !existsSync(join(member.dataDir, "PG_VERSION"))))
+    throw new DatabaseError("HOLDFAST_PG_SETTING", messages.join("\n"));
+  for (const text of messages) note?.(`${text}; ${member.name} runs without it`);
+  const names = new Set(invalid.map(({ name }) => name));
+  const accepted = Object.entries(settings).filter(([name]) => !names.has(name));
   return {
-    overrides: Object.fromEntries(kept.map(([name, value]) => [name.toLowerCase(), value])),
-    refused: told.join("; "),
+    overrides: Object.fromEntries(accepted.map(([name, value]) => [name.toLowerCase(), value])),
+    refused: messages.join("; "),
   };
 }
 
@@ -67,23 +67,23 @@ export async function findRefused(
   }: { readonly member: Member; readonly settings: Settings; readonly store?: DataStore | undefined },
   installed: Installed,
 ): Promise<Refused> {
-  const wrong = await refusedSettings(installed, settings, AbortSignal.timeout(judgeWithinMs));
-  const told = wrong.map(
+  const invalid = await refusedSettings(installed, settings, AbortSignal.timeout(validationTimeoutMs));
+  const messages = invalid.map(
     ({ name, because }) =>
-      `setting ${name} of ${member.name} is refused: ${because}${placeOf(name, settings[name], store)}`,
+      `setting ${name} of ${member.name} is refused: ${because}${topologyFieldOf(name, settings[name], store)}`,
   );
-  return { wrong, told };
+  return { invalid, messages };
 }
 
 /** The field of the topology to correct; empty: the setting came from the agent's options. */
-function placeOf(name: string, value: string | undefined, store: DataStore | undefined): string {
+function topologyFieldOf(name: string, value: string | undefined, store: DataStore | undefined): string {
   const isPreload = name === "shared_preload_libraries" && value === store?.preload?.join(", ");
   if (store === undefined || !(isPreload || store.settings?.[name] === value)) return "";
   return ` (DataStore/${store.name} ${isPreload ? "spec.preload" : `spec.settings.${name}`})`;
 }
 
 /** PostgreSQL responds within 30 ms, or within a second on a busy host. */
-const judgeWithinMs = 20_000;
+const validationTimeoutMs = 20_000;
 
 interface RefusedSetting {
   readonly name: string;
@@ -92,8 +92,8 @@ interface RefusedSetting {
 }
 
 interface Refused {
-  readonly wrong: readonly RefusedSetting[];
-  readonly told: readonly string[];
+  readonly invalid: readonly RefusedSetting[];
+  readonly messages: readonly string[];
 }
 
 interface Installed {
@@ -112,22 +112,22 @@ async function refusedSettings(
     name,
     because: whyUnwritable(name, value) || whyOwned(name, value),
   }));
-  const wrong = plain.filter(({ because }) => because !== "");
-  const others = entries.filter(([name]) => !wrong.some((one) => one.name === name));
-  if (others.length === 0 || (await whyNot(installed, others, signal)) === "") return wrong;
+  const invalid = plain.filter(({ because }) => because !== "");
+  const others = entries.filter(([name]) => !invalid.some((one) => one.name === name));
+  if (others.length === 0 || (await startupError(installed, others, signal)) === "") return invalid;
   const found: RefusedSetting[] = [];
   for (const [name, value] of others) {
-    const because = await whyNot(installed, [[name, value]], signal);
+    const because = await startupError(installed, [[name, value]], signal);
     if (because !== "") found.push({ name, because: await explain(installed, name, because, signal) });
   }
-  return [...wrong, ...found];
+  return [...invalid, ...found];
 }
 
 /**
  * Why PostgreSQL would not start with these settings; empty: it would. `-C` reads all settings, prints one, and touches no
  * data.
  */
-async function whyNot(
+async function startupError(
   { binaries, account }: Installed,
   settings: readonly (readonly [name: string, value: string])[],
   signal: AbortSignal,
@@ -150,8 +150,8 @@ async function whyNot(
     signal.throwIfAborted();
     const text = error instanceof Error ? error.message : String(error);
     // Output that does not concern a setting is no reason to refuse one.
-    const said = [...text.matchAll(/(?:FATAL|HINT):\s+([^\n;]+)/g)].map((match) => match[1]?.trim());
-    return said.length === 0 ? "" : said.join("; ");
+    const output = [...text.matchAll(/(?:FATAL|HINT):\s+([^\n;]+)/g)].map((match) => match[1]?.trim());
+    return output.length === 0 ? "" : output.join("; ");
   }
 }
 
@@ -171,8 +171,8 @@ async function explain(
     signal,
   }).catch(() => "");
   const known = text.split("\n").map((line) => line.split("\t")[0] as string);
-  const meant = nearest(name, known.filter(Boolean));
-  return `PostgreSQL ${binaries.major} has no such setting${meant === null ? "" : `; did you mean ${meant}?`}`;
+  const suggestion = nearest(name, known.filter(Boolean));
+  return `PostgreSQL ${binaries.major} has no such setting${suggestion === null ? "" : `; did you mean ${suggestion}?`}`;
 }
 
 /**
@@ -180,17 +180,17 @@ async function explain(
  * this looks for the directory of a library that every server has; if it finds none, the result is empty.
  */
 export function missingLibraries({ binDir }: Binaries, value: string): readonly string[] {
-  const places = ["../lib", "../lib/postgresql", "../lib64", "../lib/pgsql", "../lib64/pgsql"].map((place) =>
-    join(binDir, place),
+  const candidates = ["../lib", "../lib/postgresql", "../lib64", "../lib/pgsql", "../lib64/pgsql"].map(
+    (candidate) => join(binDir, candidate),
   );
-  const folder = places.find((place) => existsSync(join(place, "libpqwalreceiver.so")));
-  if (folder === undefined) return [];
-  const isThere = (library: string) => {
-    const path = library.startsWith("/") ? library : join(folder, library.replace(/^\$libdir\//, ""));
+  const directory = candidates.find((candidate) => existsSync(join(candidate, "libpqwalreceiver.so")));
+  if (directory === undefined) return [];
+  const exists = (library: string) => {
+    const path = library.startsWith("/") ? library : join(directory, library.replace(/^\$libdir\//, ""));
     return existsSync(path) || existsSync(`${path}.so`);
   };
   return value
     .split(",")
     .map((library) => library.trim().replace(/^"(.*)"$/, "$1"))
-    .filter((library) => library !== "" && !isThere(library));
+    .filter((library) => library !== "" && !exists(library));
 }

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { test } from "node:test";
-import { openBoundedRelay } from "../../../../src/adapters/postgres/replication/bounded-relay.ts";
+import { openThrottledRelay } from "../../../../src/adapters/postgres/replication/throttled-relay.ts";
 
 test("the relay delivers all bytes in order, within the rate limit", { timeout: 20_000 }, async () => {
   const sent = randomBytes(500_000);
@@ -14,7 +14,7 @@ test("the relay delivers all bytes in order, within the rate limit", { timeout: 
   });
   upstream.listen(0, "127.0.0.1");
   await once(upstream, "listening");
-  const relay = await openBoundedRelay(
+  const relay = await openThrottledRelay(
     { host: "127.0.0.1", port: (upstream.address() as { port: number }).port },
     1_000_000,
   );
@@ -36,7 +36,7 @@ test("the relay delivers all bytes in order, within the rate limit", { timeout: 
 test("an unreachable upstream closes the client's connection, and a closed relay stops listening", {
   timeout: 10_000,
 }, async () => {
-  const relay = await openBoundedRelay({ host: "127.0.0.1", port: 1 }, 1000);
+  const relay = await openThrottledRelay({ host: "127.0.0.1", port: 1 }, 1000);
   const client = connect(relay.address);
   client.on("error", () => undefined);
   await once(client, "close");

@@ -1,0 +1,117 @@
+/** Reports the diverged WAL and old data directories that this member has set aside, until an operator removes them. */
+
+import { existsSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { DivergedWrites } from "../../../core/model/database/loss.ts";
+import type { Remark } from "../../../core/model/remark.ts";
+import type { LostTransaction } from "../../../ports/database.ts";
+import { BackgroundTask } from "../background-task.ts";
+import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
+
+const everyMs = 10_000;
+/** More would fill the agent's record. The oldest are shown once newer ones are gone. */
+const shownMax = 5;
+
+export class RetainedData {
+  readonly #directory: string;
+  readonly #dataDiskDirectory: string;
+  readonly #task = new BackgroundTask();
+  /** The parsed transaction list of each directory; null if there is nothing to report. */
+  readonly #known = new Map<string, DivergedWrites | null>();
+  divergedWrites: readonly DivergedWrites[] = [];
+  /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
+  unreadableDataMessage = "";
+  /** The diagnostic for data that a restore has set aside; null if there is none. */
+  beforeRestore: Remark | null = null;
+  otherVersion: Remark | null = null;
+
+  /** Old data stays on its own filesystem, so `dataDir` is searched too. */
+  constructor(directory: string, dataDir: string) {
+    this.#directory = directory;
+    this.#dataDiskDirectory = join(dataDir, retainedName);
+  }
+
+  /** Called when something was set aside. */
+  refreshSoon(): void {
+    this.#task.scheduleIn(0);
+  }
+
+  /** Rescans in the background. */
+  refresh(): void {
+    this.#task.run(everyMs, () => this.scan());
+  }
+
+  async scan(): Promise<void> {
+    const names = (await readdir(this.#directory).catch(() => [])).sort().reverse();
+    for (const name of names) {
+      if (this.#known.has(name)) continue;
+      const tail = await readDivergedWrites(join(this.#directory, name), name);
+      if (tail !== undefined) this.#known.set(name, tail);
+    }
+    this.divergedWrites = names.flatMap((name) => this.#known.get(name) ?? []).slice(0, shownMax);
+    const onDataDisk = (await readdir(this.#dataDiskDirectory).catch(() => [])).map((name) =>
+      join(this.#dataDiskDirectory, name),
+    );
+    const preRestore = await findPreRestoreData(this.#directory, this.#dataDiskDirectory);
+    this.beforeRestore = preRestore.length === 0 ? null : await preRestoreDiagnostic(preRestore);
+    const versions = onDataDisk.filter((path) => path.includes(retainedVersionPrefix));
+    const text = `its data of another PostgreSQL version is kept in ${versions.join(" and ")}: "holdfast upgrade postgres STORE --drop-old" frees the space`;
+    this.otherVersion = versions.length === 0 ? null : { key: "other-version", urgency: null, text };
+    const unreadable = [...names.map((name) => join(this.#directory, name)), ...onDataDisk].filter(
+      (path) => ![...preRestore, ...versions].includes(path) && existsSync(join(path, "PG_VERSION")),
+    );
+    this.unreadableDataMessage =
+      unreadable.length === 0
+        ? ""
+        : `its former data, with which PostgreSQL did not start, is kept in ${unreadable.join(" and ")}: remove it once it is no longer needed, because it takes as much space as the copy`;
+  }
+}
+
+/** The marker file in a data directory that a restore has set aside. */
+export const beforeRestoreMarker = "holdfast.before-restore.json";
+
+/** Lists the data directories that restores have set aside, oldest first. `onDataDisk` holds them if the data has its own filesystem. */
+export async function findPreRestoreData(directory: string, onDataDisk: string): Promise<readonly string[]> {
+  const all: string[] = [];
+  for (const parent of [directory, onDataDisk])
+    for (const name of await readdir(parent).catch(() => [])) all.push(join(parent, name));
+  const time = (path: string) => path.replace(/^.*[/.]/, "");
+  return all
+    .filter((path) => existsSync(join(path, beforeRestoreMarker)))
+    .sort((a, b) => (time(a) < time(b) ? -1 : 1));
+}
+
+async function preRestoreDiagnostic(directories: readonly string[]): Promise<Remark> {
+  const isUndone = await readFile(join(directories.at(-1) ?? "", beforeRestoreMarker), "utf8")
+    .then((text) => JSON.parse(text).isUndone === true)
+    .catch(() => false);
+  const [what, back] = isUndone
+    ? ['the data that "restore --back" replaced', "once more would bring that data back"]
+    : ["its data from before a restore", "undoes the last restore only"];
+  return {
+    key: "before-restore",
+    urgency: null,
+    text: `${what} is kept in ${directories.at(-1)}${directories.length > 1 ? `, older data in ${directories.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each folder is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to be primary`,
+  };
+}
+
+/**
+ * Returns null if the list has no user transaction, or comes from an older version that recorded too little. Returns
+ * undefined if the list, which is written last, does not exist yet.
+ */
+async function readDivergedWrites(directory: string, id: string): Promise<DivergedWrites | null | undefined> {
+  const text = await readFile(join(directory, "transactions.json"), "utf8").catch(() => undefined);
+  if (text === undefined) return undefined;
+  const { transactions = [], tables, rows = [], epoch, early } = JSON.parse(text);
+  const times = (transactions as readonly LostTransaction[])
+    .flatMap(({ committedAt, isOwn }) => (isOwn ? [] : committedAt))
+    .sort();
+  if (times.length === 0 || epoch === undefined) return null;
+  const [from = "", to = from] = [times[0], times.at(-1)];
+  return {
+    ...{ id, epoch, transactions: times.length, from, to, tables, folder: directory },
+    ...(rows.length > 0 && { rows }),
+    ...(early && { early: true }),
+  };
+}
