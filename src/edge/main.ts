@@ -51,8 +51,16 @@ try {
   process.on("SIGHUP", () => void edge.reload());
   // Printed last, because the reader may send a signal at once.
   logEvent({
-    ...{ event: "edge-started", version, pid: process.pid },
-    ...{ http, https, admin, tcp, tcpReads, gates, dns },
+    event: "edge-started",
+    version,
+    pid: process.pid,
+    http,
+    https,
+    admin,
+    tcp,
+    tcpReads,
+    gates,
+    dns,
   });
 } catch (error) {
   if (!(error instanceof ConfigError || error instanceof ListenError)) throw error;

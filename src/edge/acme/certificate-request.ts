@@ -36,7 +36,12 @@ function sequence(...parts: readonly Uint8Array[]): Buffer {
 
 function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts);
-  const { length } = content;
-  const long = length < 0x80 ? [] : length < 0x100 ? [0x81] : [0x82, length >> 8];
-  return Buffer.concat([Buffer.from([tag, ...long, length & 0xff]), content]);
+
+  return Buffer.concat([Buffer.from([tag, ...lengthOctets(content.length)]), content]);
+}
+
+function lengthOctets(length: number): number[] {
+  if (length < 0x80) return [length];
+  if (length < 0x100) return [0x81, length];
+  return [0x82, length >> 8, length & 0xff];
 }

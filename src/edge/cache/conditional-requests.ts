@@ -15,8 +15,16 @@ const conditionalFields = ["if-none-match", "if-modified-since", "if-match", "if
 const bodyFields = ["content-length", "content-encoding", "content-range", "content-md5", "etag"];
 /** The fields of a 304 (RFC 9110 section 15.4.5). */
 const notModifiedFields = new Set([
-  ...["age", "cache-control", "cache-status", "content-location", "date", "etag", "expires", "vary"],
-  ...["last-modified", "x-holdfast-epoch"],
+  "age",
+  "cache-control",
+  "cache-status",
+  "content-location",
+  "date",
+  "etag",
+  "expires",
+  "vary",
+  "last-modified",
+  "x-holdfast-epoch",
 ]);
 
 export function isConditional(request: readonly string[]): boolean {

@@ -376,7 +376,8 @@ export class ClientConnection implements Responder {
   /** Begins a streamed response. Without a length it is chunked, or ends with the connection (HTTP/1.0). */
   begin(status: number, headers: readonly string[], hasLength: boolean): void {
     if (!this.#isResponding) return;
-    this.#framing = hasLength ? "length" : this.#head?.supportsChunked ? "last-chunk" : "closing";
+    if (hasLength) this.#framing = "length";
+    else this.#framing = this.#head?.supportsChunked ? "last-chunk" : "closing";
     const coding = this.#framing === "last-chunk" ? ["transfer-encoding", "chunked"] : [];
     this.#socket.write(this.#headText(status, [...headers, ...coding]), "latin1");
     if (this.#isReadToEnd) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;

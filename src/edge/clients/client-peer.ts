@@ -51,8 +51,9 @@ export class TrustedNetworks {
 /** Whether `text` is a network, such as `10.0.0.0/8` or `fd00::/8`, or a single address. */
 export function isNetwork(text: string): boolean {
   const [address = "", prefix, ...more] = text.split("/");
-  const bits = isIP(address) === 4 ? 32 : isIP(address) === 6 ? 128 : -1;
-  if (bits < 0 || more.length > 0) return false;
+  const family = isIP(address);
+  if (family === 0 || more.length > 0) return false;
+  const bits = family === 4 ? 32 : 128;
   return prefix === undefined || (/^\d{1,3}$/.test(prefix) && Number(prefix) <= bits);
 }
 

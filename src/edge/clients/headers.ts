@@ -73,9 +73,8 @@ export function kindOf(name: string): FieldKind | null {
   if (!tokenPattern.test(name)) return null;
   const lower = name.toLowerCase();
   const isStripped = stripped.has(lower) || lower.startsWith("x-holdfast-") || isUnderscoreAlias(lower);
-  const kind =
-    kinds.get(lower) ??
-    (isStripped ? "strip" : lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass");
+  const defaultKind = lower.startsWith("x-forwarded-") ? "forwarded-other" : "pass";
+  const kind = kinds.get(lower) ?? (isStripped ? "strip" : defaultKind);
   // Limited, because spellings come from clients. Copied, because a substring would keep its whole head in memory.
   if (kindCache.size < 1000 && name.length <= 64) kindCache.set(copyStrings([name])[0] as string, kind);
   return kind;

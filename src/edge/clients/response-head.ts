@@ -104,11 +104,11 @@ export function parseResponseHead(text: string): ParsedHead | string {
   // The declared body may follow, and would be mistaken for the next response.
   if (status === 204 && 0 < (contentLength ?? 0)) keepAlive = false;
   if (connectionOptions !== null) removeConnectionFields(headers, connectionOptions);
-  const hint =
-    retryField === "writer-changing" || retryField === "nothing-done"
-      ? retryField
-      : hasRetryAfter
-        ? "retry-after"
-        : "none";
+  const hint = retryHintOf(retryField, hasRetryAfter);
   return { status, headers, contentLength, chunked, keepAlive, keepAliveMs, hint };
+}
+
+function retryHintOf(retryField: string | null, hasRetryAfter: boolean): RetryHint {
+  if (retryField === "writer-changing" || retryField === "nothing-done") return retryField;
+  return hasRetryAfter ? "retry-after" : "none";
 }

@@ -117,16 +117,13 @@ export class ServedZone {
     this.#period = period;
     if (this.#files === null) return false;
     const { records, signer, signingPeriod, updaters } = this.#files;
+    let serialOffset = signer ? signingPeriod : 0;
+    if (this.config.secondaries.length > 0) serialOffset = period + table.generation * (serialsPerTable - 1);
     const source = {
       plan: this.config,
       records: [...records, ...(this.#aliases?.records ?? [])],
       table,
-      more:
-        this.config.secondaries.length > 0
-          ? period + table.generation * (serialsPerTable - 1)
-          : signer
-            ? signingPeriod
-            : 0,
+      more: serialOffset,
     };
     try {
       this.views = viewsOf(source, (zone) => signer?.sign(zone) ?? zone, avoidedRegions);

@@ -69,7 +69,7 @@ export class AccessRecord {
 
   finish(tries: number, heldMs: number): void {
     const log = this.#log;
-    const outcome = this.outcome ?? (heldMs > 0 ? "held" : tries > 1 ? "retried" : "answered");
+    const outcome = this.outcome ?? defaultOutcome(tries, heldMs);
     const head = this.#head;
     const peer = this.#peer;
     const forwardedFor = head?.forwardedFor ?? "";
@@ -182,3 +182,8 @@ function quoted(text: string | null): string {
 }
 
 const needsNoEscape = /^[\x20\x21\x23-\x5b\x5d-\x7e]*$/;
+
+function defaultOutcome(tries: number, heldMs: number): Outcome {
+  if (heldMs > 0) return "held";
+  return tries > 1 ? "retried" : "answered";
+}

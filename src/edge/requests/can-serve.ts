@@ -94,6 +94,7 @@ export class ServingCheck {
     const [hasTarget] = await Promise.all([anyTarget, this.#outages.probe(stores)]);
     // The edge holds requests through an ordinary failover, during which no other edge would do better.
     const hasPrimary = this.#outages.outageMs(stores) <= route.rules.holdMaxMs / 2;
-    return !hasTarget ? "no-target" : hasPrimary ? "ok" : "no-primary";
+    if (!hasTarget) return "no-target";
+    return hasPrimary ? "ok" : "no-primary";
   }
 }

@@ -127,16 +127,16 @@ export class HttpProxy implements RequestHandler {
         isAborted = true;
       };
       void this.#serving.check(servez[1] ?? null).then((result) => {
-        const body = Buffer.from(`${result}\n`);
-        const status = result === "ok" ? 200 : result === "unknown-service" ? 404 : 503;
-        if (!isAborted) responder.respond(status, contentHeaders("text/plain", body), body);
+        if (isAborted) return;
+        const errorStatus = result === "unknown-service" ? 404 : 503;
+        sendLine(responder, result === "ok" ? 200 : errorStatus, result);
       });
       return;
     }
-    const isLive = path === "/.holdfast/livez" || (path === "/.holdfast/readyz" && this.#plans.hasTable);
-    const isKnown = isLive || path === "/.holdfast/readyz";
-    const body = Buffer.from(isLive ? "ok\n" : isKnown ? "no routing table yet\n" : "not found\n");
-    responder.respond(isLive ? 200 : isKnown ? 503 : 404, contentHeaders("text/plain", body), body);
+    if (path === "/.holdfast/livez") sendLine(responder, 200, "ok");
+    else if (path !== "/.holdfast/readyz") sendLine(responder, 404, "not found");
+    else if (this.#plans.hasTable) sendLine(responder, 200, "ok");
+    else sendLine(responder, 503, "no routing table yet");
   }
 }
 
@@ -192,4 +192,9 @@ function reject(
     record.finish(0, 0);
   }
   sendProblem(responder, problem, requestId, extraHeaders);
+}
+
+function sendLine(responder: Responder, status: number, line: string): void {
+  const body = Buffer.from(`${line}\n`);
+  responder.respond(status, contentHeaders("text/plain", body), body);
 }

@@ -122,5 +122,6 @@ function join(pieces: readonly Piece[]): string {
 
 /** Orders by UTF-16 code units, as RFC 8785 requires. */
 function byKey([a]: Piece, [b]: Piece): number {
-  return a < b ? -1 : a > b ? 1 : 0;
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
 }

@@ -97,12 +97,13 @@ export class Attempt implements ResponseReceiver {
       if (this.#phase !== "connecting") return;
       if (!fails) return this.start();
       this.head({
-        ...{
-          status: 500,
-          headers: ["content-length", "0", "x-holdfast-drill", "region-errors"],
-          hint: "none",
-        },
-        ...{ contentLength: 0, chunked: false, keepAlive: true, keepAliveMs: null },
+        status: 500,
+        headers: ["content-length", "0", "x-holdfast-drill", "region-errors"],
+        hint: "none",
+        contentLength: 0,
+        chunked: false,
+        keepAlive: true,
+        keepAliveMs: null,
       });
       this.end();
     };

@@ -114,7 +114,9 @@ export class Http2Request implements UpstreamChannel {
     const length = Buffer.isBuffer(body) && !this.#request.isCall ? body.length : bodyLength;
     if (isArriving) this.#reset = new AbortController();
     const fields = {
-      ...{ ":method": method, ":path": path, ":authority": valuesOf(headers, "host")[0] },
+      ":method": method,
+      ":path": path,
+      ":authority": valuesOf(headers, "host")[0],
       ...fieldsOf(without(headers, "host"), this.#request.isCall),
       ...(length !== null && { "content-length": length }),
       // Some gRPC servers refuse calls without it.

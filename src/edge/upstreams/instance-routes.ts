@@ -36,7 +36,9 @@ export class InstanceRoutes {
     this.#onChange = onChange;
     this.#paths = paths;
     this.#discovery = new Discovery({
-      ...{ ownRegion, relay: this.#relay, ...(file !== undefined && { file }) },
+      ownRegion,
+      relay: this.#relay,
+      ...(file !== undefined && { file }),
       onChange: (group, found) => this.#changed(group, found),
     });
   }

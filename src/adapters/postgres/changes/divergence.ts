@@ -58,8 +58,13 @@ export async function saveDivergedWal(request: {
       await copyDurably(join(walDir, name), join(directory, name));
   const divergence: Divergence = { forkedAt, endedAt, keptIn: directory, transactions };
   const manifest = {
-    ...{ ...divergence, forkedAt: formatLsn(forkedAt), endedAt: formatLsn(endedAt) },
-    ...{ epoch, tables: lost.tables, rows: lost.rows, early: lost.early },
+    ...divergence,
+    forkedAt: formatLsn(forkedAt),
+    endedAt: formatLsn(endedAt),
+    epoch,
+    tables: lost.tables,
+    rows: lost.rows,
+    early: lost.early,
   };
   await writeDurable(join(directory, "transactions.json"), `${JSON.stringify(manifest, null, 2)}\n`, account);
   await syncDirectory(directory);

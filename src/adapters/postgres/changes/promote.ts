@@ -82,8 +82,13 @@ export async function promoteMember(
       // primary only after its lease is committed.
       await Promise.all([
         file.update({
-          ...{ floor: epoch, role: "primary", epoch, quorum },
-          ...{ sealedBasis: 0, sealedPosition: 0, ownEnd: 0 },
+          floor: epoch,
+          role: "primary",
+          epoch,
+          quorum,
+          sealedBasis: 0,
+          sealedPosition: 0,
+          ownEnd: 0,
         }),
         server.files.setRole({ conninfo: "", syncNames: quorumNames(quorum) }),
         commits.warmUp(),

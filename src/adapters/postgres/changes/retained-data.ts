@@ -110,7 +110,13 @@ async function readDivergedWrites(directory: string, id: string): Promise<Diverg
   if (times.length === 0 || epoch === undefined) return null;
   const [from = "", to = from] = [times[0], times.at(-1)];
   return {
-    ...{ id, epoch, transactions: times.length, from, to, tables, folder: directory },
+    id,
+    epoch,
+    transactions: times.length,
+    from,
+    to,
+    tables,
+    folder: directory,
     ...(rows.length > 0 && { rows }),
     ...(early && { early: true }),
   };

@@ -21,7 +21,13 @@ export function textRow(row: Readonly<Record<string, string>>): Buffer {
   const entries = Object.entries(row);
   // RowDescription fields: no source table, variable length, text format.
   const described = entries.flatMap(([name]) => [
-    ...[`${name}\0`, int32(0), 0, int32(textOid), 0xffff, int32(-1), 0],
+    `${name}\0`,
+    int32(0),
+    0,
+    int32(textOid),
+    0xffff,
+    int32(-1),
+    0,
   ]);
   const values = entries.flatMap(([, text]) => [int32(Buffer.byteLength(text)), Buffer.from(text)]);
   return Buffer.concat([message("T", entries.length, ...described), message("D", entries.length, ...values)]);

@@ -16,6 +16,12 @@ export type TarEvent =
   | { readonly kind: "end" };
 
 const blockBytes = 512;
+const kindsByTypeFlag: Readonly<Record<string, TarEntry["kind"]>> = {
+  "\0": "file",
+  "0": "file",
+  "2": "link",
+  "5": "folder",
+};
 
 export class TarReader {
   #rest = Buffer.alloc(0);
@@ -81,9 +87,8 @@ function parseHeader(header: Buffer): TarEntry {
   const prefix = header.toString("latin1", 257, 262) === "ustar" ? readText(header, 345, 155) : "";
   const name = readText(header, 0, 100);
   const type = String.fromCharCode(header[156] as number);
-  const kind =
-    type === "5" ? "folder" : type === "2" ? "link" : type === "0" || type === "\0" ? "file" : null;
-  if (kind === null) throw new RangeError(`unexpected tar entry ${name} of type ${type}`);
+  const kind = kindsByTypeFlag[type];
+  if (kind === undefined) throw new RangeError(`unexpected tar entry ${name} of type ${type}`);
   return {
     name: prefix === "" ? name : `${prefix}/${name}`,
     kind,

@@ -103,9 +103,15 @@ export function readControlFile(dataDir: string): ControlFile | null {
   const state = bytes.readUInt32LE(16);
   return {
     systemId: String(bytes.readBigUInt64LE(0)),
-    state: state === 1 ? "shut down" : state === 2 ? "shut down in recovery" : "other",
+    state: shutdownStates[state] ?? "other",
     position: Number(bytes.readBigUInt64LE(32)),
     redo: Number(bytes.readBigUInt64LE(40)),
     timeline: bytes.readUInt32LE(48),
   };
 }
+
+/** Values of `DBState` in pg_control.h. */
+const shutdownStates: Readonly<Record<number, ControlFile["state"]>> = {
+  1: "shut down",
+  2: "shut down in recovery",
+};

@@ -1,5 +1,5 @@
 /** The unprivileged user that PostgreSQL runs as, since it refuses to run as root. */
-import { existsSync, statSync } from "node:fs";
+import { constants, existsSync, type Stats, statSync } from "node:fs";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { readAccounts } from "../../../host/accounts.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -51,15 +51,21 @@ export function findInaccessibleParent(path: string, account: OsUser): string | 
     if (at === dirname(at)) break;
   }
   for (const directory of parents) {
-    let stat: ReturnType<typeof statSync>;
+    let stat: Stats;
     try {
       stat = statSync(directory);
     } catch {
       // The directory does not exist yet. Its permissions are set when it is made.
       return null;
     }
-    const bit = stat.uid === account.uid ? 0o100 : stat.gid === account.gid ? 0o010 : 0o001;
-    if ((stat.mode & bit) === 0) return directory;
+    if ((permissionsOf(stat, account) & constants.X_OK) === 0) return directory;
   }
   return null;
+}
+
+/** The rwx bits of a file that apply to the account: the owner's, the group's, or those of others. */
+export function permissionsOf({ uid, gid, mode }: Stats, account: OsUser): number {
+  if (uid === account.uid) return (mode >> 6) & 0o7;
+  if (gid === account.gid) return (mode >> 3) & 0o7;
+  return mode & 0o7;
 }

@@ -64,11 +64,15 @@ export function treePathsOf(dataDir: string): TreePaths {
 /** The environment of PostgreSQL's programs. The agent's own may contain secrets, and PG* variables that mislead them. */
 export function cleanEnvironment(binaries: Binaries): NodeJS.ProcessEnv {
   return {
-    ...{ PATH: `${binaries.binDir}:/usr/bin:/bin`, LC_ALL: "C", LANG: "C", TZ: process.env.TZ ?? "UTC" },
+    PATH: `${binaries.binDir}:/usr/bin:/bin`,
+    LC_ALL: "C",
+    LANG: "C",
+    TZ: process.env.TZ ?? "UTC",
     // For a PostgreSQL or an extension that was built by hand.
     ...(process.env.LD_LIBRARY_PATH && { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }),
     // Only the postmaster inherits the agent's OOM protection, so the kernel first kills a backend that exhausts memory.
-    ...{ PG_OOM_ADJUST_FILE: "/proc/self/oom_score_adj", PG_OOM_ADJUST_VALUE: "0" },
+    PG_OOM_ADJUST_FILE: "/proc/self/oom_score_adj",
+    PG_OOM_ADJUST_VALUE: "0",
   };
 }
 

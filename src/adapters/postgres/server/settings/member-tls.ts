@@ -74,7 +74,10 @@ export async function writeMemberTls(
 export function serverTls(tls: MemberTls): Readonly<Record<string, string>> {
   const { leafFile, authoritiesFile, revokedFile, isAnyRevoked } = tls;
   return {
-    ...{ ssl: "on", ssl_cert_file: leafFile, ssl_key_file: leafFile, ssl_ca_file: authoritiesFile },
+    ssl: "on",
+    ssl_cert_file: leafFile,
+    ssl_key_file: leafFile,
+    ssl_ca_file: authoritiesFile,
     // PostgreSQL does not start with an empty CRL file. The CRLs of an adopted cluster do not cover Holdfast's CA.
     ssl_crl_file: isAnyRevoked ? revokedFile : "",
     ssl_crl_dir: "",

@@ -295,7 +295,8 @@ export function identConf(users: readonly string[], adopted: AdoptedSettings | n
 
 function hbaAddress(host: string): string {
   const kind = isIP(host);
-  return kind === 4 ? `${host}/32` : kind === 6 ? `${host}/128` : host;
+  if (kind === 0) return host;
+  return kind === 4 ? `${host}/32` : `${host}/128`;
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { findInaccessibleParent, type OsUser } from "../os-user.ts";
+import { findInaccessibleParent, type OsUser, permissionsOf } from "../os-user.ts";
 
 export const adoptedFile = "holdfast.adopted.json";
 
@@ -50,9 +50,8 @@ function isReadable(path: string, account: OsUser): boolean {
   try {
     if (!account.switches) accessSync(path, constants.R_OK);
     else if (findInaccessibleParent(path, account) !== null) return false;
-    const { uid, gid, mode } = statSync(path);
-    const bit = uid === account.uid ? 0o400 : gid === account.gid ? 0o040 : 0o004;
-    return !account.switches || (mode & bit) !== 0;
+    const permissions = permissionsOf(statSync(path), account);
+    return !account.switches || (permissions & constants.R_OK) !== 0;
   } catch {
     return false;
   }
