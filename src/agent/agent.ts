@@ -314,6 +314,7 @@ export function startAgent(options: AgentOptions): Agent {
     services: topology.services,
     everyMs: 500,
     calmEveryMs: 1000,
+    isCautious: topology.profile.name === "cautious",
     prober: parts.prober,
     clock: parts.clock,
     tell: controller.tell,

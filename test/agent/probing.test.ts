@@ -10,6 +10,7 @@ import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { ServiceView } from "../../src/core/model/status.ts";
 import type { Service } from "../../src/core/model/topology.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
+import { instanceChecks } from "../../src/core/traffic/check.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
 import { statusView } from "./api/fake-handlers.ts";
 
@@ -35,8 +36,8 @@ function servicesAt(count: number, urlOf: (service: number, region: string) => s
   }));
 }
 
-function start(services: readonly Service[]) {
-  const looks: { readonly url: string; readonly at: number }[] = [];
+function start(services: readonly Service[], isCautious = false) {
+  const looks: { readonly url: string; readonly at: number; readonly timeoutMs: number }[] = [];
   const told: Extract<AgentEventBody, { kind: "sighted" }>[] = [];
   const broken = new Set<string>();
   const problems = new Map<string, string>();
@@ -44,10 +45,11 @@ function start(services: readonly Service[]) {
     services,
     problems,
     everyMs,
+    isCautious,
     clock: { ...systemClock, now: () => Date.now() },
     prober: {
-      http: async (url) => {
-        looks.push({ url, at: Date.now() });
+      http: async (url, timeoutMs) => {
+        looks.push({ url, at: Date.now(), timeoutMs });
         const ok = ![...broken].some((part) => url.includes(part));
         return { ok, tookMs: 0, problem: ok ? "" : `GET ${url}: status 400` };
       },
@@ -71,6 +73,25 @@ test("a few places are each looked at every second, and a quiet day tells the ma
   await pass(10_000);
   assert.ok(27 <= looks.length && looks.length <= 33, `${looks.length} looks in 10 s`);
   assert.deepEqual(told, [{ kind: "sighted", sees: {}, unlisted: "up" }]);
+});
+
+test("a check gets its declared timeout but at least 1 s, and without one 3 s under a cautious lease", async () => {
+  const [plain] = servicesAt(1, (_, region) => `http://${region}`) as [Service];
+  const declaring = (timeoutMs: number) => ({
+    ...plain,
+    traffic: { checks: { ...instanceChecks, timeoutMs } },
+  });
+  const runs = [
+    start([plain]),
+    start([plain], true),
+    start([declaring(100)]),
+    start([declaring(2000)], true),
+  ];
+  await runs[0]?.pass(100);
+  assert.deepEqual(
+    runs.map(({ looks }) => looks[0]?.timeoutMs),
+    [1000, 3000, 1000, 2000],
+  );
 });
 
 test("services behind one address are probed once for all of them", async () => {

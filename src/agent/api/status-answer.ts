@@ -247,7 +247,14 @@ const todos = z.array(
 );
 
 const clientResults = z.array(
-  z.looseObject({ service: text, region: text, responses: whole, failed: whole, meanMs: millis }),
+  z.looseObject({
+    service: text,
+    region: text,
+    responses: whole,
+    failed: whole,
+    meanMs: millis,
+    overMs: millis.optional().describe("the time that the numbers cover; absent: 10 s"),
+  }),
 );
 
 const traffic = z.looseObject({

@@ -11,7 +11,7 @@ import type { AgentEventBody } from "../../core/machine/event.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service } from "../../core/model/topology.ts";
-import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
+import { agentTimeoutMs } from "../../core/model/traffic/health.ts";
 import { groupKey } from "../../core/model/traffic/instances.ts";
 import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -22,6 +22,8 @@ export interface ProbingOptions {
   /** Pause between two probes of a place whose health is changing, and of any other if there are few. Absent: the same. */
   readonly everyMs: SpanMs;
   readonly calmEveryMs?: SpanMs;
+  /** Whether the lease profile is `cautious`. */
+  readonly isCautious?: boolean;
   readonly prober: Pick<Prober, "http">;
   readonly clock: Pick<Clock, "now" | "after">;
   readonly tell: (event: AgentEventBody) => void;
@@ -70,7 +72,7 @@ interface Place {
 export async function startProbing(options: ProbingOptions): Promise<void> {
   const { everyMs, calmEveryMs = everyMs, prober, clock, tell, problems, signal } = options;
   const startedAt = clock.now();
-  const places = placesOf(options.services);
+  const places = placesOf(options);
   const settledMs = Math.max(calmEveryMs, (places.length / looksPerSecond) * 1000);
   const firstTourMs = (places.length / burstPerSecond) * 1000;
   const scanEveryMs = places.length <= togetherMax ? 0 : stepMs;
@@ -177,7 +179,7 @@ function isTurn({ failures }: Window, ok: boolean): boolean {
   return ok ? 0 < failures : failures === 0;
 }
 
-function placesOf(services: readonly Service[]): Place[] {
+function placesOf({ services, isCautious = false }: ProbingOptions): Place[] {
   const found = new Map<
     string,
     Pick<Place, "url" | "region" | "group" | "path" | "timeoutMs"> & { targets: string[] }
@@ -186,7 +188,7 @@ function placesOf(services: readonly Service[]): Place[] {
     for (const endpoint of endpoints) {
       const { region, protocol, healthService } = endpoint;
       const path = traffic?.checks?.path ?? undefined;
-      const timeoutMs = traffic?.checks?.timeoutMs ?? healthTimeoutMs;
+      const timeoutMs = agentTimeoutMs(traffic?.checks?.timeoutMs, isCautious);
       const url = `${endpoint.url}${path ?? endpoint.healthPath}`;
       const group = endpoint.instances && endpoint;
       const address = group ? `${protocol} ${healthService} ${path} ${groupKey(group)}` : url;

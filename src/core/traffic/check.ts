@@ -1,7 +1,6 @@
 /** Active health checks of an upstream: several equal results in a row change its health. */
 
 import type { SpanMs } from "../model/time.ts";
-import { healthTimeoutMs } from "../model/traffic/health.ts";
 import type { CheckRules } from "../model/traffic/traffic.ts";
 
 export interface Checked {
@@ -21,9 +20,9 @@ export const instanceChecks: CheckRules = {
   path: null,
   everyMs: 1000,
   jitter: 0.2,
-  timeoutMs: healthTimeoutMs,
+  timeoutMs: 2000,
   healthyAfter: 1,
-  unhealthyAfter: 3,
+  unhealthyAfter: 2,
 };
 
 export function afterCheck(before: Checked, passed: boolean, rules: CheckRules): Checked {

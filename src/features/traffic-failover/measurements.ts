@@ -8,19 +8,27 @@ import type { Service, Topology } from "../../core/model/topology.ts";
 import {
   type ClientResults,
   mergeTraffic,
+  type ResponseTotals,
   rulesOf,
   type ServiceTraffic,
+  sumTotals,
   totalsOverMs,
 } from "../../core/model/traffic/traffic-failover.ts";
 import { edgesManagedBy } from "../../core/model/voters.ts";
 import { ledInSilence } from "../../core/review/verdict.ts";
 import { settleMs } from "../../core/traffic/failover/evacuation.ts";
+import {
+  extendStreak,
+  type FailureStreak,
+  failedMin,
+  isLasting,
+} from "../../core/traffic/failover/failure-streak.ts";
 import { afterRate, isSurge, type UsualRate, unknownRate } from "../../core/traffic/failover/surge.ts";
 import type { TrafficParts } from "./parts.ts";
 
-/** Errors are reported when they have lasted this long, and are this many. A burst stays in the totals for `totalsOverMs`. */
+/** Errors are reported when they have lasted this long. A burst stays in the totals for `totalsOverMs`. */
 const failingAfterMs: SpanMs = totalsOverMs + 2000;
-const failedMin = 5;
+const noResponses = sumTotals([]);
 
 export class Measurements {
   readonly #region: RegionName;
@@ -33,6 +41,7 @@ export class Measurements {
   #readAt: InstantMs;
   readonly #rates = new Map<ServiceName, UsualRate>();
   readonly #failingSince = new Map<ServiceName, InstantMs>();
+  readonly #streaks = new Map<ServiceName, FailureStreak>();
   readonly #stores = new Map<StoreName, { readonly epoch: number; readonly calmSince: InstantMs }>();
 
   constructor(topology: Topology, host: HostName, parts: Pick<TrafficParts, "planes" | "clock">) {
@@ -59,16 +68,30 @@ export class Measurements {
     this.#all = merged(this.#edges);
     const now = this.#parts.clock.now();
     for (const [name, service] of this.#services) {
-      const { responses = 0, failed = 0 } = this.#all.get(name)?.clients ?? {};
-      if (failed < Math.max(failedMin, rulesOf(service).errorRate * responses))
-        this.#failingSince.delete(name);
-      else if (!this.#failingSince.has(name)) this.#failingSince.set(name, now);
+      const clients = this.#all.get(name)?.clients ?? noResponses;
+      this.#noteFailures(service, clients, now);
       // Without requests, as while DNS sends them elsewhere, the usual rate stays.
-      if (responses === 0) continue;
+      if (clients.responses === 0) continue;
       const usual = this.#rates.get(name) ?? unknownRate;
       this.#rates.set(name, afterRate(usual, this.#rateOf(name), now - this.#readAt));
     }
     this.#readAt = now;
+  }
+
+  #noteFailures(service: Service, clients: ResponseTotals, now: InstantMs): void {
+    const { name } = service;
+    const { errorRate } = rulesOf(service);
+    if (clients.failed < Math.max(failedMin, errorRate * clients.responses)) this.#failingSince.delete(name);
+    else if (!this.#failingSince.has(name)) this.#failingSince.set(name, now);
+    const streak = extendStreak(this.#streaks.get(name) ?? null, clients, errorRate, now);
+    if (streak && this.#isDatabaseCalm(name)) this.#streaks.set(name, streak);
+    else this.#streaks.delete(name);
+  }
+
+  /** Errors during a change of primary are reported as that. */
+  #isDatabaseCalm(name: ServiceName): boolean {
+    const service = this.#services.get(name);
+    return service !== undefined && totalsOverMs + settleMs <= this.databaseCalmMs(service);
   }
 
   /** What shows best how a region serves: its own edges, or else all that this agent reads. */
@@ -113,21 +136,27 @@ export class Measurements {
   }
 
   get clients(): readonly ClientResults[] {
-    return [...this.#all.values()].flatMap(({ service, clients: { responses, failed, sumMs } }) =>
-      responses === 0
-        ? []
-        : [{ service, region: this.#region, responses, failed, meanMs: Math.round(sumMs / responses) }],
+    return [...this.#all.values()].flatMap(({ service, clients }) =>
+      clients.responses === 0 ? [] : [this.#resultsOf(service, clients)],
     );
   }
 
-  /** Errors during a change of primary are reported as that. */
   get failing(): readonly ClientResults[] {
     const now = this.#parts.clock.now();
-    return this.clients.filter(({ service }) => {
-      const since = this.#failingSince.get(service) ?? now;
-      const known = this.#services.get(service);
-      return since + failingAfterMs <= now && known && totalsOverMs + settleMs <= this.databaseCalmMs(known);
-    });
+    const failsNow = (service: ServiceName) =>
+      (this.#failingSince.get(service) ?? now) + failingAfterMs <= now;
+    const busy = this.clients.filter(({ service }) => failsNow(service) && this.#isDatabaseCalm(service));
+    const quiet = [...this.#streaks]
+      .filter(([service, streak]) => isLasting(streak) && !failsNow(service))
+      .map(([service, { totals, since }]) => ({
+        ...this.#resultsOf(service, totals),
+        overMs: Math.round(now - since),
+      }));
+    return [...busy, ...quiet];
+  }
+
+  #resultsOf(service: ServiceName, { responses, failed, sumMs }: ResponseTotals): ClientResults {
+    return { service, region: this.#region, responses, failed, meanMs: Math.round(sumMs / responses) };
   }
 
   get succeededMsAgo(): SpanMs | null {

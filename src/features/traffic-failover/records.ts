@@ -16,7 +16,15 @@ const reportShape = z.object({
   held: z.array(
     z.object({ ...about, cause: z.string(), brake: z.string(), evidence: z.string(), because: z.string() }),
   ),
-  failing: z.array(z.object({ ...about, responses: z.number(), failed: z.number(), meanMs: z.number() })),
+  failing: z.array(
+    z.object({
+      ...about,
+      responses: z.number(),
+      failed: z.number(),
+      meanMs: z.number(),
+      overMs: z.number().optional(),
+    }),
+  ),
   /** `service/dependency`, or `/store` for a primary -> `failing`, or `passing` while another region reports it as failing. */
   dependencies: z.record(z.string(), z.string()),
   /** See `ShiftResults`. Absent: no traffic is shifted. */

@@ -290,6 +290,21 @@ test("traffic goes back when the users of another region's edges begin to fail",
   assert.deepEqual(world.drains(), ["west 60"]);
 });
 
+test("a service with one request a minute is reported as failing from its fifth failure until a success", async () => {
+  await using world = await deployment();
+  const request = async (failed: number) => {
+    const clients = { responses: 1, failed, sumMs: 5 };
+    world.faults.traffic.set("west", { ...failingIn("west", "central"), clients, regions: [], samples: [] });
+    await world.run(2);
+    world.faults.traffic.clear();
+    await world.run(1, 58_000);
+    return world.alerts().length;
+  };
+  const alerts = [];
+  for (const failed of [1, 0, 1, 1, 1, 1, 1, 1, 0]) alerts.push(await request(failed));
+  assert.deepEqual(alerts, [0, 0, 0, 0, 0, 0, 1, 1, 0]);
+});
+
 const journey = "journeys: [{ name: browse, steps: [{ path: / }] }]";
 
 test("a journey that fails in one region evacuates it until it passes, and one that fails everywhere does not", async () => {

@@ -141,6 +141,8 @@ export interface ClientResults {
   readonly responses: number;
   readonly failed: number;
   readonly meanMs: SpanMs;
+  /** The longer time that the numbers of a quiet service cover. */
+  readonly overMs?: SpanMs | undefined;
 }
 
 export interface TrafficView {

@@ -21,8 +21,8 @@ export function ofTraffic(view: StatusView): readonly Diagnostic[] {
 }
 
 /** `4 of 200 requests failed in the last 10 s, mean 12 ms` */
-export function tellResults({ responses, failed, meanMs }: ClientResults): string {
-  return `${failed} of ${responses} requests failed in the last ${describeSpan(totalsOverMs)}, mean ${describeSpan(meanMs)}`;
+export function tellResults({ responses, failed, meanMs, overMs = totalsOverMs }: ClientResults): string {
+  return `${failed} of ${responses} requests failed in the last ${describeSpan(overMs)}, mean ${describeSpan(meanMs)}`;
 }
 
 /** These wake nobody: the other users are served well, or the change of primary has its own alert. */
