@@ -44,7 +44,7 @@ export interface Arrangement<T> {
   readonly levels: readonly Level<T>[];
   /** Upstreams for requests with a key: the healthy ones in the best state. */
   readonly keyed: readonly Candidate<T>[];
-  /** Upstreams where a session may stay: those, and the healthy ones of a preferred standby region. */
+  /** Upstreams where a session may stay: all healthy ones, since a login may have spilled over to a standby region. */
   readonly sticky: readonly Candidate<T>[];
 }
 
@@ -71,7 +71,7 @@ export function arrange<T>(all: readonly Candidate<T>[], rules: ArrangeRules): A
     spill: healthy.length > 0 ? ordered.slice(0, healthy.length) : ordered,
     levels: levelsOf(candidates, rules),
     keyed: healthy.filter(({ state }) => state === best),
-    sticky: healthy.filter(({ state, isPreferred }) => state === best || isPreferred),
+    sticky: healthy,
   };
 }
 

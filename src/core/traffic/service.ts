@@ -38,20 +38,27 @@ export function compileServiceFinder(services: readonly Routed[]): ServiceFinder
   };
 }
 
-/**
- * The service that gets every request only because it is alone, and would lose them in `next`; null: there is none. Journeys stand for
- * its users, so it loses nothing if all of them select it by its name.
- */
+/** A service without routes that would lose requests in `next`; null: there is none. Its journeys stand for its users. */
 export function serviceLosingRequests(
   before: readonly Service[],
   next: readonly Service[],
 ): ServiceName | null {
-  const [only] = before;
-  if (only === undefined || 1 < before.length || only.routes || next.length < 2) return null;
-  if (!next.some(({ name, routes }) => name === only.name && !routes)) return null;
-  const find = compileServiceFinder(next);
-  const selected = only.journeys.flatMap(({ steps }) =>
-    steps.map(({ path, headers }) => find(headers.host ?? headers.Host ?? "", path)),
-  );
-  return 0 < selected.length && selected.every((name) => name === only.name) ? null : only.name;
+  const [findBefore, findNext] = [compileServiceFinder(before), compileServiceFinder(next)];
+  const named = new Set(before.flatMap(({ name, routes }) => (routes ? [] : [name])));
+  const wildcards = routesInOrder(next).flatMap(({ host }) => (host?.startsWith("*") ? [host] : []));
+  const loser = next.find(({ name, routes, journeys }) => {
+    if (routes || !named.has(name)) return false;
+    const steps = journeys.flatMap((journey) => journey.steps);
+    const requests = [
+      ...steps.map(({ path, headers }) => ({ host: headers.host ?? headers.Host ?? "", path })),
+      ...["*.invalid", ...wildcards].map((host) => ({ host: host.replace("*", name), path: "/" })),
+      { host: "", path: `/${name}` },
+      // Without journeys, the users of the only service may use any address.
+      ...(steps.length === 0 ? [{ host: "", path: "/" }] : []),
+    ];
+    return requests.some(
+      ({ host, path }) => findBefore(host, path) === name && findNext(host, path) !== name,
+    );
+  });
+  return loser?.name ?? null;
 }

@@ -424,6 +424,7 @@ export class Exchange implements AttemptListener {
       this.#endCall(outcomeUnknown("the response ended without a status"), unavailableCall);
       return;
     }
+    this.#measurement.broken();
     this.#finish();
     this.#responder.destroy();
   }

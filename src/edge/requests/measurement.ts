@@ -1,4 +1,5 @@
 /** Measures the first try of one exchange for traffic failover, and sends it to another region if it is chosen for a comparison. */
+import type { Readable } from "node:stream";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { hangsAfterMs } from "../../core/traffic/failover/compare.ts";
 import type { OpenSample } from "../../core/traffic/failover/sampler.ts";
@@ -11,6 +12,9 @@ import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { type ExchangeScope, isStream, waitsSince } from "./exchange-context.ts";
 
+/** An older response is a stream or a download, which any restart of its instance breaks. */
+const breakCountsForMs = 10_000;
+
 export class Measurement {
   readonly #scope: ExchangeScope;
   /** The region of the try that is measured; null: there is none, or it has ended. */
@@ -18,6 +22,9 @@ export class Measurement {
   /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
   #upstream: Upstream | null = null;
   #since = 0;
+  #uploadedAt = 0;
+  /** The upstream whose response has counted as a success. */
+  #succeeded: Upstream | null = null;
   #key: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
@@ -31,8 +38,7 @@ export class Measurement {
   /** Returns the upstream for the first try. `key`: the affinity hash. `isPinned`: the request must stay with `chosen`. */
   begin(chosen: Upstream, picker: TargetPicker, key: number | null, isPinned: boolean): Upstream {
     const { plan, request } = this.#scope;
-    // The client sets the pace of an upload.
-    if (isStream(request)) return chosen;
+    if (request.call === null && isStream(request)) this.#awaitUpload(request.upstream.body as Readable);
     this.#since = monotonicNow();
     this.#upstream = chosen;
     this.#key = key;
@@ -51,6 +57,23 @@ export class Measurement {
     this.#region = this.#sample?.region ?? chosen.region;
     this.#upstream = other?.region === this.#region ? other : chosen;
     return this.#upstream;
+  }
+
+  /** The client sets the pace of an upload, so latency counts from its end. */
+  #awaitUpload(body: Readable): void {
+    this.#uploadedAt = Number.POSITIVE_INFINITY;
+    body.once("end", () => {
+      this.#uploadedAt = monotonicNow();
+    });
+  }
+
+  /** The response broke off in its body. Its sample becomes a failure; the totals keep the success of its head, and gain a failure. */
+  broken(): void {
+    const { context, plan } = this.#scope;
+    if (this.#succeeded === null || breakCountsForMs < this.#tookMs(monotonicNow())) return;
+    this.#upstream = this.#succeeded;
+    this.#region = plan.versions === null ? this.#succeeded.region : null;
+    this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(plan.route.dataStores, this.#since));
   }
 
   /** The try has had no response for a while. */
@@ -90,6 +113,7 @@ export class Measurement {
     const upstream = this.#upstream;
     if (upstream === null) return;
     this.#region = this.#upstream = null;
+    if (outcome === "ok") this.#succeeded = upstream;
     const now = monotonicNow();
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
@@ -108,7 +132,10 @@ export class Measurement {
   }
 
   #tookMs(now: number): number {
-    return Math.max(0, (this.headAt ?? now) - waitsSince(this.#scope.request, this.#since));
+    return Math.max(
+      0,
+      (this.headAt ?? now) - waitsSince(this.#scope.request, Math.max(this.#since, this.#uploadedAt)),
+    );
   }
 
   readonly #origin = (): RequestOrigin => {

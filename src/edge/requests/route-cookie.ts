@@ -6,6 +6,8 @@
  *   versions.
  * - STICKY-3. The cookie chooses only among healthy targets that may serve the request. If its instance is gone, another
  *   instance in the same region is preferred.
+ * - STICKY-4. Each session has a position from 0 to 1, and a partly drained region retains those below its `keeps`. The position follows
+ *   from the session id, except that the cookie carries it for a session that the region admitted during the drain.
  */
 import type { Target } from "../../core/model/routing.ts";
 import { affinityKey, attributesOfSetCookie } from "../../core/traffic/affinity.ts";
@@ -24,8 +26,7 @@ export function stickyUpstream(
   const hasSession = rules.affinity?.kind === "cookie" && key !== null;
   if (!hasSession && (versions === null || key !== null)) return null;
   const [region, instance] = cookieOf(scope)?.split(".") ?? [];
-  // A partly drained region retains the fraction `keeps` of its sessions.
-  const stays = ({ keeps = 1 }: Target) => (key ?? 0) / 2 ** 32 < keeps;
+  const stays = ({ keeps }: Target) => keeps === undefined || key === null || positionOf(scope, key) < keeps;
   // STICKY-3
   const inRegion = picker.healthy.filter(({ target }) => target.region === region && stays(target));
   const same = inRegion.find(({ target }) => instanceOf(scope, target.url) === instance);
@@ -41,13 +42,29 @@ export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, 
   // STICKY-1: it lasts as long as the session's cookie, and is deleted with it.
   const sessionAttributes =
     rules.affinity?.kind === "cookie" ? attributesOfSetCookie(headers, rules.affinity.name) : null;
-  const isKeyed = rules.affinity !== null && affinityKey(rules.affinity, attributesOf(scope)) !== null;
+  const session = rules.affinity && affinityKey(rules.affinity, attributesOf(scope));
   // STICKY-2
-  const isNew = !isKeyed && versions?.has(url) && cookieOf(scope) !== value;
+  const isNew = session === null && versions?.has(url) && cookieOf(scope) !== value;
   const attributes = sessionAttributes ?? (isNew ? "; Path=/; HttpOnly; SameSite=Lax" : null);
-  if (attributes !== null) headers.push("set-cookie", `${cookieNameOf(name)}=${value}${attributes}`);
+  if (attributes === null) return;
+  const position = sessionAttributes === null ? "" : positionField(scope, region, session);
+  headers.push("set-cookie", `${cookieNameOf(name)}=${value}${position}${attributes}`);
 }
 
+/** STICKY-4. A session whose cookie is renewed keeps its position, so that a growing drain still moves it. */
+function positionField(scope: ExchangeScope, region: string, session: string | null): string {
+  const keeps = scope.plan.route.targets.find((target) => target.region === region)?.keeps;
+  if (keeps === undefined) return "";
+  const known = session === null ? 1 : positionOf(scope, hashOf(session));
+  return `.${Math.floor(positions * (known < keeps ? known : keeps * Math.random()))}`;
+}
+
+function positionOf(scope: ExchangeScope, key: number): number {
+  const carried = Number(cookieOf(scope)?.split(".")[2]);
+  return 0 <= carried ? carried / positions : key / 2 ** 32;
+}
+
+const positions = 1024;
 const cookieNameOf = (service: string) => `holdfast-route-${service}`;
 
 function attributesOf({ request }: ExchangeScope) {

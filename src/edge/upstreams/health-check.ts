@@ -11,9 +11,9 @@ import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 /** `failed`: the upstream responded. `silent`: it took the request, and did not respond in time. */
 export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
 
-/** Maximum concurrent checks in this process. Further checks wait for their next interval. */
+/** Maximum concurrent checks of one region in this process, so that a silent region delays no other. Further checks queue. */
 const concurrentMax = 64;
-let concurrent = 0;
+const queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
 
 export class HealthCheck {
   readonly #address: UpstreamAddress;
@@ -30,7 +30,7 @@ export class HealthCheck {
   /** Checks at the interval of `rules` until the next call; null: stops. `isDue`: the first check is made at once. */
   schedule(
     rules: CheckRules | null,
-    healthPath: string,
+    healthPath: () => string,
     onResult: (result: CheckResult) => void,
     isDue = false,
   ): void {
@@ -67,18 +67,21 @@ export class HealthCheck {
 
   async #runScheduled(
     rules: CheckRules,
-    healthPath: string,
+    healthPath: () => string,
     onResult: (result: CheckResult) => void,
     timer: NodeJS.Timeout,
   ): Promise<void> {
-    if (concurrent < concurrentMax) {
-      concurrent++;
-      const result = await this.run(rules.path ?? healthPath, rules.timeoutMs);
-      concurrent--;
-      // The rules have changed or the check was closed, so this result no longer counts.
-      if (this.#timer !== timer || this.#isClosed) return;
-      onResult(result);
-    }
+    const queue = queues.get(this.#region) ?? { running: 0, waiting: [] };
+    queues.set(this.#region, queue);
+    if (queue.running < concurrentMax) queue.running++;
+    else await new Promise<void>((resolve) => queue.waiting.push(resolve));
+    const result = await this.run(rules.path ?? healthPath(), rules.timeoutMs);
+    const next = queue.waiting.shift();
+    if (next) next();
+    else queue.running--;
+    // The rules have changed or the check was closed, so this result no longer counts.
+    if (this.#timer !== timer || this.#isClosed) return;
+    onResult(result);
     if (this.#timer === timer) this.schedule(rules, healthPath, onResult);
   }
 }

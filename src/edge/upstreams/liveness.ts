@@ -24,7 +24,7 @@ const noopOwner: ConnectionOwner = {
 
 export class Liveness {
   readonly #address: UpstreamAddress;
-  readonly #path: string;
+  readonly #path: () => string;
   /** When the upstream last responded, and when it last accepted a connection. */
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #connectedAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -38,7 +38,7 @@ export class Liveness {
   /** The delay before the next probe, or the timeout of the running one. */
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(address: UpstreamAddress, path: string) {
+  constructor(address: UpstreamAddress, path: () => string) {
     this.#address = address;
     this.#path = path;
   }
@@ -78,7 +78,7 @@ export class Liveness {
   #sendProbe(withinMs: SpanMs): void {
     this.#probedAt = monotonicNow();
     const address = this.#address;
-    const request = healthRequestOf(address, this.#path);
+    const request = healthRequestOf(address, this.#path());
     const onConnected = () => {
       this.#connectedAt = monotonicNow();
     };

@@ -19,6 +19,7 @@ import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rule
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
+import { EjectionGauges } from "./ejection-gauges.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { type PlanRules, planRules } from "./plan-rules.ts";
 import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
@@ -124,7 +125,7 @@ export class ServicePlan {
 
   get upstreams(): readonly Upstream[] {
     this.#upstreams ??= this.route.targets.flatMap(
-      (target) => this.#context.upstreams.get(keyOf(target)) ?? [],
+      (target) => this.#context.upstreams.get(keyOf(target, this.route)) ?? [],
     );
     return this.#upstreams;
   }
@@ -142,7 +143,9 @@ export class ServicePlan {
     });
     const endpoints = [...groupBy(instances, ({ region, isTrial }) => `${region} ${isTrial}`).values()];
     this.outliers.follow(
-      endpoints.map((some) => some.flatMap((one) => this.#context.upstreams.get(keyOf(one)) ?? [])),
+      endpoints.map((some) =>
+        some.flatMap((one) => this.#context.upstreams.get(keyOf(one, this.route)) ?? []),
+      ),
     );
   }
 
@@ -176,11 +179,14 @@ function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
 /** An upstream and the services that use it. */
 interface UpstreamEntry {
   readonly upstream: Upstream;
-  readonly plans: Set<ServicePlan>;
+  /** With the health path that each declares. */
+  readonly plans: Map<ServicePlan, string>;
+  /** The last service that stopped using it. */
+  detached?: ServicePlan;
 }
 
 export class ServicePlans {
-  readonly #metrics: Metrics;
+  readonly #gauges: EjectionGauges;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #entries = new Map<string, UpstreamEntry>();
   readonly #plans = new Map<string, ServicePlan>();
@@ -210,7 +216,7 @@ export class ServicePlans {
   ) {
     this.#instances = new InstanceRoutes(ownRegion, instances, (names) => this.#followInstances(names));
     this.#ownRegion = ownRegion;
-    this.#metrics = metrics;
+    this.#gauges = new EjectionGauges(metrics);
     this.#drainMs = drainMs;
     this.#limits = { ...limits, least: partOf(limits.least, part), most: partOf(limits.most, part) };
     this.#part = part;
@@ -272,7 +278,7 @@ export class ServicePlans {
       this.#finder = null;
       plan.outliers?.follow([]);
       this.#instances.forget(name);
-      for (const target of plan.route.targets) this.#detach(keyOf(target), plan, touched);
+      for (const target of plan.route.targets) this.#detach(keyOf(target, plan.route), plan, touched);
     }
     const [first] = this.all;
     this.#onlyPlan = this.#plans.size === 1 && first && !first.route.routes ? first : null;
@@ -307,32 +313,35 @@ export class ServicePlans {
 
   #reroute(plan: ServicePlan, before: ServiceRoute | null, route: ServiceRoute, touched: Set<string>): void {
     plan.follow(route);
-    if (before?.targets === route.targets) {
-      if (before.traffic !== route.traffic) for (const target of route.targets) touched.add(keyOf(target));
-      plan.followUpstreams();
-      return;
-    }
-    for (const target of before?.targets ?? []) this.#detach(keyOf(target), plan, touched);
-    for (const target of route.targets) {
-      const key = keyOf(target);
-      const known = this.#entries.get(key);
-      const entry = known ?? this.#open(key, target);
-      // A new upstream of a running service begins with a slow start.
-      if (!known && before) entry.upstream.returned();
-      const isSameEndpoint = ({ region, isTrial }: Target) =>
-        region === target.region && isTrial === target.isTrial;
-      if (!known && entry.upstream.isInstance && before?.targets.some(isSameEndpoint))
-        entry.upstream.awaitCheck();
-      // No agent has checked a new version.
-      if (!known && before && target.version !== undefined) entry.upstream.awaitCheck();
-      entry.plans.add(plan);
-      touched.add(key);
+    if (before?.targets !== route.targets || before.traffic !== route.traffic) {
+      if (before) for (const target of before.targets) this.#detach(keyOf(target, before), plan, touched);
+      for (const target of route.targets) {
+        const key = keyOf(target, route);
+        const known = this.#entries.get(key);
+        const entry = known ?? this.#open(key, target);
+        if (!known && before) this.#introduce(entry.upstream, target, before);
+        entry.plans.set(plan, target.healthPath);
+        touched.add(key);
+      }
     }
     plan.followUpstreams();
   }
 
+  /** A new upstream of a running service begins with a slow start and a check, unless it replaces a healthy one at its address. */
+  #introduce(upstream: Upstream, target: Target, before: ServiceRoute): void {
+    const endpoint = before.targets.filter(
+      ({ region, isTrial }) => region === target.region && isTrial === target.isTrial,
+    );
+    const same = endpoint.find(({ url, version }) => url === target.url && version === target.version);
+    if (same && this.#upstreams.get(keyOf(same, before))?.isEjected === false) return;
+    upstream.returned();
+    // No agent has checked a new version.
+    if (target.version !== undefined || (upstream.isInstance && 0 < endpoint.length)) upstream.awaitCheck();
+  }
+
   #detach(key: string, plan: ServicePlan, touched: Set<string>): void {
-    this.#entries.get(key)?.plans.delete(plan);
+    const entry = this.#entries.get(key);
+    if (entry?.plans.delete(plan)) entry.detached = plan;
     touched.add(key);
   }
 
@@ -341,15 +350,16 @@ export class ServicePlans {
     const entry = this.#entries.get(key);
     if (!entry) return;
     if (entry.plans.size > 0) {
-      const rules = mergeRules([...entry.plans].map((each) => each.route.traffic));
+      const rules = mergeRules([...entry.plans.keys()].map((each) => each.route.traffic));
+      const paths = [...entry.plans.values()];
+      if (!paths.includes(entry.upstream.healthPath)) entry.upstream.healthPath = paths[0] as string;
       entry.upstream.follow(partOfRules(rules, this.#part));
       return;
     }
     this.#entries.delete(key);
     this.#upstreams.delete(key);
-    const { region, url, isInstance } = entry.upstream;
-    // Addresses of discovered instances seldom come back, so their series would pile up.
-    if (isInstance) this.#metrics.forget("holdfast_edge_breaker_open", { region, url });
+    const { region, url } = entry.upstream;
+    this.#gauges.delete(entry.upstream);
     const state = table.regions[region];
     // In a long pause, a health check that needs the database fails, while requests there still wait for their SQL sessions.
     const pauseMs = Math.max(0, ...Object.values(table.stores).map(({ holdMs = 0 }) => holdMs));
@@ -357,7 +367,13 @@ export class ServicePlans {
     if (state === "fenced" || state === "forbidden") entry.upstream.destroy();
     else entry.upstream.retire(this.#drainMs + pauseMs);
     for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);
-    if (entry.upstream.isInUse) this.#retired.set(key, entry.upstream);
+    if (!entry.upstream.isInUse) return;
+    // The service may still use the address under another key, as when it grows from one instance to two.
+    const successor = entry.detached?.upstreams.find(
+      (one) => one !== entry.upstream && one.region === region && one.url === url,
+    );
+    if (successor && mayServe(state)) successor.adopt(entry.upstream);
+    else this.#retired.set(key, entry.upstream);
   }
 
   async close(): Promise<void> {
@@ -366,20 +382,18 @@ export class ServicePlans {
   }
 
   #open(key: string, target: Target): UpstreamEntry {
-    const plans = new Set<ServicePlan>();
+    const plans = new Map<ServicePlan, string>();
     const upstream = new Upstream(this.#instances.addressOf(target), this.#limits, () => {
-      for (const plan of plans) plan.rearrange();
+      for (const plan of plans.keys()) plan.rearrange();
     });
-    upstream.peers = () => plans.values().next().value?.upstreams ?? [];
+    upstream.peers = () => plans.keys().next().value?.upstreams ?? [];
     const retired = this.#retired.get(key);
     if (retired && mayServe(this.#context?.table.regions[target.region])) upstream.adopt(retired);
     this.#retired.delete(key);
     const entry = { upstream, plans };
     this.#upstreams.set(key, upstream);
     this.#entries.set(key, entry);
-    this.#metrics.gauge("holdfast_edge_breaker_open", { region: target.region, url: target.url }, () =>
-      this.#upstreams.get(key)?.isEjected ? 1 : 0,
-    );
+    this.#gauges.add(upstream);
     return entry;
   }
 }

@@ -189,7 +189,7 @@ export class TargetPicker {
     const usable = orderTargets({ table, targets, allow, ownRegion, preferred, isEjected: () => false });
     // An exchange in flight may still use an older route, some of whose upstreams are gone.
     const candidates = usable.flatMap((target) => {
-      const who = upstreams.get(keyOf(target));
+      const who = upstreams.get(keyOf(target, this.#route));
       return who ? [{ target, who, ramp: who.rampAt(now) }] : [];
     });
     const ejected = boundEjections(
@@ -226,9 +226,13 @@ export class TargetPicker {
   }
 }
 
-/** Region and URL, because one instance may serve two regions, such as a balancer between them. Each has its own breaker. */
-export function keyOf(target: InstanceTarget): string {
+/**
+ * Region and URL, because one instance may serve two regions, such as a balancer between them. Each has its own breaker. So have
+ * services with different `checks.path`, which may be separate programs behind one ingress.
+ */
+export function keyOf(target: InstanceTarget, { traffic }: ServiceRoute): string {
   const { region, url, priority, healthPath, serverName, protocol, healthService, relays } = target;
-  if (priority === undefined) return `${region} ${url}`;
-  return JSON.stringify([region, url, healthPath, serverName, protocol, healthService, relays]);
+  const path = traffic?.checks?.path;
+  if (priority === undefined) return path ? `${region} ${url} ${path}` : `${region} ${url}`;
+  return JSON.stringify([region, url, path ?? healthPath, serverName, protocol, healthService, relays]);
 }

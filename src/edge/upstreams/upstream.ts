@@ -66,7 +66,7 @@ export class Upstream implements AttemptTarget {
   /** Response time trackers: one for all requests, and one per kind of request. */
   readonly tracker = new ResponseTracker();
   readonly #trackers = new Map<string, ResponseTracker>();
-  readonly #healthPath: string;
+  healthPath: string;
   readonly #onEjectionChange: () => void;
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
@@ -98,9 +98,9 @@ export class Upstream implements AttemptTarget {
     this.#limit = { ...firstLimit, limit };
     this.region = target.region;
     this.hash = hashOf(`${target.region} ${target.url}`);
-    this.#healthPath = target.healthPath;
+    this.healthPath = target.healthPath;
     this.#onEjectionChange = onEjectionChange;
-    this.liveness = new Liveness(target, target.healthPath);
+    this.liveness = new Liveness(target, () => this.healthPath);
     this.streams = new StreamWatch(this.liveness);
     this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.liveness.recordResponse());
     this.#check = new HealthCheck(target, target.region);
@@ -121,7 +121,7 @@ export class Upstream implements AttemptTarget {
       const passed = result === "passed" || (result !== "unreachable" && this.#failsOpen());
       if (this.#rules.checks) this.#setCheckState(afterCheck(this.#checkState, passed, this.#rules.checks));
     };
-    this.#check.schedule(rules.checks, this.#healthPath, onResult, this.#needsChecks);
+    this.#check.schedule(rules.checks, () => this.healthPath, onResult, this.#needsChecks);
   }
 
   /** See `unproven`. */
@@ -158,7 +158,9 @@ export class Upstream implements AttemptTarget {
   /** Takes over the streams of a retired upstream with the same address, so that its drain deadline does not close them. */
   adopt(retired: Upstream): void {
     retired.returned();
-    this.#predecessors = [retired, ...retired.#predecessors].filter(({ inFlight }) => 0 < inFlight);
+    this.#predecessors = [...this.#predecessors, retired, ...retired.#predecessors].filter(
+      ({ inFlight }) => 0 < inFlight,
+    );
     retired.#predecessors = [];
   }
 
@@ -223,7 +225,7 @@ export class Upstream implements AttemptTarget {
     const { path, timeoutMs = healthTimeoutMs } = this.#rules.checks ?? {};
     // Concurrent callers share one check, because there is only one connection for it.
     this.#runningCheck ??= this.#check
-      .run(path ?? this.#healthPath, Math.max(timeoutMinMs, timeoutMs))
+      .run(path ?? this.healthPath, Math.max(timeoutMinMs, timeoutMs))
       .then((result) => {
         this.#runningCheck = null;
         this.#recordResult(result);

@@ -15,8 +15,12 @@ import { planNames } from "./decisions/expand.ts";
 const everyMs: SpanMs = 1000;
 /** A need counts after this time, so that a restart of the service starts nothing. */
 const neededAfterMs: SpanMs = 3000;
-/** The agent must first have seen no need for this long. So neither its own restart nor a new installation runs the plan. */
+/** A need is new after this time without one. */
 const calmForMs: SpanMs = 10_000;
+/** Any other, as after a restart of the agent or in a new installation, counts after this time, and only if requests fail. */
+const inheritedAfterMs: SpanMs = 30_000;
+/** An older run covers no further need, since the region may have been scaled down again. */
+const runCoversMs: SpanMs = 3_600_000;
 /** Agents notice a need at different times. A run that began this long before counts for it. */
 const sameNeedMs: SpanMs = 30_000;
 
@@ -26,12 +30,16 @@ interface Need {
   readonly why: string;
 }
 
+/** The need of one service for one standby. */
 interface Watch {
+  readonly service: Service;
   readonly standby: RegionName;
   readonly plan: string;
   isNeeded: boolean;
   changedAt: InstantMs;
   isArmed: boolean;
+  /** When the last new need began. */
+  beganAt: InstantMs;
   due: DuePlan | null;
 }
 
@@ -41,50 +49,67 @@ export function createStandbyWatch(
   clock: ClockReadings,
   view: () => StatusView,
 ): () => readonly DuePlan[] {
-  const watches = topology.regions.flatMap(({ name, standby }): Watch[] =>
-    topology.mode === "auto" && standby?.plan !== undefined && standby.mode !== "archive"
-      ? [
-          {
-            standby: name,
-            plan: standby.plan,
-            isNeeded: true,
-            changedAt: clock.now(),
-            isArmed: false,
-            due: null,
-          },
-        ]
-      : [],
-  );
+  const watches = watchesOf(topology, clock.now());
   let readAt = Number.NEGATIVE_INFINITY;
 
-  const update = (watch: Watch, need: Need | null) => {
+  /** One run covers all services that need the standby at the same time. */
+  const dueFor = (watch: Watch, need: Need): DuePlan => {
+    const needs = watches.filter(({ standby, isNeeded }) => isNeeded && standby === watch.standby);
+    const neededMs = clock.now() - Math.min(...needs.map(({ beganAt }) => beganAt));
+    return {
+      ...need,
+      plan: nameOfRun(topology, watch, need),
+      incident: `${watch.standby}-${Math.round(clock.wall())}`,
+      since: clock.wall() - Math.min(runCoversMs, neededMs + sameNeedMs),
+    };
+  };
+
+  const update = (watch: Watch, status: StatusView) => {
+    const need = needFor(topology, status, watch);
     if (watch.isNeeded !== (need !== null)) watch.changedAt = clock.now();
     watch.isNeeded = need !== null;
     const lastedMs = clock.now() - watch.changedAt;
     if (need === null) {
       watch.due = null;
       watch.isArmed ||= calmForMs <= lastedMs;
-    } else if (watch.isArmed && neededAfterMs <= lastedMs) {
-      watch.isArmed = false;
-      const incident = `${watch.standby}-${Math.round(clock.wall())}`;
-      watch.due = {
-        ...need,
-        plan: nameOfRun(topology, watch, need),
-        incident,
-        since: clock.wall() - sameNeedMs,
-      };
+      return;
     }
+    if (watch.isArmed) watch.beganAt = watch.changedAt;
+    const isDue = watch.isArmed
+      ? neededAfterMs <= lastedMs
+      : inheritedAfterMs <= lastedMs && isFailing(status, watch.service);
+    if (!isDue) return;
+    watch.isArmed = false;
+    watch.due ??= dueFor(watch, need);
   };
 
   return () => {
     if (0 < watches.length && readAt + everyMs <= clock.now()) {
       readAt = clock.now();
       const status = view();
-      if (status.routing !== null && !status.isStoreLost)
-        for (const watch of watches) update(watch, needFor(topology, status, watch.standby));
+      if (status.routing !== null && !status.isStoreLost) for (const watch of watches) update(watch, status);
     }
-    return watches.flatMap(({ due }) => due ?? []);
+    // A run for the latest need of a plan also covers its earlier ones.
+    const all = watches.flatMap(({ due }) => due ?? []).sort((a, b) => a.since - b.since);
+    return [...new Map(all.map((due) => [due.plan, due])).values()];
   };
+}
+
+function watchesOf({ mode, regions, services }: Topology, now: InstantMs): readonly Watch[] {
+  return regions.flatMap(({ name, standby }) => {
+    const plan = standby?.plan;
+    if (mode !== "auto" || plan === undefined || standby?.mode === "archive") return [];
+    return services.map((service) => ({
+      service,
+      standby: name,
+      plan,
+      isNeeded: true,
+      changedAt: now,
+      isArmed: false,
+      beganAt: Number.NEGATIVE_INFINITY,
+      due: null,
+    }));
+  });
 }
 
 /** A plan that takes a region runs for the standby. With `afterFailover` it is written for the lost region. */
@@ -93,31 +118,29 @@ function nameOfRun(topology: Topology, { plan, standby }: Watch, { region }: Nee
   return `${plan} ${topology.plans?.find(({ name }) => name === plan)?.afterFailover ? region : standby}`;
 }
 
-function needFor(topology: Topology, view: StatusView, standby: RegionName): Need | null {
-  for (const service of topology.services) {
-    const regions = service.endpoints.flatMap(({ region, weight }) =>
-      0 < weight && service.allow.includes(region) ? [region] : [],
-    );
-    const active = topology.regions.flatMap(({ name, role }) =>
-      role === "active" && regions.includes(name) ? [name] : [],
-    );
-    const [first] = active;
-    if (first === undefined || !regions.includes(standby) || isDrained(view, service, standby)) continue;
-    const { down = [] } = view.services.find(({ name }) => name === service.name) ?? {};
-    const isDown = (name: RegionName) => down.some(({ region }) => region === name);
-    const whole = active.filter((name) => !isDown(name) && !isDrained(view, service, name));
-    const region = active.find((name) => !whole.includes(name)) ?? first;
-    if (whole.length === 0) return { region, why: `no active region takes all requests for ${service.name}` };
-    if (hasPrimaryIn(view, service, standby))
-      return { region, why: `a primary of ${service.name} is in ${standby}` };
-    if (
-      whole.length === 1 &&
-      isDown(standby) &&
-      view.traffic?.failing.some((one) => one.service === service.name)
-    )
-      return { region, why: `requests for ${service.name} fail in its last active region` };
-  }
+function needFor(topology: Topology, view: StatusView, { service, standby }: Watch): Need | null {
+  const regions = service.endpoints.flatMap(({ region, weight }) =>
+    0 < weight && service.allow.includes(region) ? [region] : [],
+  );
+  const active = topology.regions.flatMap(({ name, role }) =>
+    role === "active" && regions.includes(name) ? [name] : [],
+  );
+  const [first] = active;
+  if (first === undefined || !regions.includes(standby) || isDrained(view, service, standby)) return null;
+  const { down = [] } = view.services.find(({ name }) => name === service.name) ?? {};
+  const isDown = (name: RegionName) => down.some(({ region }) => region === name);
+  const whole = active.filter((name) => !isDown(name) && !isDrained(view, service, name));
+  const region = active.find((name) => !whole.includes(name)) ?? first;
+  if (whole.length === 0) return { region, why: `no active region takes all requests for ${service.name}` };
+  if (hasPrimaryIn(view, service, standby))
+    return { region, why: `a primary of ${service.name} is in ${standby}` };
+  if (whole.length === 1 && isDown(standby) && isFailing(view, service))
+    return { region, why: `requests for ${service.name} fail in its last active region` };
   return null;
+}
+
+function isFailing({ traffic }: StatusView, { name }: Service): boolean {
+  return traffic?.failing.some(({ service }) => service === name) ?? false;
 }
 
 function isDrained({ regions }: StatusView, { name }: Service, region: RegionName): boolean {

@@ -80,7 +80,7 @@ export function beginRollout(
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(
-      `${loser} gets every request because it is the only service, and would lose them to status 404. Add its host names to its spec, or keep all requests with "routes: [{ path: / }]"`,
+      `the service ${loser} has no routes, and would lose requests to another service or to status 404. Add its host names as "routes: [{ host: NAME }]", or give it all unmatched requests with "routes: [{ path: / }]"`,
     );
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);

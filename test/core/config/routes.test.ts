@@ -46,3 +46,12 @@ test("the only service loses its requests to a second one, unless it gets routes
   assert.equal(serviceLosingRequests(servicesOf(""), servicesOf("routes: [{ path: / }]", "")), null);
   assert.equal(serviceLosingRequests(servicesOf("", ""), servicesOf("", "", "")), null);
 });
+
+test("a broad route takes the requests of services that are selected by name, and a narrow one does not", () => {
+  const loserTo = (route: string) =>
+    serviceLosingRequests(servicesOf("", ""), servicesOf("", "", `routes: [{ ${route} }]`));
+  assert.deepEqual(
+    ["path: /", 'host: "*.shop.test"', "path: /web1", "path: /docs", "host: shop.test"].map(loserTo),
+    ["web0", "web0", "web1", null, null],
+  );
+});

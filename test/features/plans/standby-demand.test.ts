@@ -10,6 +10,7 @@ interface Situation {
   readonly down?: readonly string[];
   readonly drain?: { readonly service: string | null; readonly version?: string };
   readonly primary?: string;
+  readonly isWikiDown?: boolean;
   readonly fails?: boolean;
 }
 
@@ -22,9 +23,12 @@ function play(situations: readonly Situation[], mode = "auto"): readonly string[
       { name: "west", role: "active" },
       { name: "north", role: "standby", standby: { mode: "warm", plan: "scale" } },
     ],
-    services: [
-      { name: "web", allow, dataStores: ["db"], endpoints: allow.map((region) => ({ region, weight: 1 })) },
-    ],
+    services: ["web", "wiki"].map((name) => ({
+      name,
+      allow,
+      dataStores: ["db"],
+      endpoints: allow.map((region) => ({ region, weight: 1 })),
+    })),
     dataStores: [],
     edges: [],
     plans: [{ name: "scale", about: "", steps: [] }],
@@ -33,11 +37,14 @@ function play(situations: readonly Situation[], mode = "auto"): readonly string[
   let view: unknown;
   const watch = createStandbyWatch(topology, { now: () => now, wall: () => now }, () => view as StatusView);
   const due = new Map<string, string>();
-  for (const { seconds = 20, down = [], drain, primary = "west", fails } of situations) {
+  for (const { seconds = 20, down = [], drain, primary = "west", fails, isWikiDown } of situations) {
     view = {
       routing: {},
       regions: [{ name: "west", drains: drain && [drain] }],
-      services: [{ name: "web", down: down.map((region) => ({ region })) }],
+      services: [
+        { name: "web", down: down.map((region) => ({ region })) },
+        { name: "wiki", down: isWikiDown ? [{ region: "west" }] : [] },
+      ],
       dataStores: [{ name: "db", primary: { region: primary } }],
       traffic: { failing: fails ? [{ service: "web" }] : [] },
     };
@@ -68,4 +75,10 @@ test("a short restart, a canary, another service, a new agent and mode advise st
   for (const situation of calm) assert.deepEqual(play([{}, situation, {}]), []);
   assert.deepEqual(play([{ down: ["west"] }]), []);
   assert.deepEqual(play([{}, { down: ["west"] }], "advise"), []);
+});
+
+test("an outage from before the agent's start counts once requests fail, and hides no other service's need", () => {
+  assert.deepEqual(play([{ down: ["west"], seconds: 100 }]), []);
+  assert.deepEqual(play([{ down: ["west"], seconds: 100, fails: true }]), ["scale"]);
+  assert.deepEqual(play([{ isWikiDown: true }, { isWikiDown: true, down: ["west"] }]), ["scale"]);
 });
