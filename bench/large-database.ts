@@ -271,7 +271,7 @@ const throttle = (rate: number) => {
 try {
   throttle(0);
   // The first trial restore would otherwise run on the primary's disk during a measurement.
-  await waitFor(() => agentLog(primary).includes("restored on trial"));
+  await waitFor(() => agentLog(primary).includes("had a trial restore"));
   await sql(`create table ticks (id int primary key); grant all on ticks to app; create table bulk (pad text);
     create table filler (n int, pad text) with (fillfactor = 10, autovacuum_enabled = off);
     create extension pg_buffercache; create publication feed for table ticks;

@@ -96,7 +96,7 @@ tests:
           - exp_labels: { severity: warning, authority: Issuing CA 1 }
             exp_annotations:
               summary: "the list of revoked certificates of Issuing CA 1 ends soon, and then no new connection between processes is accepted"
-              description: "Put the authority's newest list into trust/revoked.pem on each host."
+              description: "Put the CA's newest revocation list into trust/revoked.pem on each host."
   # Two agents tell of the same certificate.
   - interval: 1m
     input_series:

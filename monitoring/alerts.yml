@@ -127,7 +127,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the list of revoked certificates of {{ $labels.authority }} ends soon, and then no new connection between processes is accepted"
-          description: "Put the authority's newest list into trust/revoked.pem on each host."
+          description: "Put the CA's newest revocation list into trust/revoked.pem on each host."
 
       - alert: HoldfastCertificateRefused
         expr: max by (instance) (holdfast_edge_certificate_refused) == 1

@@ -198,7 +198,7 @@ const outlookOf = (isLost: boolean): OutlookView => ({
         region,
         severity: "gone",
         writesWithinMs: null,
-        effects: ["nothing is served from there now"],
+        effects: ["that region serves nothing now"],
       };
     return {
       region,

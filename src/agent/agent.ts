@@ -333,7 +333,7 @@ export function startAgent(options: AgentOptions): Agent {
   const { links } = parts;
   let loss = noLoss;
   if (links)
-    every("judging the links", 1000, async () => {
+    every("evaluating the links between regions", 1000, async () => {
       const before = loss.verdict;
       loss = observeLoss(loss, topology, region, links());
       if (loss.verdict !== before) controller.tell({ kind: "links-judged", lossy: loss.verdict });
@@ -352,7 +352,7 @@ export function startAgent(options: AgentOptions): Agent {
   const reviews = createReviews({ topology, region, parts, trail, alarm: notifying.last });
   every("recording the evidence of an alert", evidenceEveryMs, reviews.look);
   const demand = createDemand(topology, region, parts, view);
-  every("recording the demand", countEveryMs, demand.look);
+  every("recording the request rate", countEveryMs, demand.look);
   if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.look);
   const planning = startPlanning(runtime, { ...options, view, state: controller.state });
   const updateRemarksOn = startPackageUpdates(runtime, {

@@ -39,7 +39,7 @@ function replayLags(state: AgentState): { readonly replay?: ReplayLags } {
   return late.length === 0 ? {} : { replay: Object.fromEntries(late) };
 }
 
-const noRuns = refuse("HOLDFAST_REQUEST_UNAVAILABLE", "this agent carries no plans out");
+const noRuns = refuse("HOLDFAST_REQUEST_UNAVAILABLE", "this agent does not run plans");
 
 export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandlers {
   const { clock } = parts;
@@ -102,8 +102,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     sessions: () =>
       Promise.all(
         databases().map(async ([member, { gate }]) => {
-          if (gate === null)
-            return { member, sessions: null, because: "no gate of Holdfast is in front of it" };
+          if (gate === null) return { member, sessions: null, because: "the member has no Holdfast gate" };
           return gate.sessions(member, clock.timeout(readTimeoutMs)).then(
             (sessions) => ({ member, sessions, because: "" }),
             (error: Error) => ({ member, sessions: null, because: error.message }),
@@ -164,7 +163,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     checks: () => ({ checks: agent.checks() }),
     lostVersions: async () => (await Promise.all(kept().map((each) => each.lost()))).flat(),
     async settleVersion(id, { act, by }) {
-      let because = "this region has no data that every region writes";
+      let because = "this region has no active-active data store";
       for (const each of kept()) {
         because = await each.settle(id, act, by);
         if (because === "") return "";

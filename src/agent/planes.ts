@@ -281,7 +281,7 @@ async function look(router: Router, signal: AbortSignal): Promise<Look> {
 
 /** The differences in one sentence; empty: none. */
 function whatIsWrong({ table, drift }: PlaneInspection, wanted: SignedTable): string {
-  if (table === null) return "it has no table";
+  if (table === null) return "the data plane has no routing table";
   if (compare(table, wanted.table) < 0) return `it uses table ${table.generation}`;
   return drift.join("; ");
 }
@@ -294,7 +294,7 @@ function viewOf(plane: Watched, { sight, because }: Look, wanted: SignedTable | 
   const isBehind = table === null || (wanted !== null && compare(table, wanted.table) < 0);
   if (isBehind && refused !== "") return { ...told, state: "refused", table, drift, because: refused };
   if (isBehind) {
-    const has = table === null ? "it has no table" : `it uses table ${table.generation}`;
+    const has = table === null ? "the data plane has no routing table" : `it uses table ${table.generation}`;
     const of = wanted === null ? "none was published yet" : `the newest is ${wanted.table.generation}`;
     return { ...told, state: "behind", table, drift, because: `${has}; ${of}` };
   }

@@ -51,7 +51,7 @@ export function whyNotShared(
   const inside = paths.find((path) => `${path}/`.startsWith(`${edge.stateDir}/`));
   return inside === undefined
     ? ""
-    : `the stateDir of ${edge.name}, ${edge.stateDir}, contains ${inside}: give the edge a folder of its own`;
+    : `the stateDir of ${edge.name}, ${edge.stateDir}, contains ${inside}: give the edge a directory of its own`;
 }
 
 /** Certificates, keys and credentials that the topology tells the edge to read. */

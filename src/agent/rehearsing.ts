@@ -67,7 +67,7 @@ export function createRehearsing({ topology, parts, view, runs, guard }: Options
     if (runs.all().some((run) => run.request === request)) return;
     const because = whyNot();
     if (because !== "") {
-      if (told !== day + because) log("info", `no primary is moved to rehearse it: ${because}`);
+      if (told !== day + because) log("info", `the scheduled switchover drill is skipped: ${because}`);
       told = day + because;
       return;
     }

@@ -141,7 +141,7 @@ export function writeEdgeConfig(
   const twice = Object.keys(serving).filter((field) => Object.hasOwn(clients, field));
   if (twice.length > 0)
     throw new Error(
-      `${twice.join(" and ")} of ${edge.name} stands in the topology and in the file of --clients: say it in one of them`,
+      `${twice.join(" and ")} of ${edge.name} is set both in the topology and in the file of --clients: set it in only one of them`,
     );
   const { acmeAccount } = secrets;
   const listeners = Object.values({ ...clients, ...serving }) as readonly { readonly acme?: unknown }[];

@@ -38,7 +38,7 @@ export function backupsOf(
     });
   if (places.length > 0 || mayBeEmpty) return places;
   fail(
-    `${options.topology} names no backup folder for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast backup list" and "holdfast backup verify"`,
+    `${options.topology} names no backup directory for ${dataStore ?? names}; add spec.backups to the data store, or use --folder. The agents take the backups of an archive by themselves: see "holdfast backup list" and "holdfast backup verify"`,
     exit.invalid,
   );
 }

@@ -46,9 +46,9 @@ export async function untilRouted(
 
 /** Empty: all follow. */
 export function tellLate({ view, late }: Routed): string {
-  if (view === null) return 'no routing table follows it yet: see "holdfast status"';
+  if (view === null) return 'no routing table includes the change yet: see "holdfast status"';
   if (late.length === 0) return "";
-  return `edges or routers in ${late.join(" and ")} do not follow yet: see "holdfast routers"`;
+  return `edges or routers in ${late.join(" and ")} have not applied the change yet: see "holdfast routers"`;
 }
 
 /** `drained by on-call until 2026-12-22T09:00:00.000Z (2h): new kernel` */

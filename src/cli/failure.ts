@@ -35,14 +35,14 @@ const isRefusal =
 
 /** System errors of files and folders, by Node's code: what is wrong, and what to do. */
 const systemWords: Readonly<Record<string, readonly [is: string, help: string]>> = {
-  EACCES: ["permission denied", "check its owner and mode, and those of the folders above it"],
-  EPERM: ["not permitted", "check its owner and mode, and those of the folders above it"],
+  EACCES: ["permission denied", "check its owner and mode, and those of the directories above it"],
+  EPERM: ["not permitted", "check its owner and mode, and those of the directories above it"],
   EROFS: ["its file system is read-only", "check whether the disk was remounted read-only after an error"],
-  ENOSPC: ["no space left on its disk", "free space on it, or choose another folder"],
-  EDQUOT: ["no space left within the quota", "free space in it, or choose another folder"],
-  ENOENT: ["no such file or folder", "check the path"],
-  ENOTDIR: ["part of the path is not a folder", "check the path"],
-  EISDIR: ["it is a folder, not a file", "check the path"],
+  ENOSPC: ["no space left on its disk", "free space on it, or choose another directory"],
+  EDQUOT: ["no space left within the quota", "free space in it, or choose another directory"],
+  ENOENT: ["no such file or directory", "check the path"],
+  ENOTDIR: ["part of the path is not a directory", "check the path"],
+  EISDIR: ["it is a directory, not a file", "check the path"],
   EEXIST: ["it already exists", "check the path"],
 };
 

@@ -82,12 +82,12 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
   const helpsAlone = because.length > 0 && store === "" && left.every(({ isCopy }) => isCopy);
   if (because.length > 0)
     fail(
-      `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and nobody takes over until the region is back" : ""}`,
+      `${region} is in maintenance, but without its hosts ${because.join("; ")}${helpsAlone ? "; to allow that, run the same command with --alone before you switch them off: writes then do not pause, and no member can take over until the region is back" : ""}`,
       exit.objectivesNotMet,
     );
   const restMs = drainedAt + asked.graceMs - performance.now();
   if (isAlive(view, region) && !servesNobody && restMs > 0) {
-    print(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are under way`);
+    print(`waiting ${Math.ceil(restMs / 1000)} s for requests and connections that are in progress`);
     await sleep(restMs);
   }
   if (isHostScope(region)) print(`the host ${region} may be switched off: nothing needs it`);

@@ -80,7 +80,8 @@ function hostWork(before: Topology, after: Topology): readonly HandWork[] {
     ...joining.map((region) => ({
       region,
       command: `holdfast invite ${region}`,
-      because: "on a host that runs; it prints the command for the new host, which votes once it has joined",
+      because:
+        "run it on an existing host; it prints the command for the new host, which votes once it has joined",
     })),
     ...leaving.flatMap((region) => [
       {
@@ -91,7 +92,7 @@ function hostWork(before: Topology, after: Topology): readonly HandWork[] {
       ...membersOf(region).map(({ name, dataDir }) => ({
         region,
         command: `kill -INT $(head -1 ${dataDir}/postmaster.pid)`,
-        because: `ends PostgreSQL of ${name}, if it still runs; its data stays`,
+        because: `stops PostgreSQL of ${name}, if it still runs; its data stays`,
       })),
     ]),
   ];
@@ -135,7 +136,7 @@ function handWork({ region, process, act, name }: ProcessChange, status: StatusV
   );
   const first =
     process === "fencer" && act !== "start" && moves.length > 0
-      ? `; ${moves.join(" and ")} first, since this ends its primary`
+      ? `; ${moves.join(" and ")} first, since this stops its primary`
       : "";
   const what = name ?? `the ${process} of ${region}`;
   const because = {
@@ -157,7 +158,7 @@ export function describePlan(
     ...changeLines(changes, paint, text),
     ...part("what it costs", costs),
     ...part("not undone by a rollback", lasting),
-    ...part("what hosts lack", missing),
+    ...part("missing on hosts", missing),
     ...part(
       "to do by hand afterwards",
       byHand.map(({ region, command, because }) => `${region}: ${paint("bold", command)}  (${because})`),

@@ -58,19 +58,22 @@ async function shownBy(name: string, file: string): Promise<RevokedCertificate> 
   const place = places.find((one) => one.name === name);
   if (!place) {
     const known = places.map((one) => one.name).join(", ");
-    fail(`${file} has no process "${name}", but ${known}; for any other use --file`, exit.invalid);
+    fail(
+      `${file} has no process "${name}"; it has ${known}; for any other certificate use --file`,
+      exit.invalid,
+    );
   }
   const [found] = await checkCertificates([place]);
   if (found?.shows) return { serial: found.shows.serial, process: name };
   fail(
-    `${name} shows no certificate (${found?.because || "it speaks plain text"}): name the one to revoke with --file`,
+    `${name} shows no certificate (${found?.because || "it uses plain text"}): name the one to revoke with --file`,
     exit.unreachable,
   );
 }
 
 function certificateIn(file: string): RevokedCertificate {
   const [first] = certificatesIn(readTextFile(file));
-  if (first === undefined) fail(`${file} holds no certificate`, exit.invalid);
+  if (first === undefined) fail(`${file} contains no certificate`, exit.invalid);
   const certificate = new X509Certificate(first);
   const identity = identityIn(certificate);
   return {

@@ -87,7 +87,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
 }
 
 function problemLine(measured: string): Diagnostic {
-  const fits = "a host on which everything can be set up";
+  const fits = "a host that meets all requirements of the setup";
   return measurement("host-setup", "set up", measured, { fit: "problem", fits, advice: "" });
 }
 
@@ -103,7 +103,7 @@ function needLines({ perSecond: wal, bytes, cores: theirs }: HostNeeds, perSecon
     measurement(
       "bandwidth",
       "link: bandwidth",
-      `${rate(perSecond)} from the host that invited`,
+      `${rate(perSecond)} from the inviting host`,
       fitBandwidth(perSecond, wal),
       {
         bytesPerSecond: round(perSecond),
@@ -136,7 +136,7 @@ function topologyLines(
 
 function versionLine(theirs: string): Diagnostic {
   const isSame = theirs === version;
-  const advice = isSame ? "" : "install the same";
+  const advice = isSame ? "" : "install the same version";
   const verdict = { fit: isSame ? "ok" : "warning", fits: "the same version on all hosts", advice } as const;
   return measurement("versions", "version", `${version}, the other host has ${theirs}`, verdict);
 }

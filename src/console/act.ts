@@ -76,12 +76,12 @@ function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView |
   if (!now || (now.epoch === epoch && now.primary?.member === primary?.member)) return "";
   return now.primary
     ? `${now.primary.region} now has the primary of ${name} (${now.primary.member}, epoch ${now.epoch})`
-    : `${name} has no primary by now`;
+    : `${name} no longer has a primary`;
 }
 
 function newsFor({ about, loss, isAcknowledging }: Act, view: StatusView | null): string {
   const first = view?.alarm?.acknowledgedBy;
-  if (isAcknowledging && first) return `${first} has acknowledged it by now`;
+  if (isAcknowledging && first) return `${first} has already acknowledged the alert`;
   if (about) return whatChanged(about, view);
   const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
   return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
@@ -132,7 +132,7 @@ function Form(props: { readonly act: Act; readonly id: string; readonly name?: s
       tell({ tone: status === "succeeded" ? "good" : "bad", text: `${status}${detail && `: ${detail}`}` });
     } catch (error) {
       const { message, advice, status } = error as AskError;
-      const more = status === 0 ? "It may have arrived all the same: look at holdfast status." : advice;
+      const more = status === 0 ? "The request may still have arrived: check holdfast status." : advice;
       tell({ tone: "bad", isRefused: true, text: html`${message}${more && html`<br />${more}`}` });
     }
   };

@@ -66,8 +66,8 @@ export function dataLoss(store: DataStoreView, price: string): Act {
   const { name } = store;
   return {
     title: `Promote a standby of ${name} although writes may be lost`,
-    effect: html`<p><b>Acknowledged writes may be lost for good.</b> The best copy that is left takes over, without ${price}.</p>
-      <p>Do this only if you cannot wait for the copies that hold them. If one comes back later, its rows are set aside for you.</p>`,
+    effect: html`<p><b>Acknowledged writes may be lost for good.</b> The best remaining standby takes over, without ${price}.</p>
+      <p>Do this only if you cannot wait for the members that hold them. If one comes back later, its rows are set aside for you.</p>`,
     verb: "Promote, and accept the loss",
     typed: name,
     ...requested(store, "allow-data-loss", `holdfast failover ${name} --allow-data-loss`),
@@ -87,8 +87,8 @@ export function restart(store: DataStoreView): Act {
 export function reseed(store: DataStoreView, region: string): Act {
   const { name } = store;
   return {
-    title: `Copy ${name} again in ${region}`,
-    effect: html`<p>The copy in ${region} is replaced by a new one from the primary. Until it is complete, there is one copy less.</p>`,
+    title: `Rebuild the standby of ${name} in ${region}`,
+    effect: html`<p>The standby in ${region} is cloned again from the primary. Until that is complete, there is one standby less.</p>`,
     verb: "Copy again",
     typed: region,
     ...requested(store, "reseed", `holdfast reseed ${name} --region ${region}`, region),
@@ -100,10 +100,10 @@ export function degrade(service: ServiceView, level: number, forMs: number): Act
   const { name } = service;
   const isBack = level === 0;
   return {
-    title: isBack ? `Turn everything of ${name} on again` : `Run ${name} at level ${level}`,
+    title: isBack ? `Turn all features of ${name} on again` : `Run ${name} at level ${level}`,
     effect: isBack
-      ? html`<p>All features of ${name} are turned on. What edges leave out while they are at capacity stays out.</p>`
-      : html`<p>Features that the topology gives up at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until an operator turns them on"}.</p>`,
+      ? html`<p>All features of ${name} are turned on. Edges still shed load while they are at capacity.</p>`
+      : html`<p>Features that the topology disables at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until an operator turns them on"}.</p>`,
     verb: isBack ? "Turn on" : "Degrade",
     command: (why) =>
       `holdfast degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
@@ -124,12 +124,12 @@ export function drain({ services }: StatusView, region: string): Act {
       (names) => `requests to ${names} go to other regions`,
     ),
     ...named(there.filter((service) => answeringElsewhere(service, region).length === 0)).map(
-      (names) => `no other region answers for ${names}: its requests stay`,
+      (names) => `no other region serves ${names}: its requests stay in this region`,
     ),
   ];
   return {
     title: `Route requests out of ${region}`,
-    effect: html`<p>For two hours ${region} gets no more requests; those under way end. Its databases stay as they are.</p>
+    effect: html`<p>For two hours ${region} gets no more requests; those in progress finish. Its databases stay as they are.</p>
       ${effects.length > 0 && html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`}`,
     verb: "Drain",
     command: (why) => `holdfast drain ${region} --for 2h --reason ${quoted(why)}`,
@@ -144,7 +144,7 @@ function named(services: readonly ServiceView[]): readonly string[] {
 
 export function undrain(region: string): Act {
   return {
-    title: `Let requests into ${region} again`,
+    title: `Route requests to ${region} again`,
     effect: html`<p>${region} gets requests again to all services that answer there.</p>`,
     verb: "Undrain",
     isReasonNeeded: false,
@@ -164,7 +164,7 @@ function ordered(region: string, percent: number, forMs: number): Act["run"] {
 export function confirmation({ id, act, by, why }: ProposalView): Act {
   return {
     title: `Confirm as the second user: ${act}`,
-    effect: html`<p>${by} asks for it${why && `: ${why}`}. It is done as soon as you confirm.</p>`,
+    effect: html`<p>${by} requested this action${why && `: ${why}`}. It runs as soon as you confirm.</p>`,
     verb: "Confirm",
     isReasonNeeded: false,
     command: () => `holdfast confirm ${id}`,
@@ -182,7 +182,7 @@ export function confirmation({ id, act, by, why }: ProposalView): Act {
 export function settlement(id: string, text: string): Act {
   return {
     title: "Settle the loss of writes",
-    effect: html`<p>${text}.</p><p>It no longer needs attention, in the status or in messages. The files stay where they are.</p>`,
+    effect: html`<p>${text}.</p><p>It no longer needs attention, in the status or in notifications. The files stay where they are.</p>`,
     verb: "Settle",
     loss: id,
     command: (why) => `holdfast settle ${id} --reason ${quoted(why)}`,

@@ -36,7 +36,7 @@ function textOf({ tookMs, failed, problem, at, certificateEndsAt }: DependencyVi
   if (failed > 0) return `does not answer: ${problem}`;
   const days = certificateEndsAt === null ? null : Math.floor((certificateEndsAt - at) / dayMs);
   const certificate =
-    days === null ? "" : `, its certificate ends in ${days === 1 ? "1 day" : `${days} days`}`;
+    days === null ? "" : `, its certificate expires in ${days === 1 ? "1 day" : `${days} days`}`;
   return `answers in ${describeSpan(tookMs)}${certificate}`;
 }
 

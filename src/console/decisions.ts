@@ -52,9 +52,9 @@ function Loss({ view, store }: { readonly view: StatusView; readonly store: Data
   const awaits = store.asks?.awaits ?? [];
   const away = view.regions.filter(({ name }) => awaits.includes(name));
   return html`<ol class="choices">
-    ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if ${awaits.length === 1 ? "its disk" : "the disk of one"} is whole.<${Away} regions=${away} store=${store} /></li>`}
-    <li><b>Go on without</b>: loses ${priceOf(view, store)}.
-      <span class="buttons"><${ActButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes\u2026<//></span></li>
+    ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if ${awaits.length === 1 ? "its disk" : "the disk of one"} is intact.<${Away} regions=${away} store=${store} /></li>`}
+    <li><b>Continue without them</b>: loses ${priceOf(view, store)}.
+      <span class="buttons"><${ActButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes…<//></span></li>
   </ol>`;
 }
 
@@ -72,7 +72,7 @@ function Away({
     ({ name, agent, beatMsAgo, isAgeUnknown }) =>
       html`<li key=${name}>${name}: ${
         livingOf(regions).includes(name)
-          ? `its agent is heard, and ${isEmpty(name) ? "finds no data: see whether its disk is mounted" : "its standby does not run: look at the log of its agent"}`
+          ? `its agent is running, and ${isEmpty(name) ? "finds no data: check that its disk is mounted" : "its standby does not run: look at the log of its agent"}`
           : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
   )}</ul>`;
@@ -85,7 +85,9 @@ export function priceOf({ regions }: StatusView, { members, asks }: DataStoreVie
   const known = behind.length === 0 ? 0 : Math.min(...behind);
   const awaits = asks?.awaits ?? [];
   const last =
-    awaits.length === 0 ? "what the lost copies had alone" : `what ${describeNames(awaits)} committed last`;
+    awaits.length === 0
+      ? "writes that only the lost members had"
+      : `what ${describeNames(awaits)} committed last`;
   const least = known < 2 ** 20 ? `${known} bytes` : `${Math.floor(known / 2 ** 20)} MiB`;
   return known === 0 ? last : `${last}, at least ${least} of it`;
 }

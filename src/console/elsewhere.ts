@@ -32,7 +32,7 @@ function keptPlaces(): readonly Place[] {
 /** `withToken`: only where the agent has just named the addresses. Old ones may belong to somebody else by now. */
 export function Elsewhere(props: { readonly places: readonly Place[]; readonly withToken: boolean }): VNode {
   const rest = props.withToken && token() !== "" ? `&token=${encodeURIComponent(token())}` : "";
-  return html`Look from another region: ${props.places.map(
+  return html`Open the console of another region: ${props.places.map(
     ({ name, agent }) => html`<a key=${name} href=${`${agent}/console/#/now${rest}`}>${name}</a> `,
   )}`;
 }

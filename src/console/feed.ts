@@ -95,7 +95,7 @@ function whenSaid({ saidAt }: StatusView, askedAt: number): number {
 async function listen(signal: AbortSignal): Promise<void> {
   const askedAt = performance.now();
   const silence = new AbortController();
-  const giveUp = () => silence.abort(new Error(`nothing came for ${silentMs / 1_000} s`));
+  const giveUp = () => silence.abort(new Error(`no data received for ${silentMs / 1_000} s`));
   let timer = setTimeout(giveUp, silentMs);
   const response = await call("/v1/events", { signal: AbortSignal.any([signal, silence.signal]) });
   const reader = (response.body as ReadableStream<Uint8Array>)
@@ -105,7 +105,7 @@ async function listen(signal: AbortSignal): Promise<void> {
   try {
     for (;;) {
       const { done, value } = await reader.read();
-      if (done) throw new Error("the agent has ended the connection");
+      if (done) throw new Error("the agent has closed the connection");
       clearTimeout(timer);
       timer = setTimeout(giveUp, silentMs);
       const events = (rest + value).split("\n\n");

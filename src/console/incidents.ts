@@ -37,7 +37,7 @@ function List(): VNode {
   return html`<${Card} title="Incidents">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
     ${answer === null && !problem && html`<p class="quiet">\u2026</p>`}
-    ${answer?.length === 0 && html`<p class="quiet">There was none yet. A drill shows what one looks like: <${Command} line="holdfast demo" /></p>`}
+    ${answer?.length === 0 && html`<p class="quiet">There are no incidents yet. A drill shows what one looks like: <${Command} line="holdfast demo" /></p>`}
     ${
       answer &&
       answer.length > 0 &&
@@ -96,7 +96,7 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
   });
   const writable = chronicle.t5Writable;
   return html`<${Card} title=${titleOf(incident)}>
-    <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not come back yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}
+    <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not resumed yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}
       ${review?.summary?.slice(1).map((text) => ` ${text}`)}</p>
     <dl class="figures">
       <div><dt>Time without writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>

@@ -55,7 +55,7 @@ export function Entry({ refusal }: { readonly refusal: string }): VNode {
     }
   };
   return html`<section class="card entry">
-    <h1>${refusal ? "The agent does not let you in" : "Log in to see this installation"}</h1>
+    <h1>${refusal ? "The agent refused your login" : "Log in to see this installation"}</h1>
     ${refusal && html`<p class="bad" role="alert">${refusal}</p>`}
     ${
       provider &&

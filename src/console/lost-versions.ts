@@ -16,10 +16,10 @@ export function LostVersions(): VNode | null {
   const [shown, more] = useBeginning(open);
   return html`<${Card} title="Versions that lost" id="lost-versions">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    ${answer !== null && open.length === 0 && html`<p class="quiet">None that this region saw lose waits for a decision. <code>holdfast lost</code> asks all regions.</p>`}
+    ${answer !== null && open.length === 0 && html`<p class="quiet">No conflict in this region waits for a decision. <code>holdfast lost</code> queries all regions.</p>`}
     ${
       open.length > 0 &&
-      html`<p>Two regions wrote these rows without knowing of each other.</p>
+      html`<p>Two regions wrote these rows concurrently.</p>
       <table class="rows"><thead><tr><th>Row</th><th>Lost</th><th>Counts</th><th><span class="hidden">Act</span></th></tr></thead>
       <tbody>${shown.map((version) => html`<${Version} key=${version.id} version=${version} />`)}</tbody></table>${more}`
     }
@@ -53,8 +53,8 @@ export function settling(version: LostVersion, act: "bring-back" | "leave"): Act
   const effect = bringsBack
     ? values === null
       ? "The row is removed in all regions."
-      : `It counts as a new write in all regions: ${differing(version, values)}.`
-    : "The row stays as it is. The version is kept for 30 days, and can still be brought back.";
+      : `The version is applied as a new write in all regions: ${differing(version, values)}.`
+    : "The row stays as it is. The version is kept for 30 days, and can still be restored.";
   return {
     title: bringsBack ? `Bring back the lost version of ${row}` : `Leave ${row} as it is`,
     effect: html`<p>${effect}</p>`,

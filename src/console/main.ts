@@ -78,7 +78,8 @@ function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
   if (view === null) return null;
   const isOld = isLate(feed);
   const age = describeSpan(Math.round((performance.now() - at) / 1_000) * 1_000);
-  const old = isSlow && problem === "" ? `slow line: ${age} old` : `nothing from ${view.region} for ${age}`;
+  const old =
+    isSlow && problem === "" ? `slow connection: ${age} old` : `no data from ${view.region} for ${age}`;
   const text = isOld ? old : `live from ${view.region}`;
   return html`<span class="fresh ${isOld ? "late" : ""}" role="status" title=${problem}>
     <${Mark} tone=${isOld ? "bad" : "good"} />
@@ -95,9 +96,9 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
   const isAlone = others.length > 0 && others.every(({ agentAlive }) => !agentAlive);
   if (!isGone && !isAlone && !view.isStoreLost) return null;
   const why = isGone
-    ? `No answer arrives from the agent of ${view.region}. This page shows what it said last.`
+    ? `The agent of ${view.region} does not respond. This page shows its last report.`
     : isAlone
-      ? `${view.region} hears no other region: it is cut off, or all others have failed.`
+      ? `${view.region} reaches no other region: it is cut off, or all others have failed.`
       : `The control store does not answer the agent of ${view.region}, so this page may be old.`;
   const places = placesIn(view);
   return html`<section class="isolation" role="alert"><${Mark} tone="bad" /><div><b>${why}</b>

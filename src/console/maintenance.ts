@@ -28,10 +28,10 @@ export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefine
 export function beginMaintenance(view: StatusView, region: string): Act {
   const led = primariesIn(view, region);
   return {
-    title: `Free ${region} for maintenance`,
+    title: `Prepare ${region} for maintenance`,
     effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence pages no operator.
         ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${keptBy(...led)}`}</p>
-      <p>Before you switch the hosts off, run the command below as well: it waits for requests that are under way, and asks etcd.</p>`,
+      <p>Before you switch the hosts off, run the command below as well: it waits for requests that are in progress, and checks etcd.</p>`,
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
@@ -49,19 +49,19 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
   const needs = needsFor(view, region);
   if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isCopy }) => isCopy)) return null;
   return {
-    title: `Let writes go on without the copy in ${region}`,
+    title: `Continue writes without the standby in ${region}`,
     effect: html`<p>Without the hosts of ${region}, ${needs.map(({ because }) => because).join("; ")}.</p>
       <p>Writes then do not pause when you switch them off. <b>Until ${region} is back, no member can take over, and a lost primary loses writes.</b></p>`,
-    verb: "Go on without it",
+    verb: "Continue without it",
     command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
       await runPlan({ direction: "leave", region, alone: true }, by, why);
       for (let tries = 1; tries <= triesMax; tries++) {
         if (quorumStandbysIn(await ask<StatusView>("/v1/status"), region).length === 0)
-          return `Writes wait for no copy in ${region}: its hosts may be switched off.`;
+          return `Writes wait for no standby in ${region}: its hosts may be switched off.`;
         await pause(1_000);
       }
-      throw new Error(`commits may still wait for a copy in ${region}: leave its hosts on`);
+      throw new Error(`commits may still wait for a standby in ${region}: leave its hosts on`);
     },
   };
 }
@@ -118,5 +118,5 @@ export function Maintenance({ region }: { readonly region: RegionView }): VNode 
   if (!drain) return null;
   const { needed = [] } = region;
   return html`<br /><span class="warn-text">in maintenance by ${drain.by}: ${drain.why}</span>
-    <br /><span class="quiet">${needed.length === 0 ? "no data and no vote needs its hosts" : `its hosts are needed: ${needed.join("; ")}`}</span>`;
+    <br /><span class="quiet">${needed.length === 0 ? "its hosts are not needed for replication or quorum" : `its hosts are needed: ${needed.join("; ")}`}</span>`;
 }

@@ -127,7 +127,7 @@ const looks: Readonly<Record<Liveness, string>> = {
 function roleOf({ dataStores }: StatusView, region: RegionView): string {
   if (looks[livenessOf(region)] === "silent") return "silent";
   if (livenessOf(region) === "hidden") return "not known";
-  if (livenessOf(region) === "late") return "not heard now";
+  if (livenessOf(region) === "late") return "not responding";
   if (region.state === "draining" || region.state === "drained" || region.state === "fenced")
     return region.state;
   const leads = dataStores.filter(({ primary }) => primary?.region === region.name);
@@ -137,7 +137,7 @@ function roleOf({ dataStores }: StatusView, region: RegionView): string {
   }
   const copies = dataStores.flatMap(({ members }) => members.filter((one) => one.region === region.name));
   if (copies.length === 0) return region.state === "unknown" ? "votes" : region.state;
-  return copies.some(({ role }) => role === "standby") ? "standby" : "copy not ready";
+  return copies.some(({ role }) => role === "standby") ? "standby" : "standby not ready";
 }
 
 function describe(view: StatusView): string {

@@ -50,7 +50,7 @@ function Verdict(props: {
   return html`<section class="verdict ${tone}" role="status" aria-live="polite">
     <${Mark} tone=${tone} />
     <div>
-      <h1>${isOld && `${view.region} said last: `}${withoutCommand(customers.text)}</h1>
+      <h1>${isOld && `${view.region} last reported: `}${withoutCommand(customers.text)}</h1>
       ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${restText(view, you)}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
       ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
@@ -137,8 +137,8 @@ function Rows({ view, loss }: { readonly view: StatusView; readonly loss: LossVi
     (
       file,
     ) => html`<p key=${file}>1. Save the rows, and read them:</p><${Command} line=${`ssh ${host || region} sudo cat ${file} > lost.sql`} />
-      <p>2. Enter them again. Nothing that is there by now changes, and rows whose key is taken are listed:</p><${Command} line=${reapplyCommand("lost.sql")} />`,
-  )}<p>3. Settle it, and say what became of them.</p>`;
+      <p>2. Insert them again. Existing rows are not changed, and rows whose key is taken are listed:</p><${Command} line=${reapplyCommand("lost.sql")} />`,
+  )}<p>3. Settle the loss, and record how the writes were handled.</p>`;
 }
 
 const namedMax = 6;

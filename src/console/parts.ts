@@ -7,7 +7,7 @@ export type Tone = "good" | "warn" | "bad" | "quiet";
 
 const marks: Readonly<Record<Tone, readonly [name: string, shape: string]>> = {
   good: ["well", "M4.5 8.4l2.4 2.4 4.8-5.4"],
-  warn: ["needs a look", "M8 4.2v4.6M8 11v.8"],
+  warn: ["needs attention", "M8 4.2v4.6M8 11v.8"],
   bad: ["failing", "M5.2 5.2l5.6 5.6M10.8 5.2l-5.6 5.6"],
   quiet: ["unknown", "M5 8h6"],
 };

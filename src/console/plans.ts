@@ -85,7 +85,7 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
 
 function Step({ step }: { readonly step: PlanStepView }): VNode {
   const { text, command, until, undo, who, problem, isDone } = step;
-  return html`<li><b>${text}</b>${isDone && html` <span class="quiet">(it is so now)</span>`}
+  return html`<li><b>${text}</b>${isDone && html` <span class="quiet">(already true)</span>`}
     ${command && html`<br /><${Command} line=${command} />`}
     <br /><span class="quiet">Done when ${until}. Took: ${tookText(step)}. By: ${who.join(", ")}.${undo !== null && html` Undo: <code>${undo}</code>`}</span>
     ${problem && html`<br /><span class="warn-text">It would fail now: ${problem}</span>`}</li>`;

@@ -26,7 +26,7 @@ export function Readiness(): VNode | null {
   const { grade, forecasts, findings, assumptions, standbys, unprotected = [] } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
-    ${problem && html`<p class="bad" role="alert">This is what the agent said last: ${problem}</p>`}
+    ${problem && html`<p class="bad" role="alert">This is the agent's last report: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
       (one) => html`<li key=${one.key}>${markOf(one)}<div class="cause">${one.text}</div></li>`,
     )}</ul>

@@ -28,11 +28,11 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
         <th><${Mark} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
           ${region.hosts?.map((host) => html`<br /><${Mark} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
-          ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} led ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
+          ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} routed ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
           <${Maintenance} region=${region} /></td>
         <td data-name=${isLost ? null : "if it died now"}>${
           isLost
-            ? html`<span class="quiet">nothing is served from there now</span>`
+            ? html`<span class="quiet">this region serves nothing now</span>`
             : next === undefined ||
                 next.severity === "gone" ||
                 tone === "bad" ||
@@ -56,7 +56,7 @@ function Orders(props: { readonly view: StatusView; readonly region: RegionView 
   if (maintenance) {
     const alone = goOnAlone(view, name, maintenance);
     return html`<${ActButton} act=${() => endMaintenance(view, name, maintenance)}>End maintenance\u2026<//>
-      ${alone && html`<${ActButton} act=${() => alone}>Go on without its copy\u2026<//>`}`;
+      ${alone && html`<${ActButton} act=${() => alone}>Continue without its standby…<//>`}`;
   }
   if (drains.some(({ service }) => service === null))
     return html`<${ActButton} act=${() => undrain(name)}>Undrain\u2026<//>`;
@@ -111,6 +111,6 @@ function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; re
   const bad = Object.entries(sees).filter(
     ([place, sight]) => sight === "down" && place.endsWith(`/${name}`),
   ).length;
-  if (bad === 0) return { tone: "good", text: "heard now" };
-  return { tone: "warn", text: `heard now, ${bad} of its services ${bad === 1 ? "is" : "are"} down` };
+  if (bad === 0) return { tone: "good", text: "agent alive" };
+  return { tone: "warn", text: `agent alive, ${bad} of its services ${bad === 1 ? "is" : "are"} down` };
 }

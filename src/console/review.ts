@@ -33,7 +33,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
 function Figures({ review }: { readonly review: ReviewView }): VNode {
   const { title, summary = [], beganAt, endedAt, requests, withoutWritesMs } = review;
   const span = (ms: number | null, none: string) => (ms === null ? none : describeSpan(Math.round(ms)));
-  return html`<p class="lead"><b>${withoutCommand(title)}</b>, ${timeOf(beganAt)}. ${endedAt === null ? html`It is not over: <a href="#/now">see what is wrong now</a>.` : `It lasted ${span(endedAt - beganAt, "")}.`}</p>
+  return html`<p class="lead"><b>${withoutCommand(title)}</b>, ${timeOf(beganAt)}. ${endedAt === null ? html`The incident is still open: <a href="#/now">see what is wrong now</a>.` : `It lasted ${span(endedAt - beganAt, "")}.`}</p>
       ${summary.length > 0 && html`<p>${summary.join(" ")}</p>`}
       <dl class="figures">
         <div><dt>Longest time without writes</dt><dd>${span(withoutWritesMs, "none")}</dd></div>
@@ -106,7 +106,7 @@ function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView
         ${
           !done &&
           html`<form class="tools age" onSubmit=${submit((given) => ({ add: "done", number, how: textOf(given, "how") }))}>
-          <input name="how" required aria-label=${`What shows that action ${number} is done`} placeholder="shown by which drill?" /><button>Done</button></form>`
+          <input name="how" required aria-label=${`Evidence that action ${number} is done`} placeholder="shown by which drill?" /><button>Done</button></form>`
         }</li>`,
     )}</ul>
     <form class="tools" onSubmit=${submit((given) => ({ add: "action", text: textOf(given, "text"), owner: textOf(given, "owner"), due: textOf(given, "due") }))}>

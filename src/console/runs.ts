@@ -26,7 +26,7 @@ export function starting(plan: PlanView): Act {
     run: async ({ by, why, key }) => {
       const { id } = await send<RunView>("POST", "/v1/runs", { plan: name, by, why }, key);
       location.hash = runLink(id);
-      return "It has begun. The agents of all regions carry it on, also if this page or a region is gone.";
+      return "The plan has started. The agents continue it even if this page is closed or a region fails.";
     },
   };
 }
@@ -41,11 +41,11 @@ const verbs: Readonly<Record<RunAnswer, string>> = {
 };
 
 const effects: Readonly<Record<RunAnswer, string>> = {
-  done: "The plan goes on.",
-  approve: "The plan goes on.",
-  again: "The step is done again, and then the plan goes on.",
-  skip: "The plan goes on without this step, and says so at its end.",
-  undo: "What has begun is rolled back, the last step first.",
+  done: "The plan continues.",
+  approve: "The plan continues.",
+  again: "The step is retried, and then the plan continues.",
+  skip: "The plan continues without this step, and reports it as skipped.",
+  undo: "All started steps are rolled back, in reverse order.",
   stop: "Everything stays as it is now. The plan does not continue.",
 };
 
@@ -71,7 +71,7 @@ export function answering(
 export function ending({ id, plan }: Pick<RunView, "id" | "plan">, answer: "undo" | "stop"): Act {
   return {
     title: `${verbs[answer]}: ${plan}`,
-    effect: html`<p>${effects[answer]} A step that is under way comes to its end.</p>`,
+    effect: html`<p>${effects[answer]} A step that is in progress runs to completion.</p>`,
     verb: verbs[answer],
     command: (why) => `holdfast plan answer ${id} ${answer} --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
@@ -90,7 +90,7 @@ const tones: Readonly<Record<string, Tone>> = {
 export function OpenRuns({ runs }: { readonly runs: readonly RunBrief[] }): VNode {
   return html`${runs.map(
     ({ id, plan, by, asks }) => html`<div class="decision" key=${id}>
-      <p><b>Plan ${plan}</b>, begun by ${by}, ${asks.length > 0 ? `waits for an operator: ${asks[0]}` : "is under way"}</p>
+      <p><b>Plan ${plan}</b>, begun by ${by}, ${asks.length > 0 ? `waits for an operator: ${asks[0]}` : "is in progress"}</p>
       <p class="buttons"><a href=${runLink(id)}>Open the plan</a></p>
     </div>`,
   )}`;
@@ -129,7 +129,7 @@ export function Run({ run }: { readonly run: RunView }): VNode {
       <p class="quiet">Begun by ${by}, ${timeOf(at)}${why && `: ${why}`}</p>
       <ol class="changes">${steps.map((step) => html`<${Step} key=${step.id} run=${run} step=${step} />`)}</ol>
       ${ends.length > 0 && html`<p class="buttons">${ends.map((end) => html`<${ActButton} key=${end} act=${() => ending(run, end)}>${verbs[end]}\u2026<//>`)}</p>`}
-      ${!ended && html`<p class="quiet">The agents carry it on, also if this page is closed. <${Command} line=${`holdfast plan runs ${id}`} /></p>`}
+      ${!ended && html`<p class="quiet">The agents continue the plan even if this page is closed. <${Command} line=${`holdfast plan runs ${id}`} /></p>`}
     <//>
     ${
       answers.length > 0 &&

@@ -57,7 +57,7 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       )}</tbody>
     </table>
     ${more}
-    ${found.length === 0 && html`<p class="quiet">${word ? `No service${isOnlyBad ? " that is not well" : ""} has "${word}" in its name or regions.` : view.services.length === 0 ? "The topology has no service." : "All services are well."}</p>`}
+    ${found.length === 0 && html`<p class="quiet">${word ? `No service${isOnlyBad ? " that is unhealthy" : ""} has "${word}" in its name or regions.` : view.services.length === 0 ? "The topology has no service." : "All services are healthy."}</p>`}
   <//>`;
 }
 

@@ -82,7 +82,7 @@ function Plane({ plane }: { readonly plane: PlaneView }): VNode {
       ${drift.map((text) => html`<br /><span class="warn-text">${text}</span>`)}
       ${
         missing.length > 0 &&
-        html`<details><summary>${missing.length} things that it cannot do, or only in part</summary>
+        html`<details><summary>${missing.length} features that it supports partly or not at all</summary>
           <ul>${missing.map(([ability, { how }]) => html`<li><b>${ability}</b>: ${how}</li>`)}</ul></details>`
       }</td>
   </tr>`;

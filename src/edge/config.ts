@@ -174,7 +174,7 @@ const edgeConfig = z.strictObject({
       least: z.number().int().min(1).default(concurrencyRules.least),
       most: z.number().int().min(1).default(concurrencyRules.most),
     })
-    .refine(({ least, most }) => least <= most, "least is greater than most")
+    .refine(({ least, most }) => least <= most, '"least" is greater than "most"')
     .prefault({}),
   /** DNS zones that the edge serves. Without them it answers no DNS queries. */
   dns: dnsConfig.optional(),

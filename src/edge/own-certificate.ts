@@ -145,7 +145,7 @@ export class OwnCertificate {
     const isCurrentRevoked = credentials !== null && isRevoked(revoked, credentials.certificate);
     if (isCurrentRevoked && update.certificate !== "" && credentials.texts.leaf.includes(this.#key)) {
       this.#key = makeKey();
-      return "its key was revoked, and it has another one now";
+      return "the certificate's key was revoked, and the edge now has another key";
     }
     // If the update has no certificate, the edge keeps the one that the operator provided.
     const currentLeaf = update.certificate === "" ? credentials?.texts.leaf : undefined;
@@ -204,7 +204,7 @@ export class OwnCertificate {
     if (credentials === null || this.#config === null) return "";
     const peer = askerOf(socket);
     if (peer === null)
-      return isLatePlainText(socket) ? "all processes speak TLS, and this request came in plain text" : "";
+      return isLatePlainText(socket) ? "this request was sent in plain text, but TLS is required" : "";
     if (peer.kind === "refused") return peer.because;
     const { topology, agents } = this.#config;
     if (peer.identity.role === "operator" && method === "GET") return whyNot(peer.identity, { topology });

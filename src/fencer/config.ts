@@ -75,7 +75,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
 function text(given: Record<string, unknown>, name: string): string {
   const value = given[name];
   if (typeof value !== "string" || value === "")
-    throw invalid(`"${name}" must be a text, but is ${JSON.stringify(value)}`);
+    throw invalid(`"${name}" must be a string, but is ${JSON.stringify(value)}`);
   return value;
 }
 

@@ -176,7 +176,7 @@ export class MemberFencer {
   /** Kills a member that was started again after the fencer fired. */
   #killIfRestarted(): void {
     this.#firing ??= this.#killMember(
-      `it was started again after the fencer had fired in epoch ${this.#state.epoch}`,
+      `the member was started again after the fencer had fired in epoch ${this.#state.epoch}`,
     );
   }
 

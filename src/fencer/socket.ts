@@ -63,7 +63,7 @@ async function linkSocket(own: string, path: string): Promise<void> {
     if (found?.isSocket() === false)
       throw new HoldfastError(
         "HOLDFAST_FILE_UNWRITABLE",
-        `cannot listen on ${path}: a ${found.isDirectory() ? "folder" : "file"} with this name exists; move it away, or choose another state folder`,
+        `cannot listen on ${path}: a ${found.isDirectory() ? "folder" : "file"} with this name exists; move it away, or choose another state directory`,
       );
     const staleInode = found?.ino;
     if (await isListening(path)) throw alreadyRunning(path);

@@ -25,9 +25,7 @@ export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePa
   const certificate = all.find((each) => each.checkPrivateKey(key));
   if (certificate === undefined) {
     const of = all.map(nameOf).join(", ");
-    throw new Error(
-      `the key is of another certificate than ${of}: put the two there that were made together`,
-    );
+    throw new Error(`the private key does not match the certificate ${of}: install a matching pair`);
   }
   const cert = chainFrom(certificate, all)
     .map((each) => each.toString())
@@ -59,7 +57,7 @@ function doubtsOfSigners(signers: readonly X509Certificate[], nowMs: number): re
     .filter(({ validTo }) => Date.parse(validTo) < nowMs)
     .map((signer) => ({
       message: `the certificate of "${commonNameOf(signer.subject)}" in the same file has expired, on ${signer.validTo}`,
-      hint: "put the authority's present intermediate certificate in its place: some clients refuse the connection",
+      hint: "replace it with the CA's current intermediate certificate: some clients refuse the connection",
     }));
 }
 
@@ -71,15 +69,15 @@ function certificatesIn(file: Uint8Array): readonly X509Certificate[] {
   const blocks = blocksIn(file, /^(X509 |TRUSTED )?CERTIFICATE$/);
   if (blocks.length > 0) return blocks.map((pem) => new X509Certificate(pem.replace(/X509 |TRUSTED /g, "")));
   if (blocksIn(file, /PRIVATE KEY$/).length > 0)
-    throw new Error("the file for the certificate holds a private key: the two may have been swapped");
+    throw new Error("the certificate file contains a private key: the two may have been swapped");
   if (blocksIn(file, /CERTIFICATE REQUEST$/).length > 0)
-    throw new Error("this is a request for a certificate: put there what the authority answered it with");
+    throw new Error("this is a certificate signing request: use the certificate that the CA issued for it");
   try {
     // DER, as Windows exports it.
     return [new X509Certificate(file)];
   } catch {
     throw new Error(
-      'the file for the certificate holds none in PEM ("-----BEGIN CERTIFICATE-----"); from a .pfx take it with: openssl pkcs12 -nokeys -in FILE.pfx',
+      'the certificate file contains no certificate in PEM ("-----BEGIN CERTIFICATE-----"); from a .pfx extract it with: openssl pkcs12 -nokeys -in FILE.pfx',
     );
   }
 }
@@ -90,8 +88,8 @@ function keyIn(file: Uint8Array): { readonly key: KeyObject; readonly pem: strin
     const instead =
       blocksIn(file, /CERTIFICATE$/).length > 0
         ? "a certificate: the two may have been swapped"
-        : "none in PEM";
-    throw new Error(`the file for the private key holds ${instead}`);
+        : "no key in PEM";
+    throw new Error(`the private key file contains ${instead}`);
   }
   if (/BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(pem))
     throw new Error(
@@ -128,7 +126,7 @@ function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): r
     return [
       {
         message: `the certificate is valid from ${validFrom} on`,
-        hint: "wait until then, or see this host's clock",
+        hint: "wait until then, or check this host's clock",
       },
     ];
   return [];
@@ -142,14 +140,14 @@ function doubtsOfTrust(
   if (certificate.subjectAltName === undefined)
     found.push({
       message: "the certificate names no host in subjectAltName",
-      hint: "have a new one issued with the names of the service: browsers look at nothing else",
+      hint: "have a new one issued with the names of the service: browsers check only subjectAltName",
     });
   const isKnown = rootCertificates.some((root) => certificate.checkIssued(new X509Certificate(root)));
   // The authority at the top need not be shown: a client that trusts it has it.
   if (isKnown || all.some((each) => certificate.checkIssued(each))) return found;
   const message = `the certificate of "${commonNameOf(certificate.issuer)}", which signed it, is not in the file`;
   const hint =
-    "append the authority's intermediate certificates (fullchain.pem): clients that do not know them refuse the connection";
+    "append the CA's intermediate certificates (fullchain.pem): clients that do not know them refuse the connection";
   return [...found, { message, hint }];
 }
 

@@ -34,7 +34,7 @@ function tokenIn(text: string, path: string): string {
   const found = /\s/.test(token[at] as string) ? "a space or a line feed" : "a character that is not ASCII";
   throw new HoldfastError(
     code,
-    `the token in ${path} holds ${found} (character ${at + 1}): a token is one word of letters, digits and signs; with "openssl rand -hex 32" you get one`,
+    `the token in ${path} contains ${found} (character ${at + 1}): a token is one word of letters, digits and punctuation; generate one with "openssl rand -hex 32"`,
   );
 }
 

@@ -41,6 +41,6 @@ export function isWithheld(text: string): boolean {
 /** Why the folder cannot serve a task that needs the passwords; empty: it can. */
 export function whyNoPasswords(folder: string): string {
   return isWithheld(readTextIfAny(join(folder, passwordsFile)) ?? "")
-    ? `${folder} is that of a witness, and has no passwords of the database`
+    ? `${folder} belongs to a witness, and has no database passwords`
     : "";
 }

@@ -46,7 +46,7 @@ export async function rehearse(options: RehearsalOptions): Promise<DrillReport> 
   await untilRedundant(observer, topology, 120_000, signal);
   const run = `drill-${randomUUID().slice(0, 8)}`;
   say(
-    `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} places`,
+    `load: ${options.rates.orders} orders/s and ${options.rates.reads} reads/s from ${world.layout.regions.length} locations`,
   );
   const result = await runDrill({
     ...options,

@@ -157,7 +157,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       resolver = await (options.startResolver ?? startResolver)(root, layout.names);
       const { domain, resolverPort } = layout.names;
       say(
-        `names: ${domain} is ${(await resolver.addresses()).join(" and ")} for a second each time; clients ask unbound on port ${resolverPort}`,
+        `DNS: ${domain} resolves to ${(await resolver.addresses()).join(" and ")} with a TTL of one second; clients query unbound on port ${resolverPort}`,
       );
       const [place] = placesOf(world);
       if (place) nameClient = new NameClient(place);

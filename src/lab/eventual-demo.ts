@@ -62,7 +62,8 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     const begun = performance.now();
     while (!(await holds().catch(() => false))) {
       signal.throwIfAborted();
-      if (performance.now() > begun + 60_000) throw new Error(`not within a minute: ${what}`);
+      if (performance.now() > begun + 60_000)
+        throw new Error(`timed out after a minute waiting until ${what}`);
       await sleep(5, undefined, { signal });
     }
     return Math.round(performance.now() - begun);
@@ -78,25 +79,25 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     if (isCut) await asAdmin(world, region, sessions);
   };
   try {
-    say(`starting three regions in ${root}: each has a PostgreSQL of its own that takes writes`);
+    say(`starting three regions in ${root}: each has a PostgreSQL of its own that accepts writes`);
     await world.start(signal);
     // Until then another region takes them.
     for (const { name, member } of layout.regions)
-      await until(`${name} takes writes`, async () => (await serverOf(name)) === member?.name);
+      await until(`${name} accepts writes`, async () => (await serverOf(name)) === member?.name);
     await ask(
       west,
       "create table cart_items (cart integer, product text, quantity integer not null, note text, primary key (cart, product))",
     );
-    await until("all have the table", same);
+    await until("all regions have the table", same);
     await ask(west, add("jam", 1));
-    await until("the jam is everywhere", same);
+    await until('the item "jam" is in all regions', same);
     await ask(west, add("tea", 1));
     say(
-      `${west} puts a tea into cart 7: it is in all regions after ${await until("the tea is everywhere", same)} ms`,
+      `${west} puts a tea into cart 7: it is in all regions after ${await until('the item "tea" is in all regions', same)} ms`,
     );
     const before = await ask(west, rows);
     for (const region of [west, central]) await cut(region, true);
-    say(`${west} and ${central} are cut off from all other regions; both go on selling`);
+    say(`${west} and ${central} are cut off from all other regions; both keep accepting writes`);
     await ask(west, add("tea", 1));
     await ask(west, "update cart_items set note = 'a gift' where product = 'tea'");
     await ask(west, "delete from cart_items where product = 'jam'");
@@ -107,12 +108,16 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     say(`${central} adds two teas, notes "fragile", and adds milk`);
     const apart = [await ask(west, rows), await ask(central, rows)];
     for (const region of [west, central]) await cut(region, false);
-    say(`they hear each other again: all regions are equal after ${await until("all are equal", same)} ms`);
+    say(
+      `the partition has healed: all regions are equal after ${await until("all regions are equal", same)} ms`,
+    );
     print(tableOf([before, ...apart, await ask(west, rows)]));
     const lost = "select row->>'note' as note from holdfast_shared.lost where row->>'note' is not null";
     const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(world, name, lost)))).flat();
     for (const note of new Set(kept.map((one) => one.note)))
-      print(`  The note "${note}" lost, and is kept: "holdfast lost" shows it, and can bring it back.\n`);
+      print(
+        `  The note "${note}" lost the conflict, and is stored: "holdfast lost" shows it, and can restore it.\n`,
+      );
     if (stateFile === null)
       return print("  To try that, and your own SQL: holdfast demo --eventual --no-load\n\n");
     print(`\nWEST='${urlOf(west)}'\nCENTRAL='${urlOf(central)}'\n\n`);
@@ -129,7 +134,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
 const reasons: Readonly<Record<string, string>> = {
   jam: "removed in one region: removed everywhere",
   milk: "added in one region: added everywhere",
-  tea: "a counter: 1 + 1 + 2; the later note counts",
+  tea: "a counter: 1 + 1 + 2; the later note wins",
 };
 
 /** `columns`: the cart before the cut, in the two regions during it, and afterwards. */

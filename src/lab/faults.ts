@@ -21,7 +21,7 @@ export const faultTexts = {
   "agent-kill": "kills only the agent (SIGKILL) and restarts it, as systemd would",
   switchover: "breaks nothing: moves the primary to the next region, as `holdfast switchover` does",
   "drop-table":
-    "drops the table of orders, as an operator might by mistake; it comes back from the archive, with every order",
+    "drops the table of orders, as an operator might by mistake; it is restored from the archive, with every order",
   "region-errors":
     "the service in the region responds with 500 to everything but its health check; its traffic must move",
   "region-slow":

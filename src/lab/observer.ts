@@ -76,7 +76,7 @@ export class Observer {
     while (!holds(this.seen)) {
       if (both.aborted) {
         if (signal?.aborted) throw signal.reason;
-        throw new Error(`waited ${timeoutMs / 1000} s in vain for ${what}; ${this.describe()}`);
+        throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}; ${this.describe()}`);
       }
       await new Promise<void>((resolve) => {
         const done = () => {

@@ -13,7 +13,7 @@ export const looks = {
 export const acts = { method: "post", contentType: "application/json" } as const;
 
 export function idempotencyKey(effect: string) {
-  const description = `the same one with every repeat: then ${effect} once`;
+  const description = `send the same key with every retry, so that ${effect} only once`;
   const schema = { type: "string", pattern: "^[!-~]{1,255}$" };
   return { in: "header", name: "Idempotency-Key", description, schema } as const;
 }

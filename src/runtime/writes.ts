@@ -50,7 +50,7 @@ export async function untilNoConflict<R extends object | null>(
     const outcome = await write(record);
     if (outcome.kind !== "conflict") return outcome.kind === "unknown" ? outcome : { ...outcome, record };
   }
-  return { kind: "failed", because: `others changed it ${attemptsMax} times meanwhile` };
+  return { kind: "failed", because: `the record was changed concurrently ${attemptsMax} times` };
 }
 
 /** Read-modify-write of a record that the agent does not cache. */
@@ -75,7 +75,6 @@ export async function updateRecord<R extends object>(
 
 /** Why a write or an update did not succeed, for an operator; empty: it did, or the record existed. */
 export function failureOf(outcome: Update<unknown> | CasOutcome): string {
-  if (outcome.kind === "unknown")
-    return `the control store has not said whether it took it: ${outcome.because}`;
+  if (outcome.kind === "unknown") return `the control store has not confirmed the write: ${outcome.because}`;
   return "because" in outcome ? outcome.because : "";
 }

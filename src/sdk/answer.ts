@@ -34,10 +34,10 @@ const notKept: ReadonlySet<string> = new Set([
 
 export function replyOf(answer: Answer): Reply {
   if (typeof answer !== "object" || answer === null)
-    throw new TypeError("the work returned no answer: return { status, headers, body }");
+    throw new TypeError("the handler returned no response: return { status, headers, body }");
   const { status, body } = answer;
   if (!Number.isInteger(status) || status < 200 || 599 < status)
-    throw new RangeError(`the work answered with status ${status}: 200 to 599 can be sent`);
+    throw new RangeError(`the handler returned status ${status}: it must be 200 to 599`);
   const headers: [string, string][] = [];
   for (const [name, value] of Object.entries(answer.headers ?? {}))
     for (const one of [value].flat()) if (one !== undefined) headers.push([name.toLowerCase(), String(one)]);

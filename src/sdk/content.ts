@@ -32,7 +32,7 @@ interface UploadedFile {
 const emptyFormMax = 400;
 /** Hono gives the second kind as one of the first, once it has parsed it. */
 const forms = /^(?:multipart\/|application\/x-www-form-urlencoded)/i;
-const sayIt = "say what the request asks for in `contentOf` of the route";
+const sayIt = "return the request's content from `contentOf` of the route";
 
 export function hasBody({ headers }: ParsedRequest): boolean {
   return headers["transfer-encoding"] !== undefined || 0 < Number(headers["content-length"] ?? 0);
@@ -52,7 +52,7 @@ export async function contentOf(request: ParsedRequest, body: unknown): Promise<
     /^multipart\//i.test(String(type)) && emptyFormMax < Number(length ?? Number.POSITIVE_INFINITY);
   if (hasBody(request) && (body === undefined || (isForm && isEmpty(body))))
     throw new Error(
-      `what the request sent stands neither in its body nor in its files: ${sayIt}, or let the parser put it into the body (@fastify/multipart: attachFieldsToBody: "keyValues")`,
+      `the request's content is neither in its body nor in its files: ${sayIt}, or let the parser put it into the body (@fastify/multipart: attachFieldsToBody: "keyValues")`,
     );
   return body;
 }
@@ -88,7 +88,7 @@ function jsonOf(content: unknown): string {
   try {
     return JSON.stringify(content, shown);
   } catch (error) {
-    throw new TypeError(`the body cannot be compared with that of a repeat: ${sayIt}`, { cause: error });
+    throw new TypeError(`the body cannot be compared with that of a retry: ${sayIt}`, { cause: error });
   }
 }
 
@@ -102,7 +102,9 @@ export function shown(name: string, value: unknown): unknown {
   const isStream = "pipe" in value && typeof value.pipe === "function";
   const isPlain = plain.has(kind) || 0 < Object.keys(value).length;
   if (isPlain && !isStream) return value;
-  throw new TypeError(`JSON cannot hold ${name === "" ? "a" : `"${name}", a`} ${isStream ? "stream" : kind}`);
+  throw new TypeError(
+    `JSON cannot represent ${name === "" ? "a" : `"${name}", a`} ${isStream ? "stream" : kind}`,
+  );
 }
 
 /** CONTENT-2. null: there is only one way to say it, or none that we know. */

@@ -16,7 +16,10 @@ export function readKey(field: string | null | undefined): ReadKey {
   if (field === null || field === undefined) return { kind: "missing" };
   const key = quoted.exec(field)?.[1]?.replace(/\\(["\\])/g, "$1") ?? (bare.test(field) ? field : null);
   if (key === null)
-    return { kind: "malformed", because: "it is neither a quoted string nor one visible word" };
+    return {
+      kind: "malformed",
+      because: "it is neither a quoted string nor a single word of visible ASCII characters",
+    };
   if (key === "") return { kind: "malformed", because: "it is empty" };
   if (lengthMax < key.length)
     return { kind: "malformed", because: `it is longer than ${lengthMax} characters` };

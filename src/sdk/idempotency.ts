@@ -89,7 +89,7 @@ export function createIdempotency<Session extends SqlSession>(
       let swept = 0;
       for (let round = 0; round < sweepRoundsMax; round++) {
         const text = sweepText(limits.table, sweepRowsMax);
-        const result = await within(session.query(text), limits.statementWithinMs, "forgetting old keys");
+        const result = await within(session.query(text), limits.statementWithinMs, "deleting expired keys");
         const rows = Number((result as SqlResult).rows[0]?.rows);
         swept += rows;
         if (rows < sweepRowsMax) break;

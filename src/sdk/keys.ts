@@ -173,7 +173,9 @@ function scopeIn({ scope }: Call): string {
   const given: unknown = scope;
   if (typeof given === "string" || typeof given === "number" || typeof given === "bigint")
     return String(given);
-  throw new TypeError(`scopeOf returned ${String(given)}: it says whose key it is, as a text`);
+  throw new TypeError(
+    `scopeOf returned ${String(given)}: it must return a string that identifies the key's owner`,
+  );
 }
 
 /** null: it has not ended in time. The value is a promise, kept or broken. */

@@ -22,7 +22,7 @@ export interface LentSession<Session> {
 
 const savepoint = "holdfast_work";
 const undo = `ROLLBACK TO SAVEPOINT ${savepoint}; RELEASE SAVEPOINT ${savepoint}`;
-const late = "the work has answered already: await each statement before that";
+const late = "the handler has already returned: await each statement before that";
 const ours = "leave COMMIT and ROLLBACK to the SDK";
 
 type Callback = (error: unknown, result?: unknown) => void;
@@ -42,7 +42,9 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
   async function begin(isReadOnly: boolean): Promise<SqlResult | SqlResult[]> {
     while (open !== null)
       if ((await withinOrNull(open.ended, waitMs)) === null)
-        throw new Error("another transaction of this work is open: use that one within it, or await its end");
+        throw new Error(
+          "another transaction of this handler is open: use that one within it, or await its end",
+        );
     // LENT-3
     if (isOver) throw new Error(late);
     let end = (): void => undefined;
@@ -58,7 +60,7 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
   async function finish(text: string): Promise<SqlResult | SqlResult[]> {
     if (open === null)
       throw new Error(
-        `the work may not end the transaction that it was given: ${ours}; to undo, throw or answer with keep: false`,
+        `the handler may not end the transaction that it was given: ${ours}; to roll back, throw or return keep: false`,
       );
     // A RELEASE that fails leaves it open: ORMs undo it then.
     const result = await session.query(text);

@@ -75,7 +75,8 @@ export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelF
   const flagsAt = (at: number): Flags => table[Math.min(at, table.length - 1)] as Flags;
 
   function setLevel(next: number): void {
-    if (!Number.isInteger(next) || next < 0) throw new RangeError(`level ${next}: 0, 1, 2, ... are levels`);
+    if (!Number.isInteger(next) || next < 0)
+      throw new RangeError(`level ${next}: a level must be 0, 1, 2, ...`);
     change(next, features);
   }
 
@@ -108,9 +109,9 @@ export function levelFlags(levels: Readonly<Record<number, Flags>> = {}): LevelF
     if (Object.hasOwn(told, flag) && isFit(told[flag])) return told[flag] as FlagValue;
     const value = flagsAt(levelNow())[flag];
     if (value === undefined && Object.hasOwn(told, flag))
-      throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is no ${wanted}`);
+      throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${wanted}`);
     if (value === undefined) throw new FlagError("FLAG_NOT_FOUND", `no level names the flag ${flag}`);
-    if (!isFit(value)) throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is no ${wanted}`);
+    if (!isFit(value)) throw new FlagError("TYPE_MISMATCH", `the flag ${flag} is not a ${wanted}`);
     return value;
   }
 
@@ -149,7 +150,7 @@ const levelsMax = 100;
 function inherited(levels: Readonly<Record<number, Flags>>): readonly Flags[] {
   const named = Object.keys(levels).map(Number);
   const bad = named.find((level) => !Number.isInteger(level) || level < 0 || levelsMax < level);
-  if (bad !== undefined) throw new RangeError(`level ${bad}: 0 to ${levelsMax} are levels`);
+  if (bad !== undefined) throw new RangeError(`level ${bad}: a level must be 0 to ${levelsMax}`);
   const all: Flags[] = [];
   for (let level = 0; level <= Math.max(0, ...named); level++) all.push({ ...all.at(-1), ...levels[level] });
   return all;

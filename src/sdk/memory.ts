@@ -22,7 +22,7 @@ const tableName = /^[a-z_][a-z0-9_]{0,50}(?:\.[a-z_][a-z0-9_]{0,50})?$/;
 export function checkTable(table: string): string {
   if (tableName.test(table)) return table;
   throw new RangeError(
-    `"${table}" is no plain name of a table, such as idempotency_keys or shop.idempotency_keys`,
+    `"${table}" is not a plain table name, such as idempotency_keys or shop.idempotency_keys`,
   );
 }
 

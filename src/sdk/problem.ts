@@ -29,7 +29,7 @@ export const missingKey = problemReply({
   status: 400,
   code: "HOLDFAST_IDEMPOTENCY_KEY_MISSING",
   title: "Idempotency-Key is missing",
-  detail: "Send an Idempotency-Key, the same one with every repeat, such as a UUID.",
+  detail: "Send an Idempotency-Key, the same one with every retry, such as a UUID.",
 });
 
 export function malformedKey(because: string): Reply {
@@ -45,14 +45,14 @@ export const reusedKey = problemReply({
   status: 422,
   code: "HOLDFAST_IDEMPOTENCY_KEY_REUSED",
   title: "Idempotency-Key is already used",
-  detail: "It was sent before with another request. Send each new request under a key of its own.",
+  detail: "This key was sent before with another request. Send each new request under a key of its own.",
 });
 
 export const inFlight = problemReply({
   status: 409,
   code: "HOLDFAST_IDEMPOTENCY_IN_FLIGHT",
   title: "The first request is still under way",
-  detail: "A request with this Idempotency-Key has not ended yet. Send the same again later.",
+  detail: "A request with this Idempotency-Key has not finished yet. Retry it later.",
   retryAfterS: 1,
 });
 
@@ -61,7 +61,7 @@ export function bodyTooLarge(maxBytes: number): Reply {
     status: 413,
     code: "HOLDFAST_BODY_TOO_LARGE",
     title: "The body is too large",
-    detail: `At most ${maxBytes} bytes are taken.`,
+    detail: `At most ${maxBytes} bytes are accepted.`,
   });
 }
 
@@ -83,7 +83,7 @@ export function writerChanging(applied: "no" | "unknown", because: string): Repl
  */
 export function unavailableReply(error: unknown): Reply | null {
   const why = whyUnavailable(error);
-  return why === null ? null : writerChanging("unknown", `the database takes no writes now (${why})`);
+  return why === null ? null : writerChanging("unknown", `the database accepts no writes now (${why})`);
 }
 
 export function transactionConflict(because: string): Reply {
@@ -101,7 +101,7 @@ export function workTooLong(ms: number): Reply {
     status: 503,
     code: "HOLDFAST_WORK_TOO_LONG",
     title: "It took too long",
-    detail: `Nothing was committed: the work was given up after ${ms} ms.`,
+    detail: `Nothing was committed: the handler timed out after ${ms} ms.`,
     retryAfterS: 1,
   });
 }

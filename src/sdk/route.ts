@@ -50,6 +50,6 @@ export async function readBody(chunks: AsyncIterable<Uint8Array>, maxBytes: numb
     if (bytes <= maxBytes) kept.push(chunk);
     else kept.length = 0;
   }
-  if (maxBytes < bytes) throw new BodyTooLarge(`${bytes} bytes: at most ${maxBytes} are taken`);
+  if (maxBytes < bytes) throw new BodyTooLarge(`${bytes} bytes: at most ${maxBytes} are accepted`);
   return Buffer.concat(kept);
 }

@@ -35,7 +35,7 @@ export function transactionWords(text: string): TransactionWords {
   const read = statements.map(wordsOf);
   const found = read.find(({ kind }) => kind !== "none") ?? none;
   if (found === none || statements.length === 1) return found;
-  return { kind: "refused", because: "it stands in one text with other statements: send it alone" };
+  return { kind: "refused", because: "it is in one query string with other statements: send it alone" };
 }
 
 function wordsOf(statement: string): TransactionWords {

@@ -79,7 +79,7 @@ export async function runOnce<Session extends SqlSession>(
   }
   if (!isWanted()) {
     session.release();
-    return { kind: "unavailable", applied: "no", because: "the caller no longer waits for it" };
+    return { kind: "unavailable", applied: "no", because: "the caller has stopped waiting for the request" };
   }
   take(session);
   const doubt = new CommitDoubt(session);
@@ -163,11 +163,11 @@ async function runIn<Session extends SqlSession>(
     lent.close();
   }
   if (answer === null) return { kind: "too-long" };
-  if (lent.isOpen) throw new Error("a transaction that the work began has not ended: await its end");
+  if (lent.isOpen) throw new Error("a transaction that the handler began has not ended: await its end");
   const reply = replyOf(answer);
   if (limits.answerMaxBytes < reply.body.length)
     throw new RangeError(
-      `the work answered with ${reply.body.length} bytes: at most ${limits.answerMaxBytes} are kept`,
+      `the handler's response has ${reply.body.length} bytes: at most ${limits.answerMaxBytes} can be stored`,
     );
   if (!isKept(answer)) {
     await rollBack(session, statementWithinMs);
@@ -179,7 +179,7 @@ async function runIn<Session extends SqlSession>(
     if (codeOf(error) !== failedTransaction) throw error;
     if (reply.status < 400)
       throw new Error(
-        "a statement of the work has failed, so PostgreSQL commits nothing of it: answer with a refusal, or run that statement in a transaction of its own within the work",
+        "a statement of the handler has failed, so PostgreSQL commits nothing: return an error response, or run that statement in a nested transaction",
         { cause: error },
       );
     // The work has caught the error, as that of a unique index, and refuses the request.
@@ -203,11 +203,11 @@ async function keep(
     const kept = await within(
       session.query(keepText(table), values),
       statementWithinMs,
-      "keeping the answer",
+      "storing the response",
     );
     if (manyOf(kept)[0]?.rows.length !== 1)
       throw new Error(
-        "the work ended the transaction that it was given: leave COMMIT and ROLLBACK to the SDK",
+        "the handler ended the transaction that it was given: leave COMMIT and ROLLBACK to the SDK",
       );
   }
   return await commit(session, doubt, limits, "COMMIT", reply);

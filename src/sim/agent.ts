@@ -260,7 +260,7 @@ export class Agent {
       if (++this.#spins > spinsMax)
         return this.#kernel.violate(
           "busy loop",
-          `the agent of ${this.region} asks to be woken at once, for ever`,
+          `the agent of ${this.region} keeps requesting an immediate wake-up`,
         );
     }
     this.#wakeAt = at;

@@ -30,8 +30,8 @@ export const forGood: Micros = 10_000_000_000;
 
 /** Kind -> what happens, and what `size` means. */
 export const faultKinds = {
-  "kill-region": "power off, with all that runs there",
-  "pause-region": "the whole host stands still",
+  "kill-region": "the host loses power, and all its processes stop",
+  "pause-region": "the whole host freezes",
   "crash-agent": "the agent's process dies",
   "pause-agent": "the agent's process is stopped, or its event loop stalls",
   clone:
@@ -43,20 +43,20 @@ export const faultKinds = {
   "kill-gate": "the gate dies",
   "pause-gate": "the gate is stopped",
   "kill-edge": "the edge dies",
-  cut: "nothing passes between two regions",
-  "cut-one-way": "nothing passes from one region to another",
-  isolate: "nothing passes to or from a region",
+  cut: "no packets pass between two regions",
+  "cut-one-way": "no packets pass from one region to another",
+  isolate: "no packets pass to or from a region",
   delay: "messages take longer, by `size` milliseconds",
   loss: "a share of the messages is lost",
   resend: "a share of the packets between two regions is lost, and TCP sends them again",
-  flap: "a link comes and goes, every `size` milliseconds",
+  flap: "a link flaps every `size` milliseconds",
   "store-down": "the store does not answer",
   "store-deaf": "the store does not answer one region",
   "store-mute": "messages from one region to the store are lost, and those from the store arrive",
   "store-slow": "the store takes `size` times as long",
   "store-loses-replies": "a share of the replies of successful writes is lost",
   "store-restored":
-    "everything is ended, the store is as it was `size` milliseconds before, and all is started again",
+    "all processes stop, the store is restored to its state of `size` milliseconds before, and all processes restart",
   "store-voter": "the store's voter in a region is stopped",
   "store-leader": "the store's leader is stopped, and for `size` milliseconds no other is elected",
   "disk-slow": "a member's disk takes `size` times as long",
@@ -64,26 +64,25 @@ export const faultKinds = {
   "storage-stalled":
     "a member's volume completes no write and its processes cannot be killed, but PostgreSQL responds to queries",
   "storage-slow": "each flush of a member takes `size` milliseconds longer",
-  "storage-overloaded": "the same because of load; `size` 0: no flush completes",
-  "cpu-starved": "the same because the processes that flush get no CPU time",
+  "storage-overloaded": "flushes are slow because of load; `size` 0: no flush completes",
+  "cpu-starved": "flushes are slow because the processes that flush get no CPU time",
   "disk-full": "a member's disk is full, and can still be read",
-  wipe: "a member's disk is lost, and it is ended",
-  rollback: "the primary's disk is as it was before the published position, and it is ended",
+  wipe: "a member's disk is lost, and the member is killed",
+  rollback: "the primary's disk is rolled back to before the published position, and the primary is killed",
   snapshot:
-    "a standby's host is as it was `size` milliseconds before, which the primary had seen exceeded, and starts again",
+    "a standby's host is rolled back by `size` milliseconds, to before a position that it had confirmed, and restarts",
   resume:
     "the first primary's host is resumed from a snapshot with its memory, `size` milliseconds old, and its agent starts again (RIVAL-3)",
   restore:
-    "a member's disk is restored from an old backup, so that it is another incarnation, and it is ended",
+    "a member's disk is restored from an old backup, so that it is another incarnation, and the member is killed",
   damage: "pages of a member's copy fail their checksum, until it is rebuilt",
   "lose-lease": "the record of the lease is deleted",
   "clock-jump": "a wall clock jumps by `size` milliseconds",
-  "restart-all": "everything is ended, and started again in random order",
-  switchover: "a person asks for a switchover to a region",
-  failback: "a person asks for a failback",
-  reseed: "a person asks for a damaged copy to be rebuilt",
-  restart:
-    "a person asks for all members to be started again, one after the other; `size` 1: with less of a coupled setting",
+  "restart-all": "all processes stop, and restart in random order",
+  switchover: "an operator requests a switchover to a region",
+  failback: "an operator requests a failback",
+  reseed: "an operator requests a reseed of a damaged standby",
+  restart: "an operator requests a rolling restart; `size` 1: with a lower value of a coupled setting",
 } as const;
 
 export type FaultKind = keyof typeof faultKinds;

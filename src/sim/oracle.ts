@@ -157,7 +157,7 @@ export class Oracle {
     if (wanted !== undefined && region !== wanted)
       this.#violate(
         "P8",
-        `a ${record.kind} to ${wanted} is reported as done, and ${holder} leads: ${record.detail}`,
+        `a ${record.kind} to ${wanted} is reported as done, but ${holder} is primary: ${record.detail}`,
       );
   }
 
@@ -235,7 +235,7 @@ export class Oracle {
       if (!ablation.gate && gate.process.running && gate.verdict() !== "cut" && gate.verdict() !== "hold")
         return this.#violate(
           "SAFE-6",
-          `epoch ${after.epoch} was claimed while the gate of ${postgres.name} still passes (epoch ${before.epoch})`,
+          `epoch ${after.epoch} was claimed while the gate of ${postgres.name} is still open (epoch ${before.epoch})`,
         );
       const waking = this.#world.kernel.now - site.wokeAt < wakingFor;
       const frozen = waking || !postgres.process.running || !fencer?.process.running || postgres.diskHung;
@@ -260,10 +260,10 @@ export class Oracle {
       this.#violate("CLAIM-4", `${lease.holder} took over although another region suits the service better`);
     const region = topology.regions.find((candidate) => candidate.name === member.region);
     if (store.jurisdictions.length > 0 && !store.jurisdictions.includes(region?.jurisdiction ?? ""))
-      this.#violate("SAFE-14", `${lease.holder} leads in jurisdiction ${region?.jurisdiction}`);
+      this.#violate("SAFE-14", `${lease.holder} is primary in jurisdiction ${region?.jurisdiction}`);
     const timeline = this.#timelineOf(lease.epoch);
     if (!timeline)
-      return this.#violate("SAFE-3", `epoch ${lease.epoch} was committed, and nobody was promoted in it`);
+      return this.#violate("SAFE-3", `epoch ${lease.epoch} was committed, but no member was promoted in it`);
     if (this.lossAcceptedEpoch === lease.epoch) {
       this.#written.clear();
       return;
@@ -471,7 +471,7 @@ export class Oracle {
     if (!holds(now.timeline, now.position, told.timeline, told.position))
       this.#violate(
         "SESSIONMOVE-3",
-        `a session moved to ${now.timeline.member}, which lacks a write that it was told of in epoch ${told.timeline.epoch}`,
+        `a session moved to ${now.timeline.member}, which lacks a write that was acknowledged to the session in epoch ${told.timeline.epoch}`,
       );
   }
 

@@ -50,7 +50,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     if (plan.changesMax !== null && changes > plan.changesMax)
       kernel.violate(
         "SAFE-12",
-        `the primary changed ${changes} times for one fault, and ${plan.changesMax} would do`,
+        `the primary changed ${changes} times for one fault, but ${plan.changesMax} would be enough`,
       );
   } catch (error) {
     // A failed invariant of the core. In production the agent would exit here, and another would take over.
@@ -134,7 +134,7 @@ function settle(world: World, inflictor: Inflictor, plan: Plan): void {
         if (!isCopyLeft(world, lost)) return kernel.hit("stuck: no copy is in reach");
         return kernel.violate(
           "liveness",
-          `the store was restored, a person accepted the loss, and nobody leads; the agents say: ${reason}`,
+          `the store was restored, an operator accepted the loss, and there is no primary; the agents say: ${reason}`,
         );
       }
       askedPerson = true;
@@ -153,7 +153,7 @@ function settle(world: World, inflictor: Inflictor, plan: Plan): void {
           if (!isCopyLeft(world, lost)) return kernel.hit("stuck: no copy is in reach");
           return kernel.violate(
             "liveness",
-            `a person accepted the loss, and nobody leads; the agents say: ${reason}`,
+            `an operator accepted the loss, and there is no primary; the agents say: ${reason}`,
           );
         }
         askedPerson = true;
@@ -165,13 +165,13 @@ function settle(world: World, inflictor: Inflictor, plan: Plan): void {
       if (!proven && reason !== "") return kernel.hit("stuck: nothing can be proven");
       return kernel.violate(
         "liveness",
-        `no write for ${Math.round((kernel.now - Math.max(oracle.lastAckAt, healedAt)) / 1e6)} s after the faults ended${proven ? ` although ${proven} may lead` : ""}; the agents say: ${reason || "nothing"}`,
+        `no write for ${Math.round((kernel.now - Math.max(oracle.lastAckAt, healedAt)) / 1e6)} s after the faults ended${proven ? ` although ${proven} may become primary` : ""}; the agents say: ${reason || "nothing"}`,
       );
     }
     if (since > wholeWithin)
       return kernel.violate(
         "liveness",
-        `not whole ${Math.round(since / 1e6)} s after the faults ended: ${whyNotWhole(world, lost)}; the agents say: ${reason || "nothing"}`,
+        `not fully recovered ${Math.round(since / 1e6)} s after the faults ended: ${whyNotWhole(world, lost)}; the agents say: ${reason || "nothing"}`,
       );
   }
 }
@@ -240,7 +240,7 @@ function whyNotWhole(world: World, lost: ReadonlySet<Site>): string {
   for (const member of world.members.values()) {
     if (lost.has(world.site(member.region))) continue;
     if (member.name === lease.holder) {
-      if (!member.isPrimary) return `${member.name} holds the lease and is no primary`;
+      if (!member.isPrimary) return `${member.name} holds the lease but is not primary`;
     } else if (!member.isStandby || !member.streaming) return `${member.name} does not stream`;
   }
   return "";

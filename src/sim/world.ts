@@ -108,7 +108,7 @@ export class World {
         if (!options.ablation.seal)
           kernel.violate(
             "PROOF-6",
-            `${member.name} follows ${upstream} unasked whether it fits, and their histories part`,
+            `${member.name} follows ${upstream} without a history check, and their histories diverge`,
           );
       },
       onStarted: (member) => this.site(member.region).fencer?.seeStart(),
@@ -282,7 +282,11 @@ export class World {
   /** RIVAL-1. */
   onRival({ region }: Agent): void {
     if (this.copied.has(region)) this.kernel.hit("an agent found a copy of itself");
-    else this.kernel.violate("RIVAL-1", `the agent of ${region} takes its own former life for a rival`);
+    else
+      this.kernel.violate(
+        "RIVAL-1",
+        `the agent of ${region} mistakes its own previous process for a duplicate agent`,
+      );
   }
 
   onAcknowledged(site: Place, timeline: Timeline, position: number, releasedAt: Micros): void {

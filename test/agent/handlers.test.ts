@@ -107,7 +107,7 @@ test("a restart is not asked for while an agent may be of a version that knows n
   const { handlers, writes } = handlersWith(0);
   const outcome = await handlers.submit("r1", { ...wish, kind: "restart" }, AbortSignal.timeout(5000));
   assert.ok(outcome.kind === "refused");
-  assert.match(outcome.problem.detail, /of a version that cannot restart members/);
+  assert.match(outcome.problem.detail, /its version cannot restart members/);
   assert.equal(writes.length, 0);
 });
 

@@ -39,7 +39,7 @@ test("what is settled in one region is shown in none, and nobody's settlement is
   );
   assert.match(
     await east.settle("d", "lead", "a slip", all, signal),
-    /no loss d; those that stand: a, b, c$/,
+    /no loss d; unsettled losses: a, b, c$/,
   );
   const record = await store.get(recordKeys.losses, signal);
   assert.ok(record);

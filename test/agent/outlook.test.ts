@@ -94,8 +94,8 @@ test("beside etcd the loss of the second region of three stops writes, also just
   const effectsOf = (of: typeof topology) =>
     outlookOf(of, { ...view, dataStores: [alone] }).regions.find(({ region }) => region === "central")
       ?.effects;
-  assert.match(effectsOf(topology)?.[0] ?? "", /^orders-db goes on in west alone/);
-  assert.match(effectsOf(etcd)?.[1] ?? "", /^at best orders-db goes on in west alone/);
+  assert.match(effectsOf(topology)?.[0] ?? "", /^orders-db continues in west alone/);
+  assert.match(effectsOf(etcd)?.[1] ?? "", /^at best orders-db continues in west alone/);
   // Where the addresses say that it runs beside them, there is no doubt.
   const endpoints = view.regions.map(({ name }) => `https://${name}.example:2379`);
   const placed = view.regions.map((one) => ({ ...one, agent: `https://${one.name}.example:7400` }));
@@ -105,7 +105,7 @@ test("beside etcd the loss of the second region of three stops writes, also just
   );
   const effects = known.find(({ region }) => region === "central")?.effects.join("\n") ?? "";
   assert.match(effects, /and writes stop with the control store/);
-  assert.doesNotMatch(effects, /goes on/);
+  assert.doesNotMatch(effects, /continues in/);
 });
 
 test("a region that is silent already takes nothing more with it", () => {
@@ -160,13 +160,13 @@ test("a region that has died is gone, and one with a copy that may take over is 
     region: "west",
     severity: "gone",
     writesWithinMs: null,
-    effects: ["nothing is served from there now"],
+    effects: ["that region serves nothing now"],
   });
   // One agent of three promotes nobody.
   assert.equal(found.get("central")?.effects[0], "writes to orders-db stay stopped until a region is back");
   assert.equal(found.get("central")?.severity, "down");
   const withAll = outlook({ dataStores: [stopped] }).get("central");
-  assert.deepEqual(withAll?.effects, ["orders-db would lose a copy that may take over"]);
+  assert.deepEqual(withAll?.effects, ["orders-db would lose a standby that may take over"]);
   assert.equal(withAll?.severity, "worse");
 });
 

@@ -148,8 +148,8 @@ test("the status says what a failing health check got, until it passes again", a
   };
   broken.add("//east");
   await pass(4000);
-  assert.equal(advice(true), "look at the service itself: GET http://east/health: status 400");
-  assert.equal(advice(false), "look at the service there: GET http://east/health: status 400");
+  assert.equal(advice(true), "check the service itself: GET http://east/health: status 400");
+  assert.equal(advice(false), "check the service there: GET http://east/health: status 400");
   broken.clear();
   await pass(2000);
   assert.equal(problems.size, 0);

@@ -72,7 +72,7 @@ test("what both say is refused by name", () => {
   const text = edit(three, stateDir, [stateDir, "  processes: 2"].join("\n"));
   assert.throws(
     () => written(text, { processes: 2 }),
-    /^Error: processes of edge-west stands in the topology and/,
+    /^Error: processes of edge-west is set both in the topology and/,
   );
 });
 

@@ -69,7 +69,7 @@ test("a primary whose lease is over is not said to serve, and why nobody leads i
   const silent = conditionsOf(seen).find(({ key }) => key === "region-silent/west");
   assert.match(
     silent?.advice ?? "",
-    /^see whether its host, [\w.-]+, runs .* systemctl status holdfast-agent$/,
+    /^check that its host, [\w.-]+, runs .* systemctl status holdfast-agent$/,
   );
   const text = agentMetrics(later, 1010 + 2 * leaseMs, { transitions: 0, commands: 0 });
   assert.match(text, /^holdfast_has_primary\{data_store="orders-db"\} 0$/m);
@@ -319,7 +319,7 @@ test("logical replication slots are told of: those that a change of primary woul
     );
   assert.match(
     slotsOf({ west: { slots: ["cdc"] } })?.[0] ?? "",
-    /^logical replication slot cdc: .*start from a new copy$/,
+    /^logical replication slot cdc: .*start from a new snapshot$/,
   );
   const left = {
     west: { slots: ["other"] },
@@ -420,7 +420,7 @@ test("a link that is cut takes no service down: both regions answer, and the lin
   const found = (shown: StatusView) =>
     conditionsOf(shown).flatMap(({ key, text }) => (/^(link|service)/.test(key) ? [text] : []));
   assert.deepEqual(found(status), [
-    "central and west have not reached each other lately, and both are heard elsewhere",
+    "central and west have not reached each other lately, although other regions reach both",
   ]);
   const regions = status.regions.map((one) => (one.name === "west" ? { ...one, isGone: true } : one));
   assert.deepEqual(found({ ...status, regions }), []);
@@ -485,10 +485,10 @@ test("what an old primary has alone is named from the failover on, and not only 
   const texts = [{}, { lossMaxMs: 5000 }].map((more) => away({ ...began, ...more })?.map(({ text }) => text));
   assert.deepEqual(texts, [
     [
-      "writes of orders-db may be lost: epoch 4 began without pg-west; what only it has is set aside, and named here, when pg-west is back",
+      "writes of orders-db may be lost: epoch 4 began without pg-west; writes that only it has are saved and listed here when pg-west is back",
     ],
     [
-      "writes of orders-db may be lost, at most those of the last 5 s: epoch 4 began without pg-west; what only it has is set aside, and named here, when pg-west is back",
+      "writes of orders-db may be lost, at most those of the last 5 s: epoch 4 began without pg-west; writes that only it has are saved and listed here when pg-west is back",
     ],
   ]);
   assert.match(
@@ -561,7 +561,7 @@ const acts: readonly (readonly [
     "a standby's agent is stopped, and its PostgreSQL streams on",
     {},
     (state) => ({ ...state, storeSeenAt: state.storeSeenAt + 60_000 }),
-    /no member can take over: central has a copy, but its agent is silent$/,
+    /no member can take over: central has a standby, but its agent is silent$/,
   ],
   [
     "the standbys are declared as copies that never lead",
@@ -629,7 +629,7 @@ test("an agent that has just started does not take those whom it has not heard y
   const now = 1011 + 2 * heard.timing.beatMs;
   const saidAfter = (ranMs: number) =>
     viewStatus({ ...heard, agents, storeSeenAt: now, startedAt: now - ranMs }, now).servedBy;
-  assert.match(saidAfter(2000), /it is not known yet who takes over: .* has not heard central$/);
+  assert.match(saidAfter(2000), /it is not known yet which member takes over: .* has not heard central$/);
   assert.match(saidAfter(60_000), /no member can take over/);
 });
 

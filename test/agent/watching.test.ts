@@ -88,7 +88,7 @@ test("a poisoned record is told to nobody but the log, and what was known stays 
   assert.deepEqual(lines, ["lease/db@1", "store-loaded", "store-heard"]);
   assert.match(
     log.join("\n"),
-    /alarm: ignored an invalid record in the control store: lease\/db does not fit: epoch/,
+    /alarm: ignored an invalid record in the control store: lease\/db does not match its schema: epoch/,
   );
 });
 

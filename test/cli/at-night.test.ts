@@ -52,6 +52,6 @@ test("who acknowledges an alarm second hears who was first", async () => {
   assert.match(await said("acknowledge", withAlarm(null)), /all receivers of the alert are notified/);
   assert.equal(
     await said("acknowledge", withAlarm("ana")),
-    "ana has acknowledged it before you: their name stays, and no message is sent\n",
+    "ana has already acknowledged the alert: nothing was changed, and no notification is sent\n",
   );
 });

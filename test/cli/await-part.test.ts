@@ -29,7 +29,7 @@ test("one bound holds for all parts, and the end names the one that did not come
     },
   );
   assert.ok(performance.now() - beganAt < 3000);
-  assert.deepEqual(said, ["the agent does not answer yet; at most 1 s more"]);
+  assert.deepEqual(said, ["the agent does not answer yet; waiting at most 1 s more"]);
 });
 
 test("what is there at once is not worth a word", async () => {

@@ -47,7 +47,7 @@ const file = (text: string) => {
 };
 
 const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, text: RegExp])[] = [
-  ["a whole delegation", servers({}), "ok", /keep it for 24 h/],
+  ["a whole delegation", servers({}), "ok", /cache it for 24 h/],
   ["one server is missing", servers({ found: [ns1] }), "warning", /add to the parent zone: .* NS ns2\./],
   [
     "no delegation",
@@ -59,7 +59,7 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
     "the provider before is still named",
     servers({ found: [ns1, ns2, "ns.old.example"] }),
     "warning",
-    /remove from it: .* NS ns\.old\.example\./,
+    /remove from the parent zone: .* NS ns\.old\.example\./,
   ],
   [
     "the zone file names a server that the parent does not",
@@ -80,7 +80,7 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
   ],
   ["no copy", copyLine("", domain, "code 5", 7), "problem", /no copy: code 5/],
   ["a good resolver", kept([address("203.0.113.8", 4)]), "ok", /for another 4 s/],
-  ["an old answer", kept([address("192.0.2.1", 4)]), "warning", /old, and goes in 4 s$/],
+  ["an old answer", kept([address("192.0.2.1", 4)]), "warning", /stale, and expires in 4 s$/],
   ["another network", kept([address("192.0.2.1", 4)], ["192.0.2.1"]), "ok", /4 s/],
   ["a resolver with a shortest TTL", kept([address("203.0.113.8", 3600)]), "warning", /cache-min-ttl/],
   [
@@ -103,14 +103,14 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
     "problem",
     /no answer\n.* other names/,
   ],
-  ["a name with an umlaut", file("k\\195\\182ln A 192.0.2.1\n"), "warning", /beyond ASCII/],
+  ["a name with an umlaut", file("k\\195\\182ln A 192.0.2.1\n"), "warning", /non-ASCII characters/],
   ["a CNAME to a URL", file("blog CNAME https://example.net\n"), "warning", /blog.* points to a URL/],
   ["a good zone file", file("www CNAME old\nmail A 192.0.2.1\n"), "ok", /2 records/],
   [
     "an export with the provider's name server",
     file("@ NS ns1\n@ NS ns.old.example.\n"),
     "warning",
-    /names ns\.old\.example as a name server/,
+    /names ns\.old\.example as a DNS server/,
   ],
   [
     "name servers of the edges and of a subdomain",

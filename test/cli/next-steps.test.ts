@@ -15,11 +15,11 @@ const said = {
 test("the command that keeps the data of this host comes before those with which others join", () => {
   assert.match(
     nextSteps(said),
-    /shop-db begins empty[\s\S]* type this first:[\s\S]*holdfast adopt shop-db --no-wait --data-dir \/var\/lib\/postgresql\/15\/main\n[\s\S]*holdfast join/,
+    /shop-db is created empty[\s\S]* run this first:[\s\S]*holdfast adopt shop-db --no-wait --data-dir \/var\/lib\/postgresql\/15\/main\n[\s\S]*holdfast join/,
   );
   assert.match(
     nextSteps({ ...said, clusters: [] }),
-    /begins empty[\s\S]*run "holdfast adopt \S+" before[\s\S]*holdfast join/,
+    /is created empty[\s\S]*run "holdfast adopt \S+" before[\s\S]*holdfast join/,
   );
   assert.doesNotMatch(nextSteps({ ...said, store: null }), /empty|adopt/);
 });

@@ -44,7 +44,7 @@ test("a witness needs a way to the WAL of the members, and none to their gates",
 
 test("a name that means nothing here is named in the error", async () => {
   const [unknown = ""] = await told("north", { "10.2.0.5": "getaddrinfo ENOTFOUND" });
-  assert.match(unknown, /cannot find out the address of 10\.2\.0\.5: .*\/etc\/hosts/);
+  assert.match(unknown, /cannot resolve the address of 10\.2\.0\.5: .*\/etc\/hosts/);
 });
 
 test("an etcd of yours must answer at one endpoint at least", async () => {

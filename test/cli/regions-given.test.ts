@@ -26,9 +26,9 @@ test("an address that means another host everywhere is refused among others, and
     whyApart(hosts.map((host, at) => parseRegion(`r${at}=${host}`, false)));
   assert.match(
     among("10.1.0.5", "localhost", "10.1.0.7"),
-    /^localhost means its own host to each region: give r1 /,
+    /^localhost refers to the local host in every region: give r1 /,
   );
-  assert.match(among("0.0.0.0", "0.0.0.0", "0.0.0.0"), /^0\.0\.0\.0 means its own host/);
+  assert.match(among("0.0.0.0", "0.0.0.0", "0.0.0.0"), /^0\.0\.0\.0 refers to the local host/);
   assert.equal(among("127.0.0.1", "127.0.0.2", "127.0.0.3"), "");
   assert.equal(among("10.1.0.5", "b.example", "2001:db8::7"), "");
 });

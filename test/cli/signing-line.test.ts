@@ -23,7 +23,7 @@ const [oldSigns, nextSigns] = [
 ];
 
 const cases: readonly (readonly [string, Partial<Signing>, string, RegExp])[] = [
-  ["one key", { keys: [{ ...old, signs: true }], parents: ds(old.ds) }, "ok", /keep it for 24 h/],
+  ["one key", { keys: [{ ...old, signs: true }], parents: ds(old.ds) }, "ok", /cache it for 24 h/],
   [
     "a new key without DS",
     { keys: oldSigns, parents: ds(old.ds) },
@@ -45,7 +45,7 @@ const cases: readonly (readonly [string, Partial<Signing>, string, RegExp])[] = 
     "problem",
     /add .* DS 2 15 2 bb/,
   ],
-  ["no DS", { keys: [{ ...old, signs: true }] }, "warning", /there is none/],
+  ["no DS", { keys: [{ ...old, signs: true }] }, "warning", /no DS record exists/],
   ["no signatures any more", { isWanted: false, parents: ds(old.ds) }, "problem", /remove the DS record/],
   ["no signatures yet", { parents: ds(old.ds) }, "problem", /restart the edges/],
 ];

@@ -50,7 +50,7 @@ test("dialogs promise no more than what is true now", async () => {
   const drained = JSON.stringify(acts.drain({ services }, "west").effect);
   assert.match(
     drained,
-    /requests to shop go to other regions.*no other region answers for printer: its requests stay/,
+    /requests to shop go to other regions.*no other region serves printer: its requests stay/,
   );
   assert.doesNotMatch(drained, /writes .* stop/);
 });

@@ -80,7 +80,7 @@ test("writes go on without the last copy only once a person allows it, and commi
   const act = goOnAlone(waiting(["pg-west"]), "west", drain);
   assert.match(
     String(await act?.run({ by: "lead", why: "new memory", key: "k" })),
-    /wait for no copy in west/,
+    /wait for no standby in west/,
   );
   assert.deepEqual([sent, answers], [[true], []]);
 

@@ -26,7 +26,7 @@ test("a copy that is being made is not called a standby", () => {
     return String(RegionMap({ view: { ...whole, dataStores: [{ ...led, members }] } }).props?.["aria-label"]);
   };
   assert.match(said({ role: "standby" }), /west: standby/);
-  assert.match(said({ role: "none", state: "rejoining" }), /west: copy not ready/);
+  assert.match(said({ role: "none", state: "rejoining" }), /west: standby not ready/);
 });
 
 test("the boxes of up to 20 regions lie in the drawing, and none over another", () => {

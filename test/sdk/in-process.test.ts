@@ -74,7 +74,7 @@ test("JSON with its names in another order is the same request, one digit more i
 test("an account by its number is a scope, and the account of nobody is none", async () => {
   assert.equal((await ask({ scope: untyped(42) })).status, 201);
   for (const scope of [undefined, null, {}])
-    await assert.rejects(ask({ scope: untyped(scope) }), /scopeOf returned .*whose key/);
+    await assert.rejects(ask({ scope: untyped(scope) }), /scopeOf returned .*the key's owner/);
 });
 
 test("headers may be numbers or missing, as frameworks allow", async () => {
@@ -90,9 +90,9 @@ test("headers may be numbers or missing, as frameworks allow", async () => {
 });
 
 test("an answer that cannot be kept is refused with what to do, not sent in part", async () => {
-  await assert.rejects(ask({}, null), /returned no answer: return/);
+  await assert.rejects(ask({}, null), /returned no response: return/);
   for (const body of [new Map([["a", 1]]), { photo: new Blob(["a"]) }, Readable.from(["a"])])
-    await assert.rejects(ask({}, { status: 200, body }), /JSON cannot hold/);
+    await assert.rejects(ask({}, { status: 200, body }), /JSON cannot represent/);
 });
 
 test("an answer may hold an error, which shows nothing of itself", async () => {

@@ -55,7 +55,7 @@ export class EdgeCertifier {
     )
       return { because: "", endsAt: held.endsAt };
     if (issue === null && held.endsAt === null)
-      return { because: "it has no certificate: start it with one in its trust folder", endsAt: null };
+      return { because: "it has no certificate: start it with one in its trust directory", endsAt: null };
     const wanted = JSON.stringify([trusts, held]);
     const refused = this.#refused;
     if (refused?.wanted === wanted && performance.now() < refused.until) return refused.answer;

@@ -89,7 +89,7 @@ export class EdgeGate implements Gate {
     const { status, body } = await listing;
     const sessions = (body as Readonly<Record<MemberName, readonly SessionInfo[]>>)[member];
     if (status === 200 && sessions) return sessions;
-    throw unexpected("question for its sessions", status, body);
+    throw unexpected("session list request", status, body);
   }
 
   close(): Promise<void> {

@@ -84,7 +84,7 @@ async function readWhole(read: () => Promise<Found>, known: Found | null): Promi
     before = text;
     await pause(HALF_WRITTEN_MS);
   }
-  throw new Error("the files for etcd change all the time");
+  throw new Error("the etcd credential files keep changing while they are read");
 }
 
 function accessOf({ tls, credentials }: Found, before: Access): Access {

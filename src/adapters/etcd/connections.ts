@@ -112,7 +112,7 @@ async function untilOpen(url: string, { session }: Connection, { ms, signal }: W
     throw new EtcdFailure({
       code: "HOLDFAST_STORE_UNREACHABLE",
       retryable: true,
-      problem: `${url} takes no connection`,
+      problem: `${url} accepts no connections`,
       advice: "check that it runs and is reachable",
       certain: true,
       next: "elsewhere",

@@ -64,7 +64,7 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
   ["revision of auth store is old", authenticateAgain()],
   [
     "invalid user ID or password",
-    denied("give the right user name and password (etcd-user.json in the secrets folder)"),
+    denied("give the right user name and password (etcd-user.json in the secrets directory)"),
   ],
   // This also happens if authentication was enabled after the store found it off.
   [
@@ -77,7 +77,10 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
   ["permission denied", denied("grant the user's role read and write on the prefix holdfast/TOPOLOGY/")],
   [
     "corrupt",
-    { ...denied("replace the member that reports it, from a good one"), code: "HOLDFAST_STORE_CORRUPT" },
+    {
+      ...denied("replace the etcd member that reports it, using the data of a healthy member"),
+      code: "HOLDFAST_STORE_CORRUPT",
+    },
   ],
 ];
 
@@ -98,7 +101,7 @@ export function toFailure(error: unknown, url = ""): Failure {
   if (error instanceof ConnectError && error.code === Code.DeadlineExceeded)
     return {
       ...unreachable("check that the endpoint runs and is reachable", false),
-      problem: "an endpoint is silent",
+      problem: "an endpoint does not respond",
     };
   if (text.includes("before secure TLS connection was established"))
     return {
@@ -112,7 +115,7 @@ export function toFailure(error: unknown, url = ""): Failure {
 }
 
 function whyNoHandshake(text: string): readonly [problem: string, advice: string] {
-  const files = "etcd-cert.pem and etcd-key.pem in the secrets folder";
+  const files = "etcd-cert.pem and etcd-key.pem in the secrets directory";
   const alert = /alert ([a-z ]+)/.exec(text)?.[1];
   if (alert !== undefined)
     return [`it refuses this client (${alert})`, `give a client certificate that it trusts: ${files}`];
@@ -120,7 +123,7 @@ function whyNoHandshake(text: string): readonly [problem: string, advice: string
     return ["it speaks no TLS", "write http://, or let it speak TLS"];
   if (text.includes("altnames"))
     return [
-      "its certificate is not made out to the host in this address",
+      "its certificate is not valid for the host in this address",
       "write a name or an address that the certificate has (subjectAltName), or have a new one issued",
     ];
   if (/expired|not yet valid/.test(text))

@@ -129,7 +129,7 @@ export class EtcdCluster {
         silent.push(`${endpoint}: ${(error as Error).message}`);
       }
     }
-    throw failure(`no member of etcd has taken "member ${what}":\n  ${silent.join("\n  ")}`);
+    throw failure(`no etcd member accepted "member ${what}":\n  ${silent.join("\n  ")}`);
   }
 }
 

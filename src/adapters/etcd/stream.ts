@@ -62,7 +62,7 @@ export class WatchStream implements Disposable {
     return new Promise((resolve, reject) => {
       // When a stopped process wakes up, its timers run first. Data that arrived meanwhile takes precedence.
       const onTime = () =>
-        setImmediate(() => setImmediate(settle, () => reject(silent("an endpoint is silent"))));
+        setImmediate(() => setImmediate(settle, () => reject(silent("an endpoint does not respond"))));
       const timer = setTimeout(onTime, ms);
       const onAbort = () => settle(() => reject(silent("the watch was ended")));
       const settle = (finish: () => void) => {

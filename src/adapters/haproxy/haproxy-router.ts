@@ -210,7 +210,10 @@ export class HaproxyRouter implements Router {
     const prepared = await this.#socket.ask(`prepare map ${map}`, signal);
     const version = /New version created: (\d+)/.exec(prepared)?.[1];
     if (version === undefined)
-      throw new HaproxyError("HOLDFAST_HAPROXY_REPLY", `HAProxy does not prepare ${map}: ${prepared.trim()}`);
+      throw new HaproxyError(
+        "HOLDFAST_HAPROXY_REPLY",
+        `HAProxy could not prepare ${map}: ${prepared.trim()}`,
+      );
     for (const piece of piecesOf(entries))
       await this.#socket.order(`add map @${version} ${map} <<\n${piece}`, signal);
     const counted = (await this.#socket.ask(`show map @${version} ${map}`, signal)).trim().split("\n").length;

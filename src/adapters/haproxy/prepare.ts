@@ -43,7 +43,7 @@ export async function prepareFiles(layout: HaproxyLayout): Promise<"written" | "
     );
   if (/[\s#"'\\$]/.test(layout.folder))
     throw new Error(
-      `${layout.name}: stateDir ${layout.folder} has a character that HAProxy reads as its own`,
+      `${layout.name}: stateDir ${layout.folder} has a character with a special meaning in HAProxy's configuration`,
     );
   await mkdir(layout.folder, { recursive: true, mode: 0o700 });
   const begin = new Map(layout.services.map(({ name }) => [`service/${name}`, "off"]));

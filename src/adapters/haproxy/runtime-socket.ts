@@ -31,7 +31,10 @@ export class RuntimeSocket {
     if (commandMaxBytes < Buffer.byteLength(command)) {
       const bytes = Buffer.byteLength(command);
       return Promise.reject(
-        new HaproxyError("HOLDFAST_HAPROXY_REPLY", `a command of ${bytes} bytes is not sent`),
+        new HaproxyError(
+          "HOLDFAST_HAPROXY_REPLY",
+          `a command of ${bytes} bytes is too long for HAProxy's runtime socket`,
+        ),
       );
     }
     return new Promise((resolve, reject) => {

@@ -58,7 +58,7 @@ export class PeersClient implements Peers {
 
   async ask(region: RegionName, question: PeerQuestion, signal: AbortSignal): Promise<PeerAnswer> {
     const address = this.#options.agents[region];
-    const tried = `cannot ask the agent of ${region}`;
+    const tried = `cannot query the agent of ${region}`;
     if (address === undefined) {
       throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${tried}: the topology has no such region`);
     }

@@ -149,12 +149,12 @@ function whyNotBetween(facts: MoveFacts, leaving: Mark | null, arriving: Mark | 
     !leaving && arriving?.other === from.place && !to.records.some(({ key }) => key.startsWith("lease/"));
   if (arriving?.state === "arriving" && arriving.id !== leaving?.id && !wasUndone)
     return refuse(
-      `a move from ${arriving.other} to ${to.place} is not finished, and that is another one: finish it first with the same command`,
+      `a different move, from ${arriving.other} to ${to.place}, is not finished: finish it first with the same command`,
     );
   if (!leaving || arriving?.id === leaving.id) return null;
   if (leaving.other !== to.place)
     return refuse(
-      `${from.place} ${leaving.state === "left" ? "was moved to" : "is on its way to"} ${leaving.other}, not to ${to.place}${leaving.state === "left" ? "" : "; finish that, or roll it back with --undo"}`,
+      `${from.place} ${leaving.state === "left" ? "was moved to" : "is being moved to"} ${leaving.other}, not to ${to.place}${leaving.state === "left" ? "" : "; finish that, or roll it back with --undo"}`,
     );
   if (leaving.state === "leaving") return null;
   const arrived = epochsOf(to);
@@ -165,7 +165,7 @@ function whyNotBetween(facts: MoveFacts, leaving: Mark | null, arriving: Mark | 
       because: `everything in ${from.place} was moved to ${to.place} on ${new Date(leaving.at).toISOString()}`,
     };
   return refuse(
-    `${from.place} was moved to ${to.place}, which has lost it since: it does not know ${missing.map(([name, epoch]) => `epoch ${epoch} of ${name}`).join(", ")}; restore a copy of ${to.place}`,
+    `${from.place} was moved to ${to.place}, which has since lost records: it lacks ${missing.map(([name, epoch]) => `epoch ${epoch} of ${name}`).join(", ")}; restore a copy of ${to.place}`,
   );
 }
 
@@ -193,13 +193,13 @@ function takeLease(
   if (!standing) return;
   if (phase === "claimed")
     because.push(
-      `${holder} has claimed epoch ${epoch} of ${dataStore} and is not its primary yet: both copies still count; ${settle}`,
+      `${holder} has claimed epoch ${epoch} of ${dataStore} and is not its primary yet: the change of primary is incomplete; ${settle}`,
     );
   else if (primary === null) because.push(`${dataStore} has never had a primary: ${settle}`);
   // MOVABLE-3.
   else if (basis !== 0)
     because.push(
-      `${where} was given up after a fault, and copies are sealed for it by the revisions of ${facts.from.place}: ${settle}`,
+      `${where} was released after a fault, and the seals of its standbys refer to revisions of ${facts.from.place}: ${settle}`,
     );
   if (handover !== null) because.push(`${dataStore} is being handed over to ${handover.to}: ${settle}`);
 }
@@ -214,7 +214,7 @@ function withoutVotes(record: StoredRecord, because: string[]): string {
   for (const [member, report] of Object.entries(parsed.data.members))
     if (report.seal !== null)
       because.push(
-        `${member} is sealed (an election is under way, or was cut short): its seal counts by the revisions of the old store; ${settle}`,
+        `${member} is sealed (an election is in progress, or was interrupted): its seal refers to revisions of the old store; ${settle}`,
       );
   return JSON.stringify({ ...(jsonIfAny(record.value) as object), expired: {} });
 }
@@ -223,7 +223,7 @@ function whyRequestStands(record: StoredRecord): readonly string[] {
   const parsed = request.safeParse(jsonIfAny(record.value));
   if (!parsed.success || parsed.data.status !== "running") return [];
   const { kind, dataStore } = parsed.data;
-  return [`a ${kind}${dataStore ? ` of ${dataStore}` : ""} is under way (${record.key}): ${settle}`];
+  return [`a ${kind}${dataStore ? ` of ${dataStore}` : ""} is in progress (${record.key}): ${settle}`];
 }
 
 /**

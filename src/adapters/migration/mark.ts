@@ -44,7 +44,7 @@ export function readMark(record: StoredRecord | null | undefined): Mark | null {
   if (mark?.schema === 1 && ["leaving", "left", "arriving"].includes(mark.state)) return mark;
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVED",
-    `the control store bears a mark of a move that this version cannot read (${record.value.slice(0, 80)}): run the version that wrote it`,
+    `the control store has a migration marker that this version cannot read (${record.value.slice(0, 80)}): run the version that wrote it`,
   );
 }
 
@@ -66,7 +66,7 @@ export async function refuseIfMoved(store: Store, place: string, signal: AbortSi
     mark.state === "left"
       ? `its records were moved to ${mark.other} on ${when}: name that store in the topology`
       : mark.state === "leaving"
-        ? `its records have been on their way to ${mark.other} since ${when}: repeat "holdfast store migrate", or roll it back with --undo`
-        : `the records of ${mark.other} have been on their way here since ${when}, and are not whole: repeat "holdfast store migrate"`;
+        ? `a migration of its records to ${mark.other} started at ${when} and is incomplete: rerun "holdfast store migrate", or roll it back with --undo`
+        : `a migration of the records of ${mark.other} to this store started at ${when} and is incomplete: rerun "holdfast store migrate"`;
   throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
 }

@@ -105,7 +105,7 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
   } else await verify(options.to, plan.others);
   await putLeases(to, plan, say);
   await finish(options.to, plan);
-  say(`${options.to.name} is whole`);
+  say(`${options.to.name} is complete`);
   return { kind: "moved", plan };
 }
 
@@ -168,7 +168,7 @@ async function renew(from: Store, key: string, text: string): Promise<void> {
   }
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVE_FAILED",
-    `${key} is written by another process again and again: stop all agents first`,
+    `another process keeps writing ${key}: stop all agents first`,
   );
 }
 
@@ -224,7 +224,7 @@ async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => vo
     const taken = await swap(from, recordKeys.lease(dataStore), revision, null);
     if (taken === null)
       return `the lease of ${dataStore} was written meanwhile: an agent acts on it, or the migration was rolled back`;
-    say(`taken out: ${dataStore}, epoch ${epoch}, ${holder}`);
+    say(`removed from the old store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
   return null;
 }
@@ -232,7 +232,7 @@ async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => vo
 async function putLeases(to: Store, plan: MovePlan, say: (text: string) => void): Promise<void> {
   for (const { dataStore, text, epoch, holder } of plan.leases) {
     await must(to, recordKeys.lease(dataStore), 0, text);
-    say(`put in: ${dataStore}, epoch ${epoch}, ${holder}`);
+    say(`written to the new store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
 }
 

@@ -70,7 +70,7 @@ export function openMail(options: MailOptions): Messenger {
         const reasons = rejectedErrors.map(({ message }, at) => `${missing[at]}: ${message}`).join("; ");
         return {
           kind: "failed",
-          because: `${hostname}: ${reasons}; the other recipients have it`,
+          because: `${hostname}: ${reasons}; the other recipients received the mail`,
           isPartly: true,
         };
       } catch (error) {

@@ -46,7 +46,7 @@ export function openPagerduty(options: {
         const secrets = readSecret(webhookSecretFile);
         if (secrets.kind === "failed") return { kind: "refused", because: secrets.because };
         if (!isSigned(posted, secrets.text.split(/\s*\n\s*/)))
-          return { kind: "refused", because: "no signature is of a secret that is known here" };
+          return { kind: "refused", because: "no signature matches a configured webhook secret" };
         return heard(posted);
       },
     }),

@@ -179,7 +179,7 @@ export class FolderObjects implements Objects {
 
 function withAdvice(error: unknown, base: string): string {
   const advice = {
-    ENOENT: `; make the folder ${base} for the user ${userName()}, or mount its disk`,
+    ENOENT: `; make the directory ${base} for the user ${userName()}, or mount its disk`,
     ENOSPC: "; free space on its disk",
     EACCES: `; let the user ${userName()} write there`,
   }[codeOf(error)];

@@ -75,7 +75,7 @@ export class PackedObjects implements Objects {
       return await unpack(stored.slice(0, -".age".length), await decrypt(bytes, keys));
     } catch (cause) {
       if (cause instanceof HoldfastError) throw cause;
-      if (cause instanceof NoMatchingKey) throw this.#keyless(stored, "no key in keyFile opens it");
+      if (cause instanceof NoMatchingKey) throw this.#keyless(stored, "no key in keyFile can decrypt it");
       const because = cause instanceof Error ? cause.message : String(cause);
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_DAMAGED",
@@ -88,7 +88,7 @@ export class PackedObjects implements Objects {
   #keyless(stored: string, because: string): HoldfastError {
     return new HoldfastError(
       "HOLDFAST_ARCHIVE_KEY",
-      `${stored} in ${this.title} is encrypted, and ${because}: add the secret key of that time to keyFile`,
+      `${stored} in ${this.title} is encrypted, and ${because}: add the secret key that was in use at that time to keyFile`,
     );
   }
 

@@ -159,7 +159,7 @@ export class S3Client {
     if (code === "InvalidObjectState")
       return "; a lifecycle rule has moved the object to cold storage: restore it there, and remove the rule";
     if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code))
-      return `; the topology has the region ${this.#bucket.region}: name that of the bucket`;
+      return `; the topology has the region ${this.#bucket.region}: set it to the bucket's region`;
     return code === "RequestTimeTooSkewed" ? "; set the clock of this host" : "";
   }
 }

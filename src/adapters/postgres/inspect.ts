@@ -172,7 +172,7 @@ export class Inspector {
       return {
         ...this.#blank(),
         state: "unknown",
-        problem: `cannot look: ${error instanceof Error ? error.message : error}`,
+        problem: `cannot inspect the member: ${error instanceof Error ? error.message : error}`,
       };
     }
   }
@@ -212,7 +212,7 @@ export class Inspector {
         state: "stopped",
         incarnation: null,
         ...(isPending(adoption) && { adoptable: true }),
-        problem: isPending(adoption) ? adoption.problem : "its cluster was given back",
+        problem: isPending(adoption) ? adoption.problem : "its cluster was returned to its former service",
       };
     if (!this.#server.hasData() || state.unfinished !== "") {
       const problem =
@@ -322,7 +322,7 @@ export class Inspector {
 
   /** As good as hung: no client can log in. */
   #shutOut(): MemberInspection {
-    const problem = `PostgreSQL may not use its data folder: correct owner and mode of ${this.#server.dataDir}`;
+    const problem = `PostgreSQL may not use its data directory: correct owner and mode of ${this.#server.dataDir}`;
     return { ...this.#blank(), state: "hung", problem };
   }
 

@@ -37,7 +37,7 @@ export async function askPrograms(
   if (barrier !== null)
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `user ${account.name} cannot reach ${member.dataDir}: it may not enter ${barrier}; run "chmod o+x ${barrier}" or choose another data folder`,
+      `user ${account.name} cannot reach ${member.dataDir}: it may not enter ${barrier}; run "chmod o+x ${barrier}" or choose another data directory`,
     );
   const findPrograms = (major: number | undefined) =>
     findBinaries({ binDir: request.binDir, account, major });

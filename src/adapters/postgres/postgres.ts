@@ -260,7 +260,7 @@ export class PostgresMember implements Database {
   }
 
   seal(request: { readonly basis: number }, signal: AbortSignal) {
-    this.#operations.abort("a seal came in between", ["follow"]);
+    this.#operations.abort("the member was sealed in the meantime", ["follow"]);
     return this.#operations.run("seal", signal, async (both) => {
       this.#requireRunning("seal it");
       await sealStandby(this.#server, this.#file, request.basis, both);
@@ -281,7 +281,7 @@ export class PostgresMember implements Database {
   follow(request: Parameters<Database["follow"]>[0], signal: AbortSignal) {
     this.#upkeep.forgetRole();
     return this.#operations.run("follow", signal, async (both) => {
-      this.#requireRunning("let it follow");
+      this.#requireRunning("make it a standby");
       const { upstream, promotedAt, fork } = request;
       const warmConnection = promotedAt === null ? null : this.#warmConnections.take(upstream);
       try {
@@ -339,7 +339,7 @@ export class PostgresMember implements Database {
   }
 
   freeze(signal: AbortSignal) {
-    this.#operations.abort("a freeze came in between", ["setQuorum", "thaw"]);
+    this.#operations.abort("the member was frozen in the meantime", ["setQuorum", "thaw"]);
     return this.#operations.run("freeze", signal, async (both) => {
       // A stopped member has no commits to freeze, and neither has a standby.
       if (this.#server.hasProcesses() && this.#file.state.role === "primary")
@@ -437,7 +437,7 @@ export class PostgresMember implements Database {
 
   async close(): Promise<void> {
     this.#upkeep.forgetRole();
-    this.#operations.abort("the agent lets go of the member");
+    this.#operations.abort("the agent is releasing the member");
     await this.#sharedTables?.rest();
     await this.#operations.over;
     await this.majorUpgrade.close();
@@ -457,7 +457,7 @@ export class PostgresMember implements Database {
     // The old primary has handed its writes over to another member.
     if (joining.has(what) && this.#copyOfOld.handover?.phase === "following") await this.#copyOfOld.end();
     if (!beforeAdoption.has(what) && this.#ownership.isOthers())
-      throw this.#stateError(`${what}: its folder holds a cluster that is not Holdfast's`);
+      throw this.#stateError(`${what}: its directory contains a cluster that Holdfast does not manage`);
   }
 
   /** Prepares the connections that a standby needs when another member, or it, is promoted. */

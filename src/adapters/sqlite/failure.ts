@@ -88,7 +88,7 @@ export function toFailure(error: unknown): Failure {
       return {
         code: "HOLDFAST_STORE_READ_ONLY",
         retryable: false,
-        problem: `the file or its folder cannot be written (${text})`,
+        problem: `the file or its directory cannot be written (${text})`,
         advice:
           "give the agent's user write permission for both, and check that the file system is mounted read-write",
       };
@@ -97,7 +97,7 @@ export function toFailure(error: unknown): Failure {
         code: "HOLDFAST_STORE_UNREACHABLE",
         retryable: false,
         problem: `the file cannot be opened or made (${text})`,
-        advice: "check that its folder exists and that the agent's user may write there",
+        advice: "check that its directory exists and that the agent's user may write there",
       };
     case FULL:
       return {
@@ -111,7 +111,7 @@ export function toFailure(error: unknown): Failure {
       return {
         code: "HOLDFAST_STORE_CORRUPT",
         retryable: false,
-        problem: `the file is damaged or no database (${text})`,
+        problem: `the file is damaged or is not a database (${text})`,
         advice: RESTORE,
       };
     case IOERR:

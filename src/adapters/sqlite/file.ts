@@ -169,7 +169,7 @@ export class ControlFile implements Disposable {
         "HOLDFAST_STORE_OTHER_SCHEMA",
         false,
         `the file's journal mode is "${mode}" and cannot be set to "truncate"`,
-        "end the program that holds it open in that mode",
+        "stop the program that holds it open in that mode",
       );
     if (this.#pragma("application_id") === 0 && this.#isEmpty()) {
       if (!this.#options.mayCreate) throw emptied();

@@ -181,9 +181,9 @@ class SqliteStore implements Store {
       // The thread holds only one answer at a time.
       resourceLimits: { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 },
     });
-    let because = "the thread of the control store ended";
+    let because = "the thread of the control store exited";
     this.#worker.on("error", (error) => {
-      because = `the thread of the control store ended: ${error.message}`;
+      because = `the thread of the control store exited: ${error.message}`;
     });
     this.#worker.on("exit", () => {
       // The thread's last messages may still be on their way.
@@ -338,7 +338,8 @@ class SqliteStore implements Store {
   }
 
   #toError(answer: Answer, attempt: string): StoreError {
-    const failure = answer.kind === "failed" ? answer.failure : ended("it answered something else");
+    const failure =
+      answer.kind === "failed" ? answer.failure : ended("the store's thread sent an unexpected response");
     return toError(failure, attempt, this.#options.path);
   }
 }

@@ -65,7 +65,7 @@ const neverRung = new Int32Array(new SharedArrayBuffer(4));
 const closed: Failure = {
   code: "HOLDFAST_STORE_CLOSED",
   retryable: false,
-  problem: "the store was closed before it was begun",
+  problem: "the store was closed before the operation started",
   advice: "open it again",
 };
 

@@ -49,7 +49,7 @@ function check({
       .on("error", (error) => silent(sayWhy(error, null)))
       .on("secureConnect", () => {
         const shown = socket.getPeerX509Certificate();
-        if (shown === undefined) return silent("it shows no certificate");
+        if (shown === undefined) return silent("the server presented no certificate");
         const identity = identityIn(shown);
         end({
           state: "tls",

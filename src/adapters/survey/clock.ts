@@ -49,7 +49,7 @@ export async function sightAgent(url: string, timeoutMs: SpanMs): Promise<AgentS
     try {
       const answer = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
       await answer.arrayBuffer();
-      if (!answer.ok) return { ms, because: `it answers ${answer.status}`, clock: null };
+      if (!answer.ok) return { ms, because: `the server responded with ${answer.status}`, clock: null };
       second = Date.parse(answer.headers.get("date") ?? "");
     } catch (error) {
       // The first call also loads the HTTP client, which may exceed the time limit on an overloaded host.
@@ -67,7 +67,7 @@ export async function sightAgent(url: string, timeoutMs: SpanMs): Promise<AgentS
     if (!Number.isNaN(second)) before = { second, at: sentAt };
     await pause(everyMs);
   }
-  return { ms, because: ms.length === 0 ? "it takes too long" : "", clock };
+  return { ms, because: ms.length === 0 ? "the request timed out" : "", clock };
 }
 
 /** The second began between `after` and `by`, by this host's monotonic clock. */

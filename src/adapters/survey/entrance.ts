@@ -49,6 +49,7 @@ export function knock(at: Address, how: Knock, timeoutMs: number, name?: string)
 /** Empty: none. A clock that is slow finds no fault: that a certificate is not valid yet is not looked at. */
 function certificateProblem(certificate: PeerCertificate, name: string | undefined): string {
   const endsAt = Date.parse(certificate.valid_to);
-  if (endsAt <= Date.now()) return `its certificate ended on ${new Date(endsAt).toISOString().slice(0, 10)}`;
+  if (endsAt <= Date.now())
+    return `its certificate expired on ${new Date(endsAt).toISOString().slice(0, 10)}`;
   return name === undefined ? "" : (checkServerIdentity(name, certificate)?.message ?? "");
 }

@@ -51,7 +51,7 @@ const serversTried = 4;
 /** Never rejects. Repeats the question over TCP if the answer is too long for UDP. */
 export async function askNameServer({ server, name, type, wish, overTcp }: AskedServer): Promise<Told> {
   const wire = parseName(`${name}.`);
-  if (wire === null) return { kind: "silent", because: `${name} is no name` };
+  if (wire === null) return { kind: "silent", because: `${name} is not a valid DNS name` };
   const id = randomInt(65_536);
   const question = writeQuestion(id, wire, types[type], wish);
   const beganAt = performance.now();

@@ -39,7 +39,7 @@ export async function timeCommits(store: Store, id: string, span: Span): Promise
       else if (outcome.kind === "conflict") {
         // The result of an earlier attempt whose outcome was unknown.
         revision = outcome.current?.revision ?? 0;
-        throw new Error("an earlier write without an answer came to stand");
+        throw new Error("an earlier write that timed out was applied after all");
       } else throw new Error(outcome.because);
     });
   } finally {

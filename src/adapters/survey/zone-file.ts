@@ -58,7 +58,7 @@ export function judgeZoneFile(zone: Zone, { records, problems }: ZoneFile): Zone
     const left = problems.length - shown.length;
     return {
       kind: "refused",
-      because: [...shown, ...(left > 0 ? [`${left} more mistakes`] : [])].join("; "),
+      because: [...shown, ...(left > 0 ? [`${left} more errors`] : [])].join("; "),
     };
   }
   const origin = originOf(zone);

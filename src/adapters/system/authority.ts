@@ -140,6 +140,6 @@ function order(wish: IssuingOrder): Promise<readonly string[]> {
     thread
       .once("message", resolve)
       .once("error", fail)
-      .once("exit", () => fail("its thread ended"));
+      .once("exit", () => fail("its worker thread exited"));
   });
 }

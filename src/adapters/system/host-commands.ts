@@ -63,11 +63,11 @@ export function findCommand(
     if (text === null) return `this host allows no commands: there is no ${file}`;
     const { uid, mode } = statSync(file);
     if ((uid !== 0 && uid !== own) || (mode & 0o022) !== 0)
-      return `${file} counts only if it belongs to root and no other user can write to it`;
+      return `${file} is used only if it belongs to root and no other user can write to it`;
     const command = commandsFile.parse(parse(text))[name];
     if (command === undefined) return `${file} has no command ${name}`;
     const [program = "", ...args] = command.run;
-    if (!isAbsolute(program)) return `${name} in ${file}: ${program} is no absolute path`;
+    if (!isAbsolute(program)) return `${name} in ${file}: ${program} is not an absolute path`;
     const account = accountFor(command.as, own);
     if (typeof account === "string") return `${name} in ${file}: ${account}`;
     accessSync(program, constants.X_OK);
@@ -82,10 +82,10 @@ export function findCommand(
 }
 
 function accountFor(wanted: string | undefined, own: number): Account | null | string {
-  if (wanted === undefined) return own === 0 ? "no command runs as root: name its user with as:" : null;
+  if (wanted === undefined) return own === 0 ? "commands may not run as root: name its user with as:" : null;
   const account = readAccounts().find(({ name }) => name === wanted);
   if (!account) return `this host has no user ${wanted}`;
-  if (account.uid === 0) return "no command runs as root";
+  if (account.uid === 0) return "commands may not run as root";
   if (own !== 0 && account.uid !== own) return `only an agent that is root can run it as ${wanted}`;
   return own === 0 ? account : null;
 }
@@ -137,7 +137,10 @@ function run(
       timer = setTimeout(() => {
         end("SIGKILL");
         // What runs as another user by now, such as behind sudo, takes no signal from here.
-        timer = setTimeout(() => tell("failed", "it took too long, and could not be ended"), endWithinMs);
+        timer = setTimeout(
+          () => tell("failed", "the command timed out, and could not be killed"),
+          endWithinMs,
+        );
       }, endWithinMs);
     };
     signal.addEventListener("abort", giveUp, { once: true });
@@ -148,11 +151,11 @@ function run(
       const last = said.trim().replace(/\s+/g, " ");
       resolve({ kind, because: `${what}${last && `: ${last}`}` });
     };
-    child.on("error", (error) => tell("failed", `it could not start: ${error.message}`));
+    child.on("error", (error) => tell("failed", `the command could not start: ${error.message}`));
     child.on("exit", (code, by) => {
-      if (signal.aborted) tell("failed", "it took too long, and was ended");
+      if (signal.aborted) tell("failed", "the command timed out, and was killed");
       else if (code === 0) tell("done", "exit code 0");
-      else tell("failed", by === null ? `exit code ${code}` : `ended by ${by}`);
+      else tell("failed", by === null ? `exit code ${code}` : `killed by ${by}`);
     });
   });
 }

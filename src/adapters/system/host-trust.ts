@@ -66,7 +66,9 @@ export class HostTrust {
     } catch (error) {
       const what = isRequired ? "refused" : "accepted again";
       if (!this.#isUnsaved)
-        this.#note(`plain text is ${what}, and a restart would forget that: ${(error as Error).message}`);
+        this.#note(
+          `plain text is ${what}, but this state could not be saved for the next start: ${(error as Error).message}`,
+        );
       this.#isUnsaved = true;
       return;
     }
@@ -74,8 +76,8 @@ export class HostTrust {
     if (isNew)
       this.#note(
         isRequired
-          ? "every process speaks TLS: plain text is refused from now on"
-          : "a process speaks no TLS any more: plain text is accepted again",
+          ? "every process uses TLS: plain text is refused from now on"
+          : "a process no longer uses TLS: plain text is accepted again",
       );
   }
 

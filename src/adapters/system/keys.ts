@@ -91,14 +91,14 @@ function readKey(path: string, pem: string, read: (pem: string) => KeyObject): K
   } catch (error) {
     throw new HoldfastError(
       "HOLDFAST_KEY_INVALID",
-      `${path} holds no key: ${(error as Error).message}`,
+      `${path} contains no key: ${(error as Error).message}`,
       error,
     );
   }
   if (key.asymmetricKeyType !== "ed25519") {
     throw new HoldfastError(
       "HOLDFAST_KEY_INVALID",
-      `${path} holds a key for ${key.asymmetricKeyType}, not ed25519`,
+      `${path} contains a key for ${key.asymmetricKeyType}, not ed25519`,
     );
   }
   return key;

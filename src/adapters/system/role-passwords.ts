@@ -15,7 +15,7 @@ export function readRolePasswords(folder: string): Readonly<Record<string, strin
   if (!isRecord || wrong !== undefined)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${wrong ? `"${wrong}" in ${path} is no password` : `${path} holds no JSON object`}; it should read {"reporting": "..."}`,
+      `${wrong ? `"${wrong}" in ${path} is not a password` : `${path} contains no JSON object`}; it should read {"reporting": "..."}`,
     );
   return value as Readonly<Record<string, string>>;
 }

@@ -278,7 +278,10 @@ export class SecretsFolder implements Secrets {
   async #makeAuthority(topology: string): Promise<string> {
     const theirs = join(this.folder, trustAuthoritiesFile);
     if (authorityIn(this.folder) === "" && readTextIfAny(theirs) !== null)
-      throw new HoldfastError(code, `${theirs} is an authority whose key is not here: replace it there`);
+      throw new HoldfastError(
+        code,
+        `${theirs} is a CA whose private key is not on this host: rotate it where the key is`,
+      );
     // On a busy machine the caller may give up meanwhile, and ask again.
     this.#made ??= makeAuthority(topology);
     const { key, certificate } = await this.#made;
@@ -392,6 +395,6 @@ function filesOf({ sealed, number, did }: SecretsRecord, keys: readonly SigningK
   }
   throw new HoldfastError(
     code,
-    `"${did}" cannot be read with ${keyFile} in ${folder}, which is not that of the region where it was done: copy the whole folder from there`,
+    `"${did}" cannot be read with ${keyFile} in ${folder}, which differs from the key of the region that made the change: copy the whole directory from there`,
   );
 }

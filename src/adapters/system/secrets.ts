@@ -102,7 +102,7 @@ function checkPem(
     try {
       return read(text);
     } catch {
-      throw new HoldfastError(code, `${join(folder, name)} holds no ${what} in PEM`);
+      throw new HoldfastError(code, `${join(folder, name)} contains no ${what} in PEM`);
     }
   };
   const readCertificate = (pem: string) => new X509Certificate(pem);
@@ -126,7 +126,7 @@ function textsIn<Name extends string>(
   const value = parseJson(text, path, code);
   const form = `it should read {${names.map((name) => `"${name}": "..."`).join(", ")}}`;
   if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new HoldfastError(code, `${path} holds no JSON object; ${form}`);
+    throw new HoldfastError(code, `${path} contains no JSON object; ${form}`);
   const given = value as Readonly<Record<string, unknown>>;
   const missing = names.filter((name) => !Object.hasOwn(given, name));
   if (missing.length > 0)
@@ -143,7 +143,7 @@ function textsIn<Name extends string>(
 
 /** Why a value cannot be a password; empty: it can. A line feed would end it in the files for PostgreSQL's programs. */
 function whyNoPassword(value: unknown): string {
-  if (typeof value !== "string") return "is no text in double quotes";
+  if (typeof value !== "string") return "is not a string in double quotes";
   if (value === "") return "is empty";
-  return /\p{Cc}/u.test(value) ? "holds a control character, such as a line feed" : "";
+  return /\p{Cc}/u.test(value) ? "contains a control character, such as a line feed" : "";
 }

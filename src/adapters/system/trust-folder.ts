@@ -72,7 +72,7 @@ export async function makeTrust(
   if (readTextIfAny(join(folder, trustFiles.authorities)) !== null)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${join(folder, trustFiles.authorities)} is an authority whose key is not here: its certificates are issued elsewhere`,
+      `${join(folder, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
     );
   const authority = await makeAuthority(topology, at);
   // The key first: an authority without one would pass for a person's.
@@ -99,7 +99,7 @@ export async function openCredentials(
     if (found !== null) return found;
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${path} is missing, and so is the authority's key: ask the issuer of your certificates for one with the URI ${uriOf(wish.identity)}`,
+      `${path} is missing, and so is the CA's key: ask the issuer of your certificates for one with the URI ${uriOf(wish.identity)}`,
     );
   }
   if (found !== null && !isDue(found, wish, authority, at)) return found;

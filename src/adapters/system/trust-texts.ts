@@ -57,7 +57,7 @@ export async function revokedTexts(
   const lists = certificatesIn(trustTexts(next)[trustAuthoritiesFile] ?? "").map((certificate) => {
     const key = keys.find((one) => one.includes(certificate));
     if (key === undefined)
-      throw new HoldfastError("HOLDFAST_SECRET_INVALID", "the key of an authority that counts is gone");
+      throw new HoldfastError("HOLDFAST_SECRET_INVALID", "the private key of a trusted CA is missing");
     return revocationList({ certificate, key: privateHalf(key) }, serials, at);
   });
   return { [trustRevokedFile]: revocationsText(revoked, await Promise.all(lists)) };
@@ -76,9 +76,9 @@ export async function revokeHere(
   const trust = trustFolderOf(folder);
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
-  if (authority === null) return `${trust} has no key of an authority, which signs the list`;
+  if (authority === null) return `${trust} has no CA key to sign the revocation list`;
   if (certificatesIn(authorities ?? "").length > 1)
-    return "an old authority still counts, and its key is gone: no list can be signed for it";
+    return "an old CA is still trusted, but its key is missing: no revocation list can be signed for it";
   const before = revokedIn(revoked);
   const added = certificates.filter(({ serial }) => !before.some((one) => one.serial === serial));
   const all = [...before, ...added.map((one) => ({ ...one, at }))];

@@ -24,7 +24,7 @@ import { sessionOf } from "./session-cookie.ts";
 
 /** Only the regions' shared token is valid, and allows everything. */
 export const openAccess: Access = {
-  identify: () => ({ kind: "unknown", because: "the bearer token is not the agent's" }),
+  identify: () => ({ kind: "unknown", because: "the bearer token does not match the agent's token" }),
   people: noUsers,
   services: [],
   epochOf: () => 0,
@@ -223,14 +223,15 @@ export function createDoor(
       const guarded = guard.against(acts);
       // Each order of a maintenance needs its own confirmation, and its end none (GUARD-2). Clients then send the orders.
       if (guarded && asked.isMaintenancePlan)
-        return await refuse(actor, asked, body, `${guarded.because}. Its steps must be ordered one by one`);
+        return await refuse(actor, asked, body, `${guarded.because}. Its steps must be requested one by one`);
       // GUARD-3
       if (guarded && !isLifted(guarded, actor)) {
         const lifters = liftersOf(guarded.guardrail);
         const { because } = guarded;
-        if (lifters.length === 0) return await refuse(actor, asked, body, `${because}. No role may lift it`);
+        if (lifters.length === 0)
+          return await refuse(actor, asked, body, `${because}. No role may override it`);
         if (actor.how !== "shared-token") return await propose(c, actor, asked, body, because, lifters);
-        const how = `${lifters.join(" or ")} may lift it for a user with an account; else "holdfast break-glass" does`;
+        const how = `${lifters.join(" or ")} may override it for a user with an account; otherwise use "holdfast break-glass"`;
         return await refuse(actor, asked, body, `${because}. ${how}`);
       }
       const response = await answer(askingOf(body, actor));

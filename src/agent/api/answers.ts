@@ -14,14 +14,14 @@ export const readyAnswer = z.looseObject({
   replay: z
     .record(text, z.looseObject({ behindBytes: whole, behindMs: millis.nullable() }))
     .optional()
-    .describe("standbys beside it that have not replayed all that they received"),
+    .describe("local standbys that have not replayed all the WAL that they received"),
 });
 
 export const problemAnswer = z.looseObject({
   type: text,
   status: whole,
   title: text,
-  detail: text.describe("what was tried, and what is known"),
+  detail: text.describe("the operation that failed, and its known outcome"),
   code: text.describe("HOLDFAST_..."),
   advice: text.describe("what to do next"),
 });
@@ -36,9 +36,9 @@ export const requestAnswer = z.looseObject({
   ifEpoch: whole,
   by: text,
   why: text,
-  at: millis.describe("when it was asked, since 1970"),
+  at: millis.describe("time of the request, as Unix time"),
   status: word("pending", "running", "succeeded", "refused", "failed", "unknown"),
-  detail: text.describe("why it was refused or failed, or what came of it"),
+  detail: text.describe("the result, or the reason why the request was refused or failed"),
   restart: z
     .looseObject({
       members: z.array(text),
@@ -62,8 +62,8 @@ export const levelOrder = z.looseObject({
   level: whole,
   by: text,
   why: text,
-  at: millis.describe("when it was ordered, since 1970"),
-  forMs: millis.describe("how long it stands; 0: until the next"),
+  at: millis.describe("time of the order, as Unix time"),
+  forMs: millis.describe("duration of the order; 0: until the next order"),
   ended: z.looseObject({ at: millis, because: text }).nullable(),
 });
 
@@ -76,31 +76,38 @@ export const levelAnswer = z.looseObject({
 
 export const drainOrder = z.looseObject({
   number: whole,
-  percent: whole.describe("of the requests that the region would get; 0: it gets all"),
+  percent: whole.describe("drained share of the region's requests; 0: not drained"),
   by: text,
   why: text,
-  at: millis.describe("when it was ordered, since 1970"),
-  forMs: millis.describe("how long it stands; 0: until it is ended"),
+  at: millis.describe("time of the order, as Unix time"),
+  forMs: millis.describe("duration of the drain; 0: until it is cancelled"),
   version: text
     .optional()
-    .describe("of the service in the same region, where the requests go; absent: to other regions"),
+    .describe(
+      "version of the service in the same region that receives the requests; absent: they go to other regions",
+    ),
   automatic: z
     .looseObject({
       owner: text.describe("the region whose agent gave the order, and brings the traffic back"),
       cause: text.describe("errors, latency, journey or dependency"),
-      relapses: whole.describe("returns that were rolled back"),
-      failedShare: z.number().describe("of the region's requests when traffic left it, 0 to 1"),
-      meanMs: millis.describe("their mean latency at that time"),
+      relapses: whole.describe("attempts to return the traffic that were rolled back"),
+      failedShare: z.number().describe("failed share of the region's requests when traffic left it, 0 to 1"),
+      meanMs: millis.describe("mean latency of the region's requests when traffic left it"),
     })
     .optional()
     .describe("set by traffic failover; absent: an operator or a plan gave the order"),
   maintenance: z
     .looseObject({
-      led: z.array(text).describe("data stores whose primary goes back there at the end"),
-      alone: z.boolean().optional().describe("a primary elsewhere goes on without a copy meanwhile"),
+      led: z
+        .array(text)
+        .describe("data stores whose primary returns to the region when the maintenance ends"),
+      alone: z
+        .boolean()
+        .optional()
+        .describe("a primary in another region continues without a standby during the maintenance"),
     })
     .optional()
-    .describe("the hosts of the region are worked on"),
+    .describe("the hosts of the region are in maintenance"),
 });
 
 const drainedOrder = drainOrder.extend({ ended: z.looseObject({ at: millis, because: text }).nullable() });
@@ -120,15 +127,17 @@ export const sessionsAnswer = z.array(
       .array(
         z.looseObject({
           address: text.describe("host:port of the client"),
-          region: text.nullable().describe("of the edge through which it came; null: not known"),
-          backendPid: whole.nullable().describe("as in pg_stat_activity.pid; null: not let in yet"),
-          busy: z.boolean().describe("inside a transaction, or a statement is under way"),
+          region: text
+            .nullable()
+            .describe("region of the edge that the client connected through; null: unknown"),
+          backendPid: whole.nullable().describe("as in pg_stat_activity.pid; null: not authenticated yet"),
+          busy: z.boolean().describe("inside a transaction, or a statement is in progress"),
           forMs: millis,
-          isEarly: z.boolean().optional().describe("it has let its commits wait for no standby"),
+          isEarly: z.boolean().optional().describe("the session has turned synchronous commit off"),
         }),
       )
       .nullable()
-      .describe("null: its gate does not tell"),
+      .describe("null: the member's gate does not report sessions"),
     because: text,
   }),
 );
@@ -165,18 +174,22 @@ export const routersAnswer = z.looseObject({
                 redirected: whole.optional().describe("responses with a 3xx status other than 304"),
                 within: z
                   .array(z.array(z.number()))
-                  .describe("seconds, and how many tries took at most so long"),
+                  .describe(
+                    "histogram buckets: an upper bound in seconds, and the number of attempts within it",
+                  ),
               }),
             )
             .optional()
-            .describe("tries at versions that share the requests of a region; absent: there are none"),
+            .describe(
+              "upstream attempts for each service version that shares a region's requests; absent: there are none",
+            ),
           holding: whole,
           held: whole,
-          late: whole.optional().describe("answers later than the latency target of their class"),
+          late: whole.optional().describe("responses slower than the latency target of their request class"),
           errors: z.record(text, whole).optional().describe("why requests failed, and how many"),
         })
         .optional()
-        .describe("since it started"),
+        .describe("counted since the data plane started"),
     }),
   ),
 });
@@ -217,7 +230,7 @@ export const incidentAnswer = z.union([degradation, change]);
 export const walAnswer = z.looseObject({
   timeline: z.int(),
   history: text.describe("content of the history file of that timeline"),
-  begins: z.int().describe("where the copy begins"),
+  begins: z.int().describe("WAL position at which the WAL copy begins"),
   end: z.int(),
   bytes: text.describe("base64"),
 });

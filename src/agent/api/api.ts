@@ -182,7 +182,8 @@ export function createApi(options: ApiOptions): Api {
     const { number, because } = outcome;
     return c.json({ number, because });
   });
-  const noRollout = () => refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent brings no topologies");
+  const noRollout = () =>
+    refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent does not support topology rollouts");
   serve("topology", (c) => (options.rollout ? c.json(options.rollout.view()) : noRollout()));
   serve("changeTopology", async (c, { body }) =>
     options.rollout ? reply(c, "view", await options.rollout.change(body, c.req.raw.signal)) : noRollout(),
@@ -210,7 +211,7 @@ export function createApi(options: ApiOptions): Api {
     servePeople(serve, options.access, (request, confirmed) => app.fetch(request, { confirmed }));
   serve("events", (c) => {
     if (listenersMax <= listeners) {
-      const detail = `${listeners} already listen to the events of this agent`;
+      const detail = `${listeners} clients are already subscribed to the events of this agent`;
       return problemResponse(problem("HOLDFAST_REQUEST_UNAVAILABLE", detail), { "retry-after": "5" });
     }
     listeners += 1;
@@ -239,7 +240,7 @@ export function createApi(options: ApiOptions): Api {
   });
   app.notFound(async (c) => {
     const other = await options.otherwise?.(c.req.raw);
-    return other ?? refusal("HOLDFAST_REQUEST_UNKNOWN", `${c.req.method} ${c.req.path} is no route`);
+    return other ?? refusal("HOLDFAST_REQUEST_UNKNOWN", `${c.req.method} ${c.req.path} is not an API route`);
   });
   app.onError((error, c) => {
     logger("an API handler failed", { method: c.req.method, path: c.req.path, error: error.stack });

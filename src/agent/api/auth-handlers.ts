@@ -137,10 +137,7 @@ export function servePeople(
 function noLogin(isWithoutProvider: boolean): Response {
   return isWithoutProvider
     ? refusal("HOLDFAST_REQUEST_CONFLICT", "there is no identity provider")
-    : refusal(
-        "HOLDFAST_REQUEST_FORBIDDEN",
-        "only the console of this agent can ask for a login in a browser",
-      );
+    : refusal("HOLDFAST_REQUEST_FORBIDDEN", "only the console of this agent can start a browser login");
 }
 
 function tellSession({ token, session: { id, name, grant, until } }: LoggedIn) {

@@ -125,7 +125,7 @@ function whyRefused(state: AgentState, body: RequestBody) {
   const outdated = body.kind === "restart" && !everyAgentReads(state, "restarts");
   if (outdated)
     return conflict(
-      'an agent is silent, or of a version that cannot restart members: "holdfast status" shows which',
+      'an agent does not respond, or its version cannot restart members: "holdfast status" shows which',
     );
   const epoch = dataStores[store.name]?.lease?.record.epoch ?? 0;
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)

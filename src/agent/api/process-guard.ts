@@ -59,7 +59,7 @@ async function whyRefused(
 ): Promise<string> {
   const peer = askerOf(socket);
   if (peer === null)
-    return isLatePlainText(socket) ? "all processes speak TLS, and this request came in plain text" : "";
+    return isLatePlainText(socket) ? "this request was sent in plain text, but TLS is required" : "";
   if (peer.kind === "refused") return peer.isMissing && !isShared(c) ? "" : peer.because;
   if (!ofAgents.has(c.req.path)) return whyNot(peer.identity, { topology, roles: ["agent", "operator"] });
   const other = whyNot(peer.identity, { topology, roles: ["agent"] });

@@ -9,7 +9,7 @@ import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodyS
 const urgency = word("page", "look", "note");
 
 const recentAnswer = z.looseObject({
-  since: millis.describe("when the agent began to look, since 1970"),
+  since: millis.describe("when the agent began to record, as Unix time"),
   changes: z
     .array(z.looseObject({ at: millis, kind: word("began", "ended", "happened"), key: text, urgency, text }))
     .describe("the oldest first"),
@@ -38,7 +38,7 @@ const checksAnswer = z.looseObject({
       name: text,
       slots: z
         .array(z.looseObject({ at: millis, runs: whole, failed: whole, slowestMs: millis }))
-        .describe("five minutes each, the oldest first"),
+        .describe("five-minute intervals, oldest first"),
     }),
   ),
 });
@@ -50,9 +50,9 @@ const outlookAnswer = z.looseObject({
       severity: word("fine", "pause", "worse", "down", "gone"),
       writesWithinMs: millis
         .nullable()
-        .describe("at worst; null: they go on, or do not come back by themselves"),
+        .describe("worst-case write pause; null: writes continue, or do not resume without an operator"),
       effects: z.array(text),
-      needsApproval: z.literal(true).optional().describe("the outage would only wait for an approval"),
+      needsApproval: z.literal(true).optional().describe("the failover would only wait for an approval"),
     }),
   ),
 });
@@ -60,20 +60,20 @@ const outlookAnswer = z.looseObject({
 const reviewAnswer = z.looseObject({
   id: text,
   title: text,
-  summary: z.array(text).optional().describe("a sentence each"),
+  summary: z.array(text).optional().describe("one sentence per item"),
   beganAt: millis,
   endedAt: millis.nullable(),
   acknowledgedAfterMs: millis.nullable(),
   acknowledgedBy: text,
-  withoutWritesMs: millis.nullable().describe("the longest of all changes of primary"),
+  withoutWritesMs: millis.nullable().describe("the longest write outage among all changes of primary"),
   requests: z.looseObject({ answered: whole, failed: whole, held: whole, late: whole.optional() }).nullable(),
   timeline: z.array(
     z.looseObject({ at: millis, text, kind: word("began", "ended", "happened"), seenBy: z.array(text) }),
   ),
-  silent: z.array(text).describe("regions that nothing is known from"),
+  silent: z.array(text).describe("regions that have filed no report"),
   notes: reviewRecord.shape.notes,
   actions: reviewRecord.shape.actions,
-  roles: reviewRecord.shape.roles.describe("who has each role now"),
+  roles: reviewRecord.shape.roles.describe("the current holder of each incident role"),
 });
 
 const span = millis.nullable();
@@ -81,7 +81,7 @@ const span = millis.nullable();
 const row = z
   .record(text, text.nullable())
   .nullable()
-  .describe("column -> text of PostgreSQL; null: a removal");
+  .describe("column -> value in PostgreSQL's text format; null: the row was deleted");
 const lostVersionsAnswer = z.array(
   z.looseObject({
     ...{ id: text, dataStore: text, table: text, key: z.array(text) },
@@ -94,7 +94,10 @@ const drillsAnswer = z.array(drillRecord.extend({ schema: whole }));
 const spread = z.looseObject({ of: whole, medianMs: millis, worstMs: millis }).nullable();
 
 const trendsAnswer = z.looseObject({
-  availability: z.number().nullable().describe("of the strictest service; the budget is measured by it"),
+  availability: z
+    .number()
+    .nullable()
+    .describe("availability objective of the strictest service, which defines the error budget"),
   months: z
     .array(
       z.looseObject({
@@ -105,8 +108,8 @@ const trendsAnswer = z.looseObject({
           acknowledged: spread,
           recovered: spread,
           failedRequests: whole,
-          hurtMs: millis.describe("how long customers were hurt, all together"),
-          budget: z.number().nullable().describe("share of the error budget that it used, by time"),
+          hurtMs: millis.describe("total duration of customer impact"),
+          budget: z.number().nullable().describe("share of the error budget that was used, by time"),
         }),
         drills: z.looseObject({ count: whole, missed: whole, detected: spread, recovered: spread }),
       }),
@@ -117,8 +120,8 @@ const trendsAnswer = z.looseObject({
 const grade = word("proven", "unproven", "weak", "down");
 
 export const readinessAnswer = z.looseObject({
-  at: millis.describe("when it was judged, since 1970"),
-  grade: grade.describe("the lowest of all"),
+  at: millis.describe("time of the assessment, as Unix time"),
+  grade: grade.describe("the lowest grade of all findings"),
   forecasts: z
     .array(
       z.looseObject({
@@ -126,9 +129,12 @@ export const readinessAnswer = z.looseObject({
         grade,
         text,
         pauseMs: span.describe("how long writes would pause; null: until an operator acts, or not known"),
-        measured: whole.describe("changes of primary that this is the median of; 0: computed"),
+        measured: whole.describe("number of changes of primary behind this median; 0: the value is computed"),
         loadRps: z.number().nullable().describe("requests a second that the other regions would get"),
-        load: z.number().nullable().describe("that, as a share of what they have carried"),
+        load: z
+          .number()
+          .nullable()
+          .describe("that request rate, as a share of the highest rate that those regions have served"),
         provenAt: span,
         drill: z
           .looseObject({ id: text, at: millis, isSimulated: z.boolean() })
@@ -136,25 +142,27 @@ export const readinessAnswer = z.looseObject({
           .describe("the last drill of this failure; a real one is preferred"),
       }),
     )
-    .describe("what each failure would bring now"),
+    .describe("the predicted impact of each failure"),
   findings: z
     .array(z.looseObject({ key: text, grade, text, advice: text }))
-    .describe("what lowers the grade, with its fix; what is wrong now first, then the worst"),
+    .describe("findings that lower the grade, each with its fix; current problems first, then by severity"),
   assumptions: z
     .array(z.looseObject({ what: text, says: text, is: text, holds: z.boolean(), advice: text }))
-    .describe("what the topology takes for granted, and what was measured of it"),
+    .describe("the topology's assumptions, and the measured values"),
   standbys: z
     .array(
       z.looseObject({
         region: text,
         mode: word("active", "hot", "warm", "pilot-light", "archive", "witness"),
         pricePerMonth: z.number().nullable(),
-        servesAfterMs: span.describe("after the loss of the primary's region; null: not measured"),
+        servesAfterMs: span.describe(
+          "time until this region serves after the loss of the primary's region; null: not measured",
+        ),
         provenAt: span,
         text,
       }),
     )
-    .describe("what each region is ready for"),
+    .describe("the standby mode of each region"),
   unprotected: z
     .array(z.looseObject({ key: text, text, advice: text }))
     .optional()
@@ -162,7 +170,7 @@ export const readinessAnswer = z.looseObject({
   basis: z
     .looseObject({ version: text, topology: text, peakRps: z.number(), bytes: z.number() })
     .describe(
-      "what all of it was judged for: the digest of the topology, the peak of the last week, all data",
+      "basis of the assessment: the topology's digest, last week's peak load, and the total data size",
     ),
 });
 
@@ -171,7 +179,7 @@ export const reviewRoutes = {
     ...looks,
     path: "/v1/recent",
     gives: recentAnswer,
-    summary: "What this agent has seen in the last hour",
+    summary: "Status history of the last hour, as recorded by this agent",
     answers: { 200: "a RecentView" },
   },
   outlook: {
@@ -185,7 +193,7 @@ export const reviewRoutes = {
     ...looks,
     path: "/v1/checks",
     gives: checksAnswer,
-    summary: "The last day of journeys, and of what services need of others, as this region sees it",
+    summary: "Results of synthetic checks and dependency checks in this region over the last day",
     answers: { 200: "a ChecksView" },
   },
   review: {
@@ -193,22 +201,26 @@ export const reviewRoutes = {
     path: "/v1/reviews/:id",
     gives: reviewAnswer,
     summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
-    answers: { 200: "a ReviewView", 404: "nothing is known under this id" },
+    answers: { 200: "a ReviewView", 404: "no incident has this id" },
   },
   changeReview: {
     ...acts,
     path: "/v1/reviews/:id",
     gives: null,
-    summary: "Add a note or an action to a review, say that an action is done, or assign a role",
+    summary: "Add a note or an action to a review, mark an action as done, or assign a role",
     needs: ["review"],
     takes: reviewBodySchema,
-    answers: { 204: "taken", 409: "not taken, and why", 422: "none of them" },
+    answers: {
+      204: "taken",
+      409: "the change was refused; the response gives the reason",
+      422: "the body is not a valid change to a review",
+    },
   },
   lostVersions: {
     ...looks,
     path: "/v1/lost-versions",
     gives: lostVersionsAnswer,
-    summary: "Versions of rows that lost against another region's, as this region keeps them",
+    summary: "Row versions that lost a replication conflict and are stored in this region",
     // Rows of customers.
     needs: ["review"],
     answers: { 200: "an array of LostVersions" },
@@ -217,19 +229,27 @@ export const reviewRoutes = {
     ...acts,
     path: "/v1/lost-versions/:id",
     gives: null,
-    summary: "Write a version that lost over the row as it is now, or leave the row as it is",
+    summary: "Resolve a conflict: restore the losing row version, or keep the current row",
     needs: ["review"],
     takes: settleVersionBodySchema,
-    answers: { 204: "done", 409: "not done, and why", 422: "neither of the two" },
+    answers: {
+      204: "done",
+      409: "the conflict was not resolved; the response gives the reason",
+      422: "the body is not a valid decision",
+    },
   },
   settle: {
     ...acts,
     path: "/v1/losses/:id",
     gives: null,
-    summary: "Settle a loss of writes: status and messages no longer name it",
+    summary: "Settle a loss of writes: status and notifications no longer report it",
     needs: ["review"],
     takes: settleBodySchema,
-    answers: { 204: "settled", 409: "not taken, and why", 422: "without a reason" },
+    answers: {
+      204: "settled",
+      409: "the change was refused; the response gives the reason",
+      422: "the reason is missing",
+    },
   },
   drills: {
     ...looks,
@@ -246,16 +266,16 @@ export const reviewRoutes = {
     needs: ["review"],
     takes: drillBodySchema,
     answers: {
-      204: "it is there; the same drill is filed once",
-      409: "not taken, and why",
-      422: "not a drill",
+      204: "the drill is recorded; duplicates are ignored",
+      409: "the change was refused; the response gives the reason",
+      422: "the body is not a valid drill record",
     },
   },
   readiness: {
     ...looks,
     path: "/v1/readiness",
     gives: readinessAnswer,
-    summary: "What each failure that the topology names would bring now, and how well that is known",
+    summary: "The predicted impact of each failure in the topology, and the evidence for it",
     answers: { 200: "a ReadinessView" },
   },
   trends: {

@@ -7,7 +7,7 @@ import { memberReport } from "../store/decode.ts";
 const named = (error?: string) =>
   z
     .string(error)
-    .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "small letters, digits and dashes, at most 63");
+    .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "lower-case letters, digits and dashes, at most 63");
 const name = named();
 
 const asked = { by, why };
@@ -15,42 +15,50 @@ const asked = { by, why };
 export const requestBodySchema = z
   .strictObject({
     kind: z.enum(["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"]),
-    dataStore: named("a request names its data store"),
-    toRegion: name.nullable().default(null).describe("whose copy is replaced, or who is to be the primary"),
+    dataStore: named("the request must name a data store"),
+    toRegion: name
+      .nullable()
+      .default(null)
+      .describe("region whose standby is rebuilt, or that gets the primary"),
     toMember: name.optional().describe("one of several members in that region; absent: any"),
     ifEpoch: z
       .int()
       .min(0)
       .default(0)
-      .describe("refused unless this is the epoch when it is taken up; 0: any"),
+      .describe("the request is refused unless this is the current epoch; 0: any epoch"),
     restore: z
       .strictObject({
         to: z
           .int()
           .min(0)
           .nullable()
-          .describe("the moment, since 1970; null: what the last restore set aside"),
-        from: name.nullable().default(null).describe("place of the archive; null: the first that can"),
+          .describe("recovery target time, as Unix time; null: the data that the last restore set aside"),
+        from: name
+          .nullable()
+          .default(null)
+          .describe("archive destination; null: the first that can serve the restore"),
         acceptsVersionChange: z
           .boolean()
           .optional()
           .describe("needed if that data has another major version of PostgreSQL"),
       })
       .optional()
-      .describe("restore: which data all members begin with"),
+      .describe("restore: the data that all members start from"),
     ...asked,
   })
   .superRefine((body, context) => {
     const missing = (path: "toRegion" | "why" | "ifEpoch" | "restore", message: string) =>
       context.addIssue({ code: "custom", path: [path], message });
     if (body.kind === "reseed" && body.toRegion === null)
-      missing("toRegion", "say which region's copy is to be replaced");
+      missing("toRegion", "specify the region whose standby is to be rebuilt");
     // An audited act: it says which epoch it is about, and why.
-    if (body.kind === "allow-data-loss" && body.why === "") missing("why", "say why data may be lost");
-    if (body.kind === "restore" && body.restore === undefined) missing("restore", "say to which moment");
-    if (body.kind === "restore" && body.why === "") missing("why", "say why the data is restored");
+    if (body.kind === "allow-data-loss" && body.why === "")
+      missing("why", "give a reason for accepting data loss");
+    if (body.kind === "restore" && body.restore === undefined)
+      missing("restore", "specify the recovery target time");
+    if (body.kind === "restore" && body.why === "") missing("why", "give a reason for the restore");
     if (body.kind === "allow-data-loss" && body.ifEpoch === 0)
-      missing("ifEpoch", "say for which epoch data may be lost");
+      missing("ifEpoch", "specify the epoch for which data loss is accepted");
   })
   .meta({
     anyOf: [
@@ -79,8 +87,8 @@ const forMs = z
   .default(0);
 
 export const levelBodySchema = z.strictObject({
-  level: z.int().min(0).max(9).describe("0: everything is on again"),
-  forMs: forMs.describe("how long it stands, in milliseconds; 0: until the next"),
+  level: z.int().min(0).max(9).describe("0: no degradation"),
+  forMs: forMs.describe("duration in milliseconds; 0: until the next order"),
   ...asked,
 });
 
@@ -92,34 +100,37 @@ export const drainBodySchema = z
       .min(0)
       .max(100)
       .default(100)
-      .describe("of the requests that the region would get; 0 ends the drain"),
+      .describe("share of the region's requests to drain; 0 ends the drain"),
     version: z
       .string()
       .min(1)
       .max(100)
       .optional()
-      .describe("of the service in the same region, where they go; absent: to other regions"),
-    forMs: forMs.describe("how long, in milliseconds; 0: until it is ended"),
+      .describe(
+        "version of the service in the same region that receives the requests; absent: they go to other regions",
+      ),
+    forMs: forMs.describe("duration in milliseconds; 0: until the drain is cancelled"),
     ...asked,
     maintenance: z
       .boolean()
       .default(false)
       .describe(
-        "the hosts of the region are worked on: its primaries are remembered, and handed back by operators",
+        "the region's hosts are in maintenance: Holdfast records its primaries, and an operator moves them back",
       ),
     alone: z
       .boolean()
       .default(false)
       .describe(
-        "with maintenance: commits elsewhere stop waiting for copies in the region, even for the last one",
+        "with maintenance: commits elsewhere stop waiting for standbys in the region, even for the last one",
       ),
   })
   .superRefine(({ percent, why, maintenance, service, version }, context) => {
     const wrong = (path: string, message: string) =>
       context.addIssue({ code: "custom", path: [path], message });
-    if (percent > 0 && why === "") wrong("why", "say why the region is drained");
-    if (version !== undefined && service === null) wrong("version", "name the service that has it");
-    if (maintenance && service !== null) wrong("service", "maintenance is of the whole region");
+    if (percent > 0 && why === "") wrong("why", "give a reason for the drain");
+    if (version !== undefined && service === null)
+      wrong("version", "specify the service that has this version");
+    if (maintenance && service !== null) wrong("service", "maintenance applies to the whole region");
     if (maintenance && percent !== 0 && percent !== 100)
       wrong("percent", "maintenance drains the whole region");
   })
@@ -133,12 +144,12 @@ export const drainBodySchema = z
 const words = (most: number) => z.string().trim().min(1).max(most);
 
 export const settleVersionBodySchema = z.strictObject({
-  act: z.enum(["bring-back", "leave"]).describe("write the version again, or leave the row as it is"),
+  act: z.enum(["bring-back", "leave"]).describe("restore the losing row version, or keep the current row"),
   by,
 });
 
 export const settleBodySchema = z.strictObject({
-  why: words(1000).describe("what became of the writes"),
+  why: words(1000).describe("how the lost writes were handled"),
   by,
 });
 
@@ -157,13 +168,13 @@ export const reviewBodySchema = z.discriminatedUnion("add", [
   z.strictObject({
     add: z.literal("done"),
     number: z.int().min(1),
-    how: words(1000).describe("such as the drill that shows it"),
+    how: words(1000).describe("evidence that the action is done, such as a drill"),
     by,
   }),
   z.strictObject({
     add: z.literal("role"),
-    role: words(50).describe("such as lead, communication or scribe"),
-    person: words(200).optional().describe("absent: who asks"),
+    role: words(50).describe("incident role, such as lead, communication or scribe"),
+    person: words(200).optional().describe("absent: the user who sends the request"),
     by,
   }),
 ]);
@@ -173,13 +184,13 @@ const spanOrNone = z.number().min(0).nullable();
 
 /** About 12 KB at most. */
 export const drillBodySchema = z.strictObject({
-  at: z.number().min(0).describe("when it began, since 1970"),
+  at: z.number().min(0).describe("start time, as Unix time"),
   failure: z
     .string()
     .regex(/^[a-z0-9][a-z0-9-]{0,62}$/, "a fault or a scenario, such as region-kill")
     .describe("a fault of the demo, or a scenario of the lab"),
   text: sentence.describe("the fault in one sentence"),
-  isSimulated: z.boolean().default(true).describe("false: you ran it on this installation"),
+  isSimulated: z.boolean().default(true).describe("false: the drill ran on this installation"),
   outcome: z.enum(["met", "missed", "done", "unproven"]),
   problems: z.array(sentence).max(5).default([]),
   objectives: z
@@ -204,7 +215,7 @@ export const drillBodySchema = z.strictObject({
   report: z
     .union([z.literal(""), z.url({ protocol: /^https?$/ }).max(1000)])
     .default("")
-    .describe("address of the whole report"),
+    .describe("URL of the full report"),
   by,
 });
 

@@ -29,17 +29,21 @@ const member = z.looseObject({
   hostName,
   state: word("unknown", "absent", "stopped", "standby", "primary", "hung", "rejoining"),
   role: word("primary", "standby", "none"),
-  lagBytes: z.number().nullable().describe("behind the primary; null: not known"),
+  lagBytes: z.number().nullable().describe("replication lag behind the primary; null: unknown"),
   position: z.number(),
   epoch: whole,
   streaming: z.boolean(),
   sealed: z.boolean(),
-  disk: text.optional().describe("that its disk is full, or nearly"),
+  disk: text.optional().describe("warning that the member's disk is full or nearly full"),
   freePercent: whole.nullable(),
-  connections: text.optional().describe("that all connections are taken, or nearly, and what to do"),
+  connections: text
+    .optional()
+    .describe("warning that all or nearly all connections are in use, with the fix"),
   syncMs: millis.optional().describe("average time of a sync on its WAL volume"),
   connectionsTaken: whole.optional(),
-  connectionsMax: whole.optional().describe("for clients; superusers have some more"),
+  connectionsMax: whole
+    .optional()
+    .describe("connection limit for clients, without the slots reserved for superusers"),
   remarks: z
     .array(
       z.looseObject({
@@ -54,7 +58,7 @@ const member = z.looseObject({
       }),
     )
     .optional()
-    .describe("all remarks about it, the most important first; some have a field of their own too"),
+    .describe("all diagnostics of the member, the most important first; some have a field of their own too"),
   shared: z
     .looseObject({
       behindMs: z.record(text, millis).describe("replication lag by source region"),
@@ -63,26 +67,26 @@ const member = z.looseObject({
     .optional()
     .describe("active-active replication"),
   slots: text.optional().describe("logical replication slots that no other member has, and what that means"),
-  replayLagBytes: whole.optional().describe("received and not replayed yet; absent: nothing"),
+  replayLagBytes: whole.optional().describe("WAL that was received but not yet replayed; absent: none"),
   replayLagMs: millis.optional().describe("how long its replay has been behind what it received"),
-  replayHeldBy: text.optional().describe("who or what holds replay up"),
+  replayHeldBy: text.optional().describe("the session or setting that blocks WAL replay"),
   adoption: text
     .optional()
-    .describe("the cluster that it is to take over, which runs as before, and how far its copy is behind"),
+    .describe("the external cluster that this member is adopting, and the replication lag behind it"),
   oldPrimary: text
     .optional()
-    .describe("that a primary whose writes it has taken over accepts writes again, and what to do"),
+    .describe("warning that the old primary of an adopted cluster accepts writes again, with the fix"),
   refused: text
     .optional()
-    .describe("what was wanted of its PostgreSQL and is not so, such as a setting, and why"),
+    .describe("configuration that could not be applied to PostgreSQL, such as a setting, and the reason"),
   because: text
     .optional()
-    .describe("why it is neither primary nor streaming: what is done to it now, or how that failed"),
-  isFailing: z.boolean().optional().describe("true: because tells of a failure"),
+    .describe("why the member is neither primary nor streaming: the operation in progress, or its error"),
+  isFailing: z.boolean().optional().describe("true: the field `because` describes a failure"),
   pending: text
     .optional()
     .describe("settings of PostgreSQL that take effect when it restarts, and how to restart it"),
-  damaged: text.optional().describe("that pages of its copy are damaged, and what to do"),
+  damaged: text.optional().describe("warning that the member has damaged pages, with the fix"),
 });
 
 const dataStore = z.looseObject({
@@ -96,15 +100,18 @@ const dataStore = z.looseObject({
   fitted: z
     .looseObject({ leaseMs: millis, because: text })
     .optional()
-    .describe("how long a lease lasts that fits the host of its holder, and why"),
-  unledMs: millis.optional().describe("since the last word of a holder, while there is no primary"),
+    .describe("the lease duration fitted to the delays of the holder's host, and the reason"),
+  unledMs: millis.optional().describe("time since the last lease holder reported, while there is no primary"),
   stalled: text.optional().describe("why commits may wait although there is a primary"),
   commitWait: z
     .looseObject({ ms: millis, on: word("storage", "standbys", "server", "unknown") })
     .optional()
     .describe("how long commits have waited, and for what; absent while they complete"),
   isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
-  isStrict: z.boolean().optional().describe("commits rather wait than go on without copies"),
+  isStrict: z
+    .boolean()
+    .optional()
+    .describe("commits block instead of continuing without synchronous standbys"),
   frozen: z.boolean(),
   durable: z.looseObject({ acknowledgements: whole, standbys: z.array(text) }),
   members: z.array(member),
@@ -129,23 +136,26 @@ const dataStore = z.looseObject({
         ...{ member: text, region: text, epoch: whole },
         transactions: whole
           .optional()
-          .describe("absent, with the next four: the member has not come back yet"),
-        from: text.optional().describe("commit of the first, ISO 8601"),
-        to: text.optional().describe("commit of the last"),
-        tables: z.array(text).optional().describe("ten at most"),
-        folder: text.optional().describe("where they are kept, on the host of the member"),
-        rows: z.array(text).optional().describe("SQL files in it that enter the rows again, one a database"),
+          .describe("absent, like the next four fields, until the member has rejoined"),
+        from: text.optional().describe("commit time of the first lost transaction, ISO 8601"),
+        to: text.optional().describe("commit time of the last lost transaction"),
+        tables: z.array(text).optional().describe("affected tables, at most ten"),
+        folder: text.optional().describe("directory on the member's host where the lost writes are saved"),
+        rows: z
+          .array(text)
+          .optional()
+          .describe("SQL files in that directory that insert the rows again, one per database"),
         early: z.boolean().optional().describe("some commits were configured to wait for no standby"),
-        text: text.describe("all of it in a sentence"),
+        text: text.describe("a one-sentence summary"),
       }),
     )
     .optional()
     .describe("writes that a failover has lost, and that are not settled yet"),
-  early: text
+  early: text.optional().describe("roles or sessions that bypass synchronous replication, and the fix"),
+  passwords: text
     .optional()
-    .describe("whose commits wait for no standby although all should, and what lets them wait"),
-  passwords: text.optional().describe("that agents were given different passwords, and what that means"),
-  holding: text.describe("why nothing is done where one would expect it; empty: nothing needs to be done"),
+    .describe("warning that the agents have different passwords, and the consequence"),
+  holding: text.describe("why the agent is not acting; empty: no action is needed"),
   asks: z
     .looseObject({
       kind: word("approval", "loss"),
@@ -161,40 +171,45 @@ const region = z.looseObject({
   state: word("active", "standby", "draining", "drained", "forbidden", "fenced", "unknown"),
   hasAgent: z.boolean().optional().describe("false: the region serves without an agent, and has no vote"),
   agentAlive: z.boolean(),
-  isWitness: z.boolean().optional().describe("it serves nothing, and only votes"),
-  isHidden: z.boolean().optional().describe("it was heard until the control store fell silent"),
+  isWitness: z.boolean().optional().describe("the region serves no requests, and only votes"),
+  isHidden: z
+    .boolean()
+    .optional()
+    .describe("the agent was reporting until the control store stopped responding"),
   isGone: z
     .boolean()
     .optional()
-    .describe("neither its record nor its beacons come any more; known before agentAlive is false"),
+    .describe("the agent no longer updates its record or sends beacons; set before agentAlive becomes false"),
   isLate: z
     .boolean()
     .optional()
-    .describe("its next word is overdue, so that what it said last may be over; known before isGone"),
+    .describe("the agent's next heartbeat is overdue, so its last report may be stale; set before isGone"),
   isJustBack: z.boolean().optional().describe("its agent has come back within the last half minute"),
   isAgeUnknown: z
     .boolean()
     .optional()
-    .describe("only its last word was read, which may be older than beatMsAgo"),
-  version: text.nullable().optional().describe("of its agent; null: never heard of"),
-  beside: z.record(text, text).optional().describe("edges and fencers beside it -> version"),
+    .describe("only the agent's last stored report was read, which may be older than beatMsAgo"),
+  version: text.nullable().optional().describe("version of the region's agent; null: it has never reported"),
+  beside: z.record(text, text).optional().describe("the region's edges and fencers -> version"),
   awaits: z
     .record(text, z.array(text))
     .optional()
-    .describe("edges beside it -> changed fields of the topology that they read at their next start"),
+    .describe("the region's edges -> changed fields of the topology that they read at their next start"),
   silentPlanes: z.array(text).optional().describe("edges and routers that do not answer its agent"),
   beatMsAgo: millis.nullable(),
-  sees: sights.describe("service/region -> what its agent sees"),
+  sees: sights.describe("service/region -> health as seen by this region's agent"),
   drains: z
     .array(
       drainOrder.extend({
         service: text.nullable().describe("null: all services of the region"),
         isOfHost: z.boolean().optional().describe("the maintenance of a single host"),
-        staying: z.array(text).describe("services that are served there all the same: no other region can"),
+        staying: z
+          .array(text)
+          .describe("services that the drained region still serves, because no other region can"),
         isPaused: z
           .boolean()
           .optional()
-          .describe("the version that it tries gets no requests while a region is lost or drained"),
+          .describe("the canary version gets no requests while a region is lost or drained"),
       }),
     )
     .optional()
@@ -202,7 +217,7 @@ const region = z.looseObject({
   needed: z
     .array(text)
     .optional()
-    .describe("what would be missing if its hosts were switched off now, requests aside"),
+    .describe("what would be lost, apart from request capacity, if the region's hosts were switched off now"),
 });
 
 const service = z.looseObject({
@@ -221,28 +236,28 @@ const service = z.looseObject({
     })
     .optional()
     .describe("the regions beside the primary that edges try first, or why there are none"),
-  isDown: z.boolean().optional().describe("it answers in no region"),
+  isDown: z.boolean().optional().describe("the service responds in no region"),
   down: z
     .array(
       z.looseObject({
         region: text,
         seenBy: z.array(text),
-        problem: text.optional().describe("what the last health check of this agent got"),
+        problem: text.optional().describe("the result of this agent's last health check"),
       }),
     )
     .optional()
-    .describe("where it does not answer, and whose agents see that"),
-  unled: z.array(text).optional().describe("its data stores of which this agent knows no primary"),
+    .describe("regions in which the service does not respond, and the agents that report it"),
+  unled: z.array(text).optional().describe("the service's data stores for which this agent knows no primary"),
 });
 
 const todos = z.array(
   z.looseObject({
-    ...{ key: text, text, advice: text.describe("what to do, and where; empty: the text says it") },
+    ...{ key: text, text, advice: text.describe("the recommended action; empty: it is part of the text") },
     urgency: word("page", "look", "note").optional(),
     effects: z
       .array(z.looseObject({ key: text, text, subject: text }))
       .optional()
-      .describe("what follows from it"),
+      .describe("conditions that result from this one"),
   }),
 );
 
@@ -258,9 +273,11 @@ const clientResults = z.array(
 );
 
 const traffic = z.looseObject({
-  clients: clientResults.describe("what clients got at the edges of this region in the last 10 s"),
-  succeededMsAgo: millis.nullable().describe("since one of them got a status below 500; null: over a minute"),
-  failing: clientResults.describe("of all regions: services whose clients keep getting errors"),
+  clients: clientResults.describe("responses of this region's edges in the last 10 s"),
+  succeededMsAgo: millis
+    .nullable()
+    .describe("time since a client last got a status below 500; null: over a minute"),
+  failing: clientResults.describe("services whose clients keep getting errors, in any region"),
   held: z
     .array(
       z.looseObject({ service: text, region: text, cause: text, brake: text, evidence: text, because: text }),
@@ -269,16 +286,13 @@ const traffic = z.looseObject({
 });
 
 export const statusAnswer = z.looseObject({
-  version: text.optional().describe("of the agent that says this"),
+  version: text.optional().describe("version of the responding agent"),
   topology: text,
   mode: word("observe", "advise", "approve", "auto"),
   profile: word("fitted", "fast", "balanced", "cautious"),
-  region: text.describe("whose agent says this"),
+  region: text.describe("region of the responding agent"),
   storeSeenMsAgo: millis.nullable(),
-  isStoreLost: z
-    .boolean()
-    .optional()
-    .describe("the control store is silent for longer than it should ever be"),
+  isStoreLost: z.boolean().optional().describe("the control store has not responded within its time limit"),
   storeRefusal: text
     .optional()
     .describe("with `isStoreLost`: why it refuses writes, such as that it is full"),
@@ -286,7 +300,7 @@ export const statusAnswer = z.looseObject({
     .array(text)
     .optional()
     .describe("members of the control store that have not answered this agent for half a minute"),
-  servedBy: text.describe("who serves, and what would happen if it died now"),
+  servedBy: text.describe("which member serves writes, and what would happen if it failed now"),
   dataStores: z.array(dataStore),
   hostName,
   regions: z.array(region.extend({ hosts: z.array(region.extend({ region: text, zone: text })).optional() })),
@@ -300,16 +314,16 @@ export const statusAnswer = z.looseObject({
       drains: z
         .record(text, whole)
         .optional()
-        .describe("orders to drain that it follows: REGION or REGION/SERVICE -> number"),
+        .describe("drain orders that the routing table includes: REGION or REGION/SERVICE -> number"),
     })
     .nullable(),
   alarm: z
     .looseObject({
       ...{ id: text, openedAt: millis, acknowledgedBy: text.nullable() },
-      lapsedBy: text.optional().describe("who had acknowledged it before it got worse"),
-      text: text.optional().describe("what it is about"),
-      since: millis.optional().describe("when that began or, once it is past, when it ended"),
-      isPast: z.boolean().optional().describe("nothing of it stands"),
+      lapsedBy: text.optional().describe("the user who acknowledged the alert before it escalated"),
+      text: text.optional().describe("the subject of the alert"),
+      since: millis.optional().describe("when the condition began or, once it is resolved, when it ended"),
+      isPast: z.boolean().optional().describe("all conditions of the alert have cleared"),
     })
     .optional()
     .describe("the open alert"),
@@ -318,7 +332,7 @@ export const statusAnswer = z.looseObject({
       z.looseObject({ service: text, name: text, at: millis, tookMs: millis, failed: whole, problem: text }),
     )
     .optional()
-    .describe("the last scheduled run of each through the edge of this region"),
+    .describe("the last scheduled run of each synthetic check through the edge of this region"),
   traffic: traffic.optional(),
   dependencies: z
     .array(
@@ -334,37 +348,47 @@ export const statusAnswer = z.looseObject({
       }),
     )
     .optional()
-    .describe("the last look of this region at what services need of others"),
-  unsent: z.array(text).optional().describe("notifiers that messages do not reach"),
-  unsentTo: z.array(text).optional().describe("their names, in the same order"),
-  isMute: z.boolean().optional().describe("these are all notifiers: the next failure will page no operator"),
+    .describe("this region's last check of each external dependency"),
+  unsent: z.array(text).optional().describe("notifiers to which delivery fails"),
+  unsentTo: z.array(text).optional().describe("the names of those notifiers, in the same order"),
+  isMute: z
+    .boolean()
+    .optional()
+    .describe("delivery fails to every notifier: the next failure will page no operator"),
   archives: z
     .array(
       z.looseObject({
         dataStore: text,
         place: text,
-        by: text.describe("region whose agent writes there; empty: none does"),
-        from: millis.nullable().describe("since when the data can be restored, since 1970; null: never yet"),
+        by: text.describe("region whose agent writes to this archive destination; empty: none"),
+        from: millis
+          .nullable()
+          .describe("earliest restorable time, as Unix time; null: nothing is restorable yet"),
         earlier: z
           .array(z.looseObject({ from: millis, until: millis }))
           .optional()
-          .describe("what can also be restored, from before a major upgrade"),
-        completeAt: millis.nullable().describe("up to when everything is there, since 1970"),
-        behindMs: millis.nullable().describe("what a loss of all members would lose now"),
-        problem: text.describe("why it stands still, and what follows"),
+          .describe("the restorable time range from before a major upgrade"),
+        completeAt: millis.nullable().describe("latest restorable time, as Unix time"),
+        behindMs: millis
+          .nullable()
+          .describe("the span of writes that would be lost if all members failed now"),
+        problem: text.describe("why archiving is stalled, and the consequence"),
         undone: z
           .looseObject({ kind: word("back-up", "prove"), text })
           .optional()
           .describe("why the last base backup or trial restore could not be made"),
-        isPlaceFault: z.literal(true).optional().describe("the folder or bucket is the cause of `problem`"),
-        keyless: text.optional().describe("which part of the archive no listed key opens, and the fix"),
-        note: text.optional().describe("a remark about the destination itself"),
-        restoreMs: millis.nullable().describe("what a restore of everything would take now"),
+        isPlaceFault: z
+          .literal(true)
+          .optional()
+          .describe("the directory or bucket is the cause of `problem`"),
+        keyless: text.optional().describe("which part of the archive no listed key can decrypt, and the fix"),
+        note: text.optional().describe("a diagnostic about the archive destination itself"),
+        restoreMs: millis.nullable().describe("estimated duration of a full restore"),
         rates: z
           .looseObject({ copy: z.number(), replay: z.number() })
           .optional()
           .describe("bytes a second in the last trial restore: of the base backup, and of WAL"),
-        restoreWithinMs: millis.nullable().describe("what it may take; null: any time"),
+        restoreWithinMs: millis.nullable().describe("the objective for the restore duration; null: none"),
         proof: z
           .looseObject({ at: millis, problem: text })
           .nullable()
@@ -372,23 +396,23 @@ export const statusAnswer = z.looseObject({
       }),
     )
     .optional()
-    .describe("each place of each archive"),
+    .describe("every destination of every archive"),
   links: z
     .array(
       z.looseObject({
         from: text,
         to: text,
-        lostPercent: z.number().describe("of the last ten seconds"),
+        lostPercent: z.number().describe("measured over the last ten seconds"),
         roundTripMs: millis.nullable(),
-        isBad: z.boolean().describe("it is the link, and neither of its regions"),
+        isBad: z.boolean().describe("the fault is in the link, and not in either region"),
       }),
     )
     .optional()
-    .describe("one way from region to region, as the listener measures it"),
+    .describe("each direction of a link between regions, as measured by the receiver"),
   inForce: z
     .looseObject({
       source: word("applied", "file"),
-      number: whole.describe("of the apply that this region's topology came with; 0: none"),
+      number: whole.describe("number of the rollout that delivered this region's topology; 0: none"),
       others: z.array(text).describe("regions that run another topology"),
       onItsWay: text.optional(),
     })
@@ -402,7 +426,7 @@ export const statusAnswer = z.looseObject({
       }),
     )
     .optional()
-    .describe("of this agent and the processes beside it"),
+    .describe("certificates of this agent and the other processes on its host"),
   clientCertificates: z
     .array(z.looseObject({ edge: text, file: text, endsAt: z.number().describe("milliseconds since 1970") }))
     .optional()
@@ -411,9 +435,13 @@ export const statusAnswer = z.looseObject({
     .array(
       z.looseObject({
         authority: text,
-        region: text.optional().describe("on whose host it is late; absent: on that of this agent"),
+        region: text
+          .optional()
+          .describe("region on whose host the revocation list is overdue; absent: this agent's host"),
         endsAt: z.number().describe("milliseconds since 1970"),
-        lateMs: millis.optional().describe("until its end, once the next one is due; negative: it has ended"),
+        lateMs: millis
+          .optional()
+          .describe("time until the list expires, once its successor is due; negative: it has expired"),
       }),
     )
     .optional()
@@ -421,13 +449,13 @@ export const statusAnswer = z.looseObject({
   requirements: z
     .record(text, dataRequirements.loose())
     .optional()
-    .describe("what the data of each data store needs of a host"),
+    .describe("the host requirements of each data store"),
   hostChecks: z.array(hostCheck.loose()).optional().describe("the last check of each host whose agent runs"),
-  unpublished: text.optional().describe("why edges go by an older table than this agent has"),
+  unpublished: text.optional().describe("why edges use an older routing table than this agent has"),
   runs: z
     .array(z.looseObject({ id: text, plan: text, by: text, at: z.number(), now: text, asks: z.array(text) }))
     .optional()
-    .describe("plans that are being carried out, and what they ask"),
+    .describe("running plans, and the operator decisions that they wait for"),
   drill: faultAnswer
     .pick({ id: true, fault: true, region: true, by: true, why: true, at: true })
     .optional()
@@ -435,9 +463,9 @@ export const statusAnswer = z.looseObject({
   planTroubles: z
     .array(z.looseObject({ plan: text, step: text, because: text }))
     .optional()
-    .describe("steps of plans that would fail, looked at once a day"),
+    .describe("steps of plans that would fail, checked once a day"),
   ...accessAnswer,
-  saidAt: millis.optional().describe("when the agent says this, by its clock, since 1970"),
+  saidAt: millis.optional().describe("time of this status by the agent's clock, as Unix time"),
   account: z
     .looseObject({
       customers: z.looseObject({
@@ -448,7 +476,7 @@ export const statusAnswer = z.looseObject({
           .optional()
           .describe("with yes: whether a request succeeded in this region in the last minute"),
       }),
-      writes: z.array(text).optional().describe("who takes the writes, and who would"),
+      writes: z.array(text).optional().describe("which member accepts writes, and which would take over"),
       you: word("act", "wait", "rest").describe(
         "whether an operator has to act now; rest: not before morning",
       ),
@@ -459,6 +487,6 @@ export const statusAnswer = z.looseObject({
       until: text.describe("what the loss of one more region would mean; empty: no more than a pause"),
     })
     .optional()
-    .describe("what all of this means for the on-call operator"),
-  requests: z.array(requestAnswer).describe("those that are not finished"),
+    .describe("a summary for the on-call operator"),
+  requests: z.array(requestAnswer).describe("requests that are not finished"),
 });

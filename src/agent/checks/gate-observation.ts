@@ -47,13 +47,13 @@ export function withGateSight(
     }
     if (isMissed) {
       const text =
-        "its gate does not answer, so no client reaches it: restart the edge of its host (systemctl restart holdfast-edge); if it ends, its log says why";
+        "its gate does not answer, so no client reaches it: restart the edge of its host (systemctl restart holdfast-edge); if the edge exits, its log says why";
       const urgency = seen.state === "primary" ? "page" : "look";
       return { ...seen, remarks: [{ key: gateKey, urgency, text }, ...(seen.remarks ?? [])] };
     }
     if (count === 0 || seen.state !== "primary") return seen;
     const who = count === 1 ? "1 session" : `${count} sessions`;
-    const mend = 'take "synchronous_commit" out of the service and its connection strings';
+    const mend = 'remove "synchronous_commit" from the service and its connection strings';
     return { ...seen, early: [...(seen.early ?? []), { who, mend }] };
   };
 }

@@ -36,7 +36,7 @@ export function createLosses(runtime: Runtime): Losses {
       const add = (record = decode()) => {
         if (record.settled.some((one) => one.id === id)) return "";
         if (!standing.includes(id))
-          return `there is no loss ${id}; ${standing.length === 0 ? "none stands" : `those that stand: ${standing.join(", ")}`}`;
+          return `there is no loss ${id}; ${standing.length === 0 ? "none stands" : `unsettled losses: ${standing.join(", ")}`}`;
         return {
           ...record,
           settled: [...record.settled, { id, by, why, at: runtime.clock.wall() }].slice(-keptMax),

@@ -52,7 +52,7 @@ export function createController(options: ControllerOptions): Controller {
       const result = transition(state, event, tools);
       invariant(
         !Number.isNaN(result.state.wakeAt),
-        `the machine wants to be woken at no instant after ${event.kind}`,
+        `the state machine requested an invalid wake-up time after ${event.kind}`,
       );
       state = result.state;
       record(event, result.commands, state);

@@ -57,7 +57,7 @@ export function inTime(
     const hurry = () => {
       cancel();
       cancel = clock.after(graceMs, () =>
-        giveUp(`it did not report how it ended: ${messageOf(interrupted.reason)}`),
+        giveUp(`the operation did not report its outcome: ${messageOf(interrupted.reason)}`),
       );
     };
     interrupted.addEventListener("abort", hurry, { once: true });

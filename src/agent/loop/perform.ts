@@ -93,7 +93,7 @@ export function createPerformer(options: PerformerOptions): Performer {
     else {
       const lane = new AbortController();
       const urgent = op.kind === "end" || op.kind === "freeze" || op.kind === "thaw";
-      if (op.kind === "end") slow.get(name)?.abort(new Error("overtaken by end"));
+      if (op.kind === "end") slow.get(name)?.abort(new Error("superseded by a request to stop the member"));
       if (!urgent) slow.set(name, lane);
       const leads = op.kind === "promote" || op.kind === "initialize";
       const returns = op.kind === "rejoin" || op.kind === "start-sealed";
@@ -109,13 +109,13 @@ export function createPerformer(options: PerformerOptions): Performer {
           outcome = {
             kind: "failed",
             op: op.kind,
-            because: `the fencer of ${name} has not been armed for epoch ${op.epoch}; see whether it runs`,
+            because: `the fencer of ${name} has not been armed for epoch ${op.epoch}; check that the fencer runs`,
           };
         else if (returns && !disarmed.has(name))
           outcome = {
             kind: "failed",
             op: op.kind,
-            because: `the fencer of ${name} has not been disarmed and would end it; see whether it runs`,
+            because: `the fencer of ${name} has not been disarmed and would kill the member; check that the fencer runs`,
           };
         else
           outcome = await inTime(
@@ -190,7 +190,7 @@ export function createPerformer(options: PerformerOptions): Performer {
           Math.min(timeoutMs, journey.timeoutMs),
         );
         if (!sample.ok)
-          problems.push(`journey ${journey.name} through ${entrance.edge.name}: ${sample.problem}`);
+          problems.push(`synthetic check ${journey.name} through ${entrance.edge.name}: ${sample.problem}`);
       }
     }
     tell({ kind: "validated", id, ok: problems.length === 0, because: problems.join("; ") });
@@ -227,7 +227,7 @@ export function createPerformer(options: PerformerOptions): Performer {
             .get(command.member)
             ?.database.remember(command)
             .catch((error: unknown) =>
-              parts.log("warning", "a member's disk did not store the number of a publication", {
+              parts.log("warning", "could not save the lease's publication number on a member's disk", {
                 error: String(error),
               }),
             ) ?? Promise.resolve(),

@@ -47,5 +47,5 @@ export async function addressesOf(host: string): Promise<readonly string[]> {
 }
 
 export function describeHidden({ host, address }: HiddenName): string {
-  return `${host} means ${address} on this host, where the others cannot reach it: use its address instead, or correct /etc/hosts`;
+  return `${host} resolves to ${address} on this host, where the others cannot reach it: use its address instead, or correct /etc/hosts`;
 }

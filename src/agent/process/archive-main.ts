@@ -58,7 +58,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
   if (!(await prune()).some(({ takenAt }) => dueAfter <= takenAt)) await take();
   const left = await prune();
   const [first, last] = [left[0], left.at(-1)];
-  if (first === undefined || last === undefined) throw new Error("the new backup is not there");
+  if (first === undefined || last === undefined) throw new Error("the new backup is missing");
   return { backups: { first: sightOf(first), last: sightOf(last) } };
 }
 
@@ -70,7 +70,9 @@ async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<A
   const { store, to, xids, folder, since } = order;
   const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
   if (await place.isWriteOnly?.(ending.signal))
-    throw new Error('its key may only write: run "holdfast restore --verify" with one that reads');
+    throw new Error(
+      'the bucket credentials are write-only: run "holdfast restore --verify" with credentials that can read',
+    );
   if ((await place.keys?.())?.canDecrypt === false)
     throw new Error(
       'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
@@ -127,8 +129,8 @@ async function main(): Promise<void> {
   // One with hundreds of roles comes in several pieces.
   const lines = createInterface({ input: process.stdin });
   const [line] = (await once(lines, "line")) as [string];
-  lines.once("close", () => ending.abort(new Error("the agent has ended")));
-  process.once("SIGTERM", () => ending.abort(new Error("the agent ends")));
+  lines.once("close", () => ending.abort(new Error("the agent has exited")));
+  process.once("SIGTERM", () => ending.abort(new Error("the agent is stopping")));
   const input = JSON.parse(line) as TaskInput;
   const { order } = input;
   const answer = await perform(order, input).then(

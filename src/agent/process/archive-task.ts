@@ -47,7 +47,7 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
     if (answer && "outcome" in answer) return answer.outcome;
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_PLACE",
-      answer && "because" in answer ? answer.because : `the process of the archive ended: ${how}`,
+      answer && "because" in answer ? answer.because : `the archive process exited: ${how}`,
     );
   };
 }

@@ -124,7 +124,7 @@ function openCopy(path: string, log: Log): AuditParts["copy"] {
     return new FileAuditCopy(path);
   } catch (error) {
     const { message } = error as Error;
-    log("alarm", `this region has no copy of the audit until its agent is started again: ${message}`);
+    log("alarm", `this region has no copy of the audit log until its agent is started again: ${message}`);
     const fail = () => Promise.reject(new Error(`${path} cannot be opened: ${message}`));
     return { last: null, append: fail, read: async () => [], waiting: () => [], keepWaiting: fail };
   }

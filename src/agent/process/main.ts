@@ -153,7 +153,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     try {
       keepApplied(stateDir, file, inForce);
     } catch (error) {
-      log("warning", "this host does not remember the topology that it runs", {
+      log("warning", "could not save the running topology on this host", {
         error: (error as Error).message,
       });
     }
@@ -167,7 +167,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     await former
       .close()
       .catch((error: Error) =>
-        log("warning", "not all of the former agent was closed", { error: error.message }),
+        log("warning", "the previous agent instance did not shut down completely", { error: error.message }),
       );
     if (former.api !== listening) await former.api.close();
   }
@@ -184,7 +184,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       // It has let go of a member or a file, which is opened again as it was. A service manager does it where this fails.
       if (!former.isWhole())
         await goOver(inForce).catch((again: Error) => {
-          log("alarm", `this agent ends: ${again.message}`);
+          log("alarm", `this agent is stopping: ${again.message}`);
           process.exit(1);
         });
       throw error;
@@ -206,7 +206,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   process.on("SIGHUP", () =>
     log(
       "info",
-      'SIGHUP changes nothing here: "holdfast apply" brings a changed topology, and secrets are read by themselves',
+      'the agent ignores SIGHUP: change the topology with "holdfast apply"; secrets are reloaded automatically',
     ),
   );
   life = await start(inForce, null);

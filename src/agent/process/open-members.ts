@@ -66,9 +66,13 @@ export async function openMembers(
       try {
         const parts = await open(member);
         members.set(member.name, parts);
-        log("info", `the disk of ${member.name} answers, with its data; the agent manages this member now`, {
-          member: member.name,
-        });
+        log(
+          "info",
+          `the disk of ${member.name} is available again, with its data; the agent manages this member now`,
+          {
+            member: member.name,
+          },
+        );
         return take(parts);
       } catch (error) {
         if (isDiskFailure(error) || isReplaced(member, error)) continue;

@@ -248,7 +248,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const keep = () =>
     keepDelays(options.stateDir, running().state(), systemClock.now()).catch(() => undefined);
   const runtime = createRuntime(parts, stopping.signal);
-  runtime.every("saving the delays of this host", delaysEveryMs, keep);
+  runtime.every("saving the measured delays of this host", delaysEveryMs, keep);
   let resting: Promise<void> | null = null;
   const life: RunningAgent = {
     agent,

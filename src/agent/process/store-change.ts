@@ -73,7 +73,7 @@ export async function releaseMembers(
     if (owed.size === 0) return;
     if (tries === triesBeforeAlarm && failures.length > 0) {
       const names = [...owed.values()].map(({ name }) => name).join(", ");
-      const text = `etcd still counts the member of ${names}, which has left the topology; this agent tries again until it does not`;
+      const text = `etcd still lists the member of ${names}, which has left the topology; this agent keeps trying to remove it`;
       log("alarm", text, { error: failures.join("; ") });
     }
     const { first, longest } = releaseEveryMs;
@@ -101,8 +101,7 @@ async function release(
         const isUsed = known !== undefined && used.has(BigInt(known.id).toString(16));
         // An agent that was cut off may run an old topology: the region may be back since, with a new host.
         if (!isUsed && !((await isLatest(now, secretsDir)) && isInForce())) return failures;
-        if (!isUsed && (await cluster.remove(peer)))
-          log("info", `etcd has one member less: that of ${name}`, {});
+        if (!isUsed && (await cluster.remove(peer))) log("info", `removed the etcd member of ${name}`, {});
         owed.delete(peer);
       } catch (error) {
         failures.push(`${name}: ${(error as Error).message}`);

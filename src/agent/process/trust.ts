@@ -177,7 +177,7 @@ export class AgentTrust implements Certificates {
     const isCurrent = credentials !== null && believedIn(credentials.texts) === newest;
     const others = this.#edges.filter(({ believes }) => believes !== newest).map(({ edge }) => edge.name);
     return [...(isCurrent ? [] : [`the agent of ${this.#region}`]), ...others].map(
-      (name) => `${name} does not have the newest authorities and revocations yet`,
+      (name) => `${name} does not have the newest CAs and revocations yet`,
     );
   }
 
@@ -221,7 +221,7 @@ export class AgentTrust implements Certificates {
       if (endsAt < Date.now() && this.#endedAt.get(name) !== endsAt)
         this.#log(
           "warning",
-          `the certificate of ${name} has ended: the process lives, and is refused until it has another one`,
+          `the certificate of ${name} has expired: the process is running, but its connections are refused until the certificate is renewed`,
         );
       if (endsAt < Date.now()) this.#endedAt.set(name, endsAt);
       this.#others.set(name, endsAt);

@@ -46,7 +46,7 @@ function lossesAway(
     const rest =
       report.state === "absent"
         ? ", whose agent finds no data"
-        : `; what only it has is set aside, and named here, when ${name} is back`;
+        : `; writes that only it has are saved and listed here when ${name} is back`;
     const text = `writes of ${dataStore} may be lost${bound}: epoch ${epoch} began without ${name}${rest}`;
     return [{ id: `${epoch}-${name}`, epoch, member: name, region, text }];
   });
@@ -56,7 +56,7 @@ function lossText(dataStore: StoreName, member: MemberName, aside: DivergedWrite
   const { transactions, from, to, tables, folder } = aside;
   const many = transactions === 1 ? "1 transaction" : `${transactions} transactions`;
   const where = tables.length === 0 ? "" : ` in ${describeNames(tables)}`;
-  return `${many}${where} lost by a failover: ${dataStore} went on without what ${member} committed from ${from} to ${to}; it is kept in ${folder} on the host of ${member}`;
+  return `${many}${where} lost by a failover: ${dataStore} continued without what ${member} committed from ${from} to ${to}; the data is saved in ${folder} on the host of ${member}`;
 }
 
 export function earlyText({ early = [] }: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {
@@ -64,6 +64,6 @@ export function earlyText({ early = [] }: Pick<MemberReport, "early"> = {}): Pic
   const mends = early.map(({ mend }) => mend).join("; ");
   const causes = [...new Set(early.map(({ cause = "synchronous_commit" }) => cause))].join("; ");
   return {
-    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (${causes}), and a failover loses the latest of them; to end that: ${mends}`,
+    early: `commits of ${describeNames(early.map(({ who }) => who))} wait for no standby (${causes}), and a failover loses the latest of them; to fix that: ${mends}`,
   };
 }

@@ -71,7 +71,7 @@ export function outlookWithout(
     ...(isGone ? [] : ofVotes(topology, view, lost)),
   ];
   if (effects.length === 0 && isGone)
-    return { region, severity: "gone", writesWithinMs: null, effects: ["nothing is served from there now"] };
+    return { region, severity: "gone", writesWithinMs: null, effects: ["that region serves nothing now"] };
   const spans = effects.flatMap(({ withinMs }) => withinMs ?? []);
   const stops = effects.filter(({ severity }) => severity === "down");
   return {
@@ -107,8 +107,8 @@ function ofStore(
     if (takeover.region === null || !lost.includes(takeover.region))
       return [{ severity: takeover.needs === "nothing" ? "fine" : "down", text: takeover.text }];
     return view.dataStores.some(isLeft)
-      ? [{ severity: "fine", text: `other regions go on taking writes to ${partOf}` }]
-      : [{ severity: "down", text: `no other region takes writes to ${partOf}` }];
+      ? [{ severity: "fine", text: `other regions continue to accept writes to ${partOf}` }]
+      : [{ severity: "down", text: `no other region accepts writes to ${partOf}` }];
   }
   if (primary === null) {
     const isCopy = members.some(({ region, role }) => lost.includes(region) && role === "standby");
@@ -116,7 +116,7 @@ function ofStore(
     if (isLed && ofVotes(topology, view, lost).length > 0)
       return [{ severity: "down", text: `writes to ${name} stay stopped until a region is back` }];
     return isLed && isCopy
-      ? [{ severity: "worse", text: `${name} would lose a copy that may take over` }]
+      ? [{ severity: "worse", text: `${name} would lose a standby that may take over` }]
       : [];
   }
   if (takeover === undefined) return [];
@@ -158,7 +158,7 @@ function ofStore(
     : [
         {
           severity: "worse",
-          text: `${atBest}${name} goes on in ${primary.region} alone, without a copy elsewhere`,
+          text: `${atBest}${name} continues in ${primary.region} alone, without a standby elsewhere`,
         },
       ];
 }
@@ -239,7 +239,7 @@ function ofVotes(topology: Topology, view: StatusView, lost: readonly RegionName
   if (topology.store.kind !== "etcd") return [{ severity: "worse", text: left }];
   const text = losesStore(topology, view, lost)
     ? `${left}, and writes stop with the control store`
-    : `${left}, and writes stop if the control store runs beside them`;
+    : `${left}, and writes stop if the control store runs on the same hosts`;
   return [{ severity: "down", text }];
 }
 

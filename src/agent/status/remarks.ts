@@ -59,7 +59,7 @@ export function remarksOn(facts: MemberFacts): readonly Remark[] {
 
 function oldPrimaryText({ dataStore, member, report }: MemberFacts): string {
   return report?.oldPrimary
-    ? `the old primary ${report.oldPrimary} accepts writes again, which Holdfast never has: stop it there, and disable what starts it; if it is to write, run "holdfast adopt ${dataStore.name} --cancel --member ${member.name}" on the host of ${member.name}`
+    ? `the old primary ${report.oldPrimary} accepts writes again, which Holdfast does not replicate: stop it there, and disable what starts it; if it should accept writes, run "holdfast adopt ${dataStore.name} --cancel --member ${member.name}" on the host of ${member.name}`
     : "";
 }
 
@@ -68,9 +68,9 @@ function damageText({ dataStore, member: { name, region }, report, lease }: Memb
   const { failures, since } = report.damaged;
   const what = `copy damaged: at least ${failures} pages of ${name} failed their checksum since ${new Date(since).toISOString()}`;
   if (lease?.phase === "committed" && lease.holder === name)
-    return `${what}; it stays primary, but queries that read these pages fail: move the primary to an undamaged copy with "holdfast switchover ${dataStore.name}"`;
+    return `${what}; it stays primary, but queries that read these pages fail: move the primary to an undamaged standby with "holdfast switchover ${dataStore.name}"`;
   const isPublished = lease?.durable.standbys.some((copy) => copy.member === name);
-  return `${what}; ${isPublished ? "commits still wait for it, because there are too few undamaged copies" : "commits do not wait for it"}, and it cannot take over: check its disk, then run "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, { name, region })}"`;
+  return `${what}; ${isPublished ? "commits still wait for it, because there are too few undamaged standbys" : "commits do not wait for it"}, and it cannot take over: check its disk, then run "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, { name, region })}"`;
 }
 
 function diskText({ member: { name, dataDir, ...at }, report, lease }: MemberFacts): string {
@@ -89,7 +89,7 @@ function connectionsText({ dataStore: { name }, report }: MemberFacts): string {
     taken < max
       ? `${taken} of ${max} connections are taken: new clients will be refused soon`
       : `all ${max} connections are taken: new clients are refused`;
-  return `${what}; end idle sessions ("holdfast sessions" shows whose they are), let clients share a pool, or raise max_connections in the topology ("holdfast restart ${name} --rolling" brings it in)`;
+  return `${what}; close idle sessions ("holdfast sessions" shows whose they are), let clients share a pool, or raise max_connections in the topology ("holdfast restart ${name} --rolling" applies it)`;
 }
 
 function pendingText({ dataStore: { name }, report }: MemberFacts): string {
@@ -103,7 +103,7 @@ function pendingText({ dataStore: { name }, report }: MemberFacts): string {
 /** Without a report, the agent could not open the member: only its log knows why. */
 function becauseText({ member, report, isHeard }: MemberFacts): string {
   if (report || !isHeard) return report?.because ?? "";
-  return `the agent of ${hostOf(member)} runs without it, and says why in its log: on its host run "journalctl -u holdfast-agent -n 50"`;
+  return `the agent of ${hostOf(member)} runs without this member, and logs the reason: on its host run "journalctl -u holdfast-agent -n 50"`;
 }
 
 /** More is kept for every standby in any case (`wal_keep_size`). */
@@ -127,6 +127,6 @@ function adoptionText(report: MemberReport | undefined): string {
       : `follows ${address}, which Holdfast does not run; ${lag}`;
   }
   return report?.adoptable
-    ? "its cluster runs as before, and is adopted when every region's agent is there"
+    ? "its cluster runs as before, and is adopted when every region's agent is running"
     : "";
 }

@@ -50,7 +50,7 @@ const askAnother = "ask another agent (holdfast status --agent REGION)";
 function unserved(state: AgentState, store: DataStoreView, now: InstantMs): string {
   const { lease, dataStore } = state.dataStores[store.name] as DataStoreState;
   if (dataStore.shared && state.storeLoaded && store.phase !== "none")
-    return `${store.members[0]?.region} takes no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
+    return `${store.members[0]?.region} accepts no writes to ${dataStore.shared.of}, and its clients write in another region${store.holding && `: ${store.holding}`}`;
   if (!state.storeLoaded)
     return `this agent does not know whether writes to ${store.name} are served: it has just started and has not read the control store yet; ${askAnother}`;
   if (store.isPausePlanned)
@@ -100,7 +100,7 @@ export function takeoverOf(
     .filter((one) => wasHeard(state, hostOf(one)) && !gone.includes(hostOf(one)))
     .map(({ region }) => region)
     .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region);
-  if (regions[0] === undefined) return ofStandby ?? none(`no other region takes writes to ${shared.of}`);
+  if (regions[0] === undefined) return ofStandby ?? none(`no other region accepts writes to ${shared.of}`);
   const text = `${describeNames(regions)} ${regions.length === 1 ? "goes" : "go"} on taking writes to ${shared.of}`;
   return { region: regions[0], needs: "nothing", text: ofStandby ? `${text}; ${ofStandby.text}` : text };
 }
@@ -130,7 +130,7 @@ function standbyTakeoverOf(
     .filter((name) => !isHeard(name) && !gone.includes(name) && isAwaited(state, name, now));
   if (awaited.length > 0)
     return none(
-      `it is not known yet who takes over: the agent of ${state.self} has just started, and has not heard ${describeNames(awaited)}`,
+      `it is not known yet which member takes over: the agent of ${state.self} has just started, and has not heard from ${describeNames(awaited)}`,
     );
   const { acknowledgements } = store.durable;
   const { rpo, followers = [] } = lease?.record.durable ?? {};
@@ -188,7 +188,7 @@ function standbyTakeoverOf(
   if (tended.length < needed) {
     const silent = streaming.filter((one) => !tended.includes(one)).map(hostOf);
     return none(
-      `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a copy, but its agent is silent" : "have copies, but their agents are silent"}`,
+      `${nobody}: ${describeNames(silent)} ${silent.length === 1 ? "has a standby, but its agent is silent" : "have standbys, but their agents are silent"}`,
     );
   }
   const unsuited = unsuitedRegions(state, dataStore, store.primary?.region);
@@ -219,7 +219,7 @@ function standbyTakeoverOf(
   }
   if (!heir)
     return none(
-      `${nobody}: ${refused[0] ?? "the copies with every acknowledged write are damaged, or their disks are full"}`,
+      `${nobody}: ${refused[0] ?? "the standbys with every acknowledged write are damaged, or their disks are full"}`,
     );
   const { region } = heir;
   if (votes < quorum)
@@ -266,7 +266,7 @@ function replayText(heir: MemberView): string {
     : "";
   return heir.replayHeldBy === undefined
     ? left
-    : `${left}; only then does Holdfast end what blocks its replay`;
+    : `${left}; only then does Holdfast terminate what blocks its replay`;
 }
 
 /** Heartbeats of a busy machine are late by less. */

@@ -16,13 +16,13 @@ export function slotsText(
   if (slots.length > 0) {
     const [it, its] = slots.length === 1 ? ["it", "its consumer"] : ["them", "their consumers"];
     return state === "primary"
-      ? `${named(slots)}: a change of primary leaves ${it} behind, and ${its} must then start from a new copy`
+      ? `${named(slots)}: a change of primary leaves ${it} behind, and ${its} must then start from a new snapshot`
       : `${named(slots)}, left from when this member was the primary: let ${its} finish reading here, or drop ${it}, because PostgreSQL keeps WAL for ${it}`;
   }
   const missing = lostSlots.filter((name) => !leader?.slots?.includes(name));
   if (missing.length === 0) return "";
   const [it, its] = missing.length === 1 ? ["it", "its consumer"] : ["them", "their consumers"];
-  return `${named(missing)} did not move to the new primary: create ${it} there, and restart ${its} from a new copy`;
+  return `${named(missing)} did not move to the new primary: create ${it} there, and restart ${its} from a new snapshot`;
 }
 
 /** Warnings for a primary whose standbys keep copies of its slots. */

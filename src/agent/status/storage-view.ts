@@ -77,7 +77,7 @@ function comparison(member: MemberName, reports: Reports): string {
   const others = [...reports].flatMap(([name, report]) => {
     if (name === member || !report?.storage) return [];
     const { waitingMs, syncMs } = report.storage;
-    return [`${name}: ${waitingMs === undefined ? `${syncMs} ms a sync` : "no response either"}`];
+    return [`${name}: ${waitingMs === undefined ? `${syncMs} ms per sync` : "no response either"}`];
   });
   return others.length === 0 ? "" : ` (${others.join(", ")})`;
 }

@@ -148,7 +148,7 @@ function fittedText(
   host = "",
 ): Pick<DataStoreView, "fitted"> {
   if (profile.name !== "fitted") return {};
-  const because = agents[host]?.record.fit ?? `the agent of ${host} has not said why`;
+  const because = agents[host]?.record.fit ?? `the agent of ${host} has not reported a reason`;
   return { fitted: { leaseMs: Math.round(inForce(record, profile).leaseMs), because } };
 }
 
@@ -309,7 +309,7 @@ function stalledText(
   if (lacksGate(reportOf(state, dataStore, holder))) return { stalled: lacksGateText(holder) };
   const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))
-    return { stalled: `the agent of ${state.self} has just started, and has not heard ${holder} yet` };
+    return { stalled: `the agent of ${state.self} has just started, and has not heard from ${holder} yet` };
   // Without the store nobody is heard, and the primary goes on by the promises of the others (LEASE-6).
   const isStoreLost = storeLostFor(state, now) !== null;
   const isFollowed = members.some(

@@ -324,7 +324,7 @@ export function decodeRecord(key: string, text: string): Decoded {
   const issue = parsed.error.issues[0];
   return {
     kind: "poisoned",
-    because: `${key} does not fit: ${issue?.path.join(".") || "record"}: ${issue?.message ?? "unknown"}`,
+    because: `${key} does not match its schema: ${issue?.path.join(".") || "record"}: ${issue?.message ?? "unknown"}`,
   };
 }
 

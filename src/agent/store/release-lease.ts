@@ -26,7 +26,7 @@ export async function releaseLease(
     );
     // FORMAT-3
     if (agent && !agent.reads?.includes("open-records"))
-      return `the agent of ${host.name} is too old to understand it: upgrade it first`;
+      return `the agent of ${host.name} is too old to support a release: upgrade it first`;
   }
   const release = (found: StoredRecord | null): LeaseRecord | string => {
     const record = recordIn<LeaseRecord>(found);
@@ -35,7 +35,7 @@ export async function releaseLease(
     if (record.phase === "unknown")
       return `a newer version wrote the lease of ${name}: use "holdfast release" of that version`;
     if (record.holder !== member)
-      return `${record.holder} is the primary of ${name}, and has what was written last: "holdfast switchover ${name}" to the region of ${member} first`;
+      return `${record.holder} is the primary of ${name}, and has the latest writes: "holdfast switchover ${name}" to the region of ${member} first`;
     // A claim that has not led to a primary yet may still fail, and the copy of this member be put aside for another one.
     if (record.primary !== null && record.primary.member !== member)
       return `${member} is taking ${name} over from ${record.primary.member}, and is not primary yet: try again when "holdfast status" shows it as the primary`;
@@ -50,6 +50,6 @@ export async function releaseLease(
     triesMax,
   );
   return outcome.kind === "failed" || outcome.kind === "unknown"
-    ? `the lease of ${name} changes all the time, or its store does not answer: try again`
+    ? `the lease of ${name} keeps changing, or its store does not answer: try again`
     : failureOf(outcome);
 }

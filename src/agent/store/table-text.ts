@@ -39,7 +39,7 @@ export function unpackTable(record: SignedTable & { readonly packed?: unknown })
 export function whyNotPublishable(text: string): string {
   const bytes = Buffer.byteLength(text);
   if (bytes <= tableBytesMax) return "";
-  return `the routing table takes ${kib(bytes)} KiB packed, and the control store takes ${kib(tableBytesMax)} KiB: shorten the pages of services (levels.page.body), or split the topology`;
+  return `the routing table is ${kib(bytes)} KiB compressed, but the control store accepts at most ${kib(tableBytesMax)} KiB: shorten the pages of services (levels.page.body), or split the topology`;
 }
 
 function kib(bytes: number): number {

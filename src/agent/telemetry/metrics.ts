@@ -50,37 +50,37 @@ export function agentMetrics(
   const families: Family[] = [
     {
       name: "holdfast_agent_transitions_total",
-      help: "Events that the machine was told.",
+      help: "Events processed by the state machine.",
       type: "counter",
       rows: [[{}, counted.transitions]],
     },
     {
       name: "holdfast_agent_commands_total",
-      help: "Commands that it gave.",
+      help: "Commands issued by the state machine.",
       type: "counter",
       rows: [[{}, counted.commands]],
     },
     {
       name: "holdfast_certificate_not_after_seconds",
-      help: "When the certificate of a process ends, since 1970. Renewed ten days before.",
+      help: "Expiry of a process's certificate, as Unix time. It is renewed ten days earlier.",
       type: "gauge",
       rows: (trust?.sights() ?? []).map(({ process, endsAt }) => [{ process }, endsAt / 1000]),
     },
     {
       name: "holdfast_revocation_list_not_after_seconds",
-      help: "When an authority's list of revoked certificates ends, since 1970. Then no new connection is accepted.",
+      help: "Expiry of a CA's certificate revocation list, as Unix time. After that no new connection is accepted.",
       type: "gauge",
       rows: lists.map(({ authority, endsAt }) => [{ authority }, endsAt / 1000]),
     },
     {
       name: "holdfast_revocation_list_late",
-      help: "1 when the next list should be there by now.",
+      help: "1 when the next certificate revocation list is overdue.",
       type: "gauge",
       rows: lists.map(({ authority, lateMs }) => [{ authority }, lateMs === undefined ? 0 : 1]),
     },
     {
       name: "holdfast_store_seen_seconds",
-      help: "Since the control store was last heard of.",
+      help: "Time since the control store last responded.",
       type: "gauge",
       rows: view.storeSeenMsAgo === null ? [] : [[{}, view.storeSeenMsAgo / 1000]],
     },
@@ -104,7 +104,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_drained_ratio",
-      help: "Share of a region's requests that an operator has drained; without a service: of all.",
+      help: "Share of a region's requests that an operator has drained; without a service label: of all services.",
       type: "gauge",
       rows: view.regions.flatMap(({ name, drains = [] }) =>
         drains.map(
@@ -114,7 +114,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_has_primary",
-      help: "1 when a primary has committed.",
+      help: "1 when the data store has a primary with a committed lease.",
       type: "gauge",
       rows: stores.map((store) => [{ data_store: store.name }, store.primary ? 1 : 0]),
     },
@@ -150,7 +150,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_member_lag_bytes",
-      help: "Bytes behind the furthest copy.",
+      help: "Bytes of WAL behind the most advanced member.",
       type: "gauge",
       rows: memberRows((member) => member.lagBytes),
     },
@@ -168,7 +168,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_shared_behind_seconds",
-      help: "Of data that every region writes: age of the newest write of another region (from) that is not here yet.",
+      help: "Active-active replication: age of the newest write of another region (from) that has not arrived here yet.",
       type: "gauge",
       rows: stores.flatMap(({ name, partOf = "", members }) =>
         members.flatMap(({ region, shared }) =>
@@ -180,7 +180,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_shared_lost_versions",
-      help: "Versions of rows that lost against another region's, and are kept here.",
+      help: "Row versions that lost a replication conflict and are stored in this region.",
       type: "gauge",
       rows: stores.flatMap(({ name, partOf = "", members }) =>
         members.flatMap(({ region, shared }) =>
@@ -212,7 +212,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_member_connections_ratio",
-      help: "Share of the connections for clients that are taken.",
+      help: "Share of client connection slots in use.",
       type: "gauge",
       rows: memberRows(({ connectionsTaken, connectionsMax }) =>
         connectionsTaken === undefined || !connectionsMax ? null : connectionsTaken / connectionsMax,
@@ -220,13 +220,13 @@ export function agentMetrics(
     },
     {
       name: "holdfast_member_damaged",
-      help: "1 when pages of the copy have failed their checksum, until it is replaced.",
+      help: "1 when pages of the member have failed their checksum, until it is reseeded.",
       type: "gauge",
       rows: memberRows((member) => (member.damaged ? 1 : 0)),
     },
     {
       name: "holdfast_journey_ok",
-      help: "1 when the last scheduled run of the journey through this region's edge has passed.",
+      help: "1 when the last scheduled run of the synthetic check through this region's edge has passed.",
       type: "gauge",
       rows: (counted.journeys ?? []).map(({ service, name, failed }) => [
         { service, journey: name },
@@ -235,7 +235,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_journey_seconds",
-      help: "How long that run took.",
+      help: "Duration of the last scheduled run of the synthetic check.",
       type: "gauge",
       rows: (counted.journeys ?? []).map(({ service, name, tookMs }) => [
         { service, journey: name },
@@ -244,7 +244,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_archive_behind_seconds",
-      help: "How much of the newest writes a place of an archive lacks.",
+      help: "How far an archive destination lags behind the newest writes.",
       type: "gauge",
       rows: (counted.archives ?? []).flatMap(({ dataStore, place, behindMs }) =>
         behindMs === null ? [] : [[{ data_store: dataStore, place }, behindMs / 1000] as const],
@@ -252,7 +252,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_archive_restore_seconds",
-      help: "What a restore of everything would take now.",
+      help: "Estimated duration of a full restore.",
       type: "gauge",
       rows: (counted.archives ?? []).flatMap(({ dataStore, place, restoreMs }) =>
         restoreMs === null ? [] : [[{ data_store: dataStore, place }, restoreMs / 1000] as const],
@@ -260,7 +260,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_archive_proven_seconds",
-      help: "When the last trial restore was made that found everything, since 1970.",
+      help: "Time of the last successful trial restore, as Unix time.",
       type: "gauge",
       rows: (counted.archives ?? []).flatMap(({ dataStore, place, proof }) =>
         proof?.problem === "" ? [[{ data_store: dataStore, place }, proof.at / 1000] as const] : [],
@@ -268,13 +268,13 @@ export function agentMetrics(
     },
     {
       name: "holdfast_readiness",
-      help: "The lowest finding: 3 proven, 2 not proven lately, 1 something is missing, 0 the next failure stops customers.",
+      help: "The lowest readiness grade: 3 proven, 2 not proven lately, 1 something is missing, 0 the next failure causes an outage.",
       type: "gauge",
       rows: readiness ? [[{}, grades.length - 1 - grades.indexOf(readiness.grade)]] : [],
     },
     {
       name: "holdfast_forecast_pause_seconds",
-      help: "How long writes would pause if this failed now.",
+      help: "How long writes would pause if this failure happened now.",
       type: "gauge",
       rows: forecasts.flatMap(({ key, pauseMs }) =>
         pauseMs === null ? [] : [[{ failure: key }, pauseMs / 1000] as const],
@@ -282,13 +282,13 @@ export function agentMetrics(
     },
     {
       name: "holdfast_forecast_load_ratio",
-      help: "What the other regions would get then, as a share of what they have carried.",
+      help: "Load on the other regions after this failure, as a share of the highest load that they have served.",
       type: "gauge",
       rows: forecasts.flatMap(({ key, load }) => (load === null ? [] : [[{ failure: key }, load] as const])),
     },
     {
       name: "holdfast_notifiers_unreachable",
-      help: "Receivers of messages about faults that this agent cannot reach.",
+      help: "Notification receivers that this agent cannot reach.",
       type: "gauge",
       rows: [[{}, counted.unsent ?? 0]],
     },
@@ -300,7 +300,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_region_agent_alive",
-      help: "1 when the region's agent is heard of.",
+      help: "1 when the region's agent is sending heartbeats.",
       type: "gauge",
       rows: view.regions
         .filter(({ hasAgent }) => hasAgent !== false)
@@ -308,7 +308,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_host_agent_alive",
-      help: "1 when the agent of a host is heard of, in regions that list hosts.",
+      help: "1 when the agent of a host is sending heartbeats, in regions that list hosts.",
       type: "gauge",
       rows: view.regions
         .flatMap(({ hosts = [] }) => hosts)
@@ -322,7 +322,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_table_applied_generation",
-      help: "Generation that this region's data planes go by.",
+      help: "Generation of the routing table that this region's data planes use.",
       type: "gauge",
       rows: [[{}, state.routing.applied]],
     },
@@ -334,7 +334,7 @@ export function agentMetrics(
     },
     {
       name: "process_cpu_seconds_total",
-      help: "User and system time.",
+      help: "User and system CPU time.",
       type: "counter",
       rows: [[{}, (process.cpuUsage().user + process.cpuUsage().system) / 1e6]],
     },

@@ -27,7 +27,7 @@ export async function finish(place: Place, options: FromOptions): Promise<void> 
   const handover = handoverOf(member);
   if (handover === null || handover.phase === "cancelled")
     return complain(
-      `${member.name} copies no other primary: begin with "holdfast adopt ${store.name} --from postgres://..."`,
+      `${member.name} does not replicate from an external primary: begin with "holdfast adopt ${store.name} --from postgres://..."`,
       exit.refused,
     );
   if (handover.phase === "adopted")
@@ -59,7 +59,8 @@ function stopOf({ oldIsGone, stopCommand }: FromOptions): Handover["stop"] {
 }
 
 function howStopped(where: string, options: FromOptions): string {
-  if (options.oldIsGone) return `${where} is taken for gone, with the writes that the copy lacks`;
+  if (options.oldIsGone)
+    return `${where} is assumed to be lost, along with any writes that the standby lacks`;
   const how = options.stopCommand === undefined ? "is stopped" : `is stopped with: ${options.stopCommand}`;
   return `${where} ${how}, and refuses writes when it is started again`;
 }
@@ -75,7 +76,7 @@ async function findObstacles(
   const silent = view?.regions.filter(({ agentAlive, hasAgent }) => !agentAlive && hasAgent !== false) ?? [];
   for (const { name } of silent)
     found.push({
-      what: `the agent of ${name} is silent, and the first primary needs all of them`,
+      what: `the agent of ${name} is silent, and the first primary needs all agents`,
       command: `ssh ${hostOf(name)} systemctl start holdfast-agent`,
     });
   if (view === null)
@@ -127,8 +128,8 @@ async function awaitWrites(
     if (until < performance.now()) {
       const isBack = await takeOrderBack(member);
       const because = isBack
-        ? `no agent has begun with the handover, and ${where} is still the primary`
-        : `the handover has begun, and the agent of ${member.name} goes on with it`;
+        ? `no agent has started the handover, and ${where} is still the primary`
+        : `the handover has begun, and the agent of ${member.name} continues it`;
       return complain(`${because}: see "holdfast status"`, exit.unreachable);
     }
     await sleep(phaseEveryMs);
@@ -153,11 +154,11 @@ async function awaitWrites(
 function keepEnded({ from, manager }: Handover, { oldIsGone }: FromOptions): readonly string[] {
   if (manager !== "")
     return [
-      `${manager} would promote a server there again: disable it on all its hosts, and do not end its maintenance mode before`,
+      `${manager} would promote a server there again: disable it on all its hosts, and do not end its maintenance mode before that`,
     ];
   if (!oldIsGone) return [];
   return [
-    `if ${addressesOf(from)} comes back, it accepts writes that Holdfast never has: remove its data, or create the file standby.signal in its data folder`,
+    `if ${addressesOf(from)} comes back, it accepts writes that Holdfast does not replicate: remove its data, or create the file standby.signal in its data directory`,
   ];
 }
 
@@ -167,7 +168,7 @@ function runCommand(command: string): Promise<string> {
     const child = spawn("sh", ["-c", command], { stdio: ["ignore", process.stderr, process.stderr] });
     child.once("error", (error) => resolve(`"${command}" did not start: ${error.message}`));
     child.once("close", (code, signal) =>
-      resolve(code === 0 ? "" : `"${command}" ended with ${signal ?? code}`),
+      resolve(code === 0 ? "" : `"${command}" exited with ${signal ?? code}`),
     );
   });
 }
@@ -179,5 +180,5 @@ const watchedForMs = 3000;
 async function watchOld({ from }: Handover): Promise<string> {
   if (!(await poll(200, watchedForMs, async () => (await lookAtOld(from, 1000)).kind === "writes")))
     return "";
-  return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast will never have: stop it now, and whatever has started it`;
+  return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast does not replicate: stop it now, and whatever has started it`;
 }

@@ -92,7 +92,7 @@ async function awaitCopy({ topology, store, member }: Place, where: string, opti
       );
     if (until < performance.now())
       return complain(
-        `${member.name} does not follow ${where} yet; its agent goes on with that, and "holdfast status" shows how far it is`,
+        `${member.name} does not follow ${where} yet; its agent keeps trying, and "holdfast status" shows the progress`,
         exit.unreachable,
       );
     if (sayAt < performance.now() && !options.json) {
@@ -115,14 +115,15 @@ async function viewOf(
 
 async function cancel({ store, member }: Place, options: FromOptions): Promise<void> {
   const handover = handoverOf(member);
-  if (handover === null) return complain(`${member.name} copies no other primary`, exit.refused);
+  if (handover === null)
+    return complain(`${member.name} does not replicate from an external primary`, exit.refused);
   const where = addressesOf(handover.from);
   const left = await cancelCopy(member);
   if (handover.phase === "adopted")
     return printResult(
       options,
       { phase: "adopted" },
-      `${where} is no longer watched; ${member.name} keeps its data`,
+      `${where} is no longer monitored; ${member.name} keeps its data`,
     );
   if (left !== "" && !options.json) process.stderr.write(`on ${where}, ${left}\n`);
   printResult(

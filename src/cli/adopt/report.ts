@@ -48,11 +48,11 @@ export function copyReportLines(
   const { store, member } = place;
   const where = `${address.host}:${address.port}`;
   return [
-    `${member.name} copies the PostgreSQL ${survey.version} of ${where}, and takes its writes over when you say so`,
+    `${member.name} copies the PostgreSQL ${survey.version} of ${where}, and takes over its writes when you run --finish`,
     ...surveyLines(survey, paint, entranceOf(place), [
       row(
         "now",
-        `on ${where}: role holdfast, without a password; a replication slot for each copy, and a role without rights of the same name`,
+        `on ${where}: role holdfast, without a password; a replication slot for each standby, and an unprivileged role of the same name`,
       ),
       row("later", `"holdfast adopt ${store.name} --finish" stops it; from then on it refuses writes`),
     ]),
@@ -104,7 +104,7 @@ function surveyLines(
     ...tablespaces.map((one) => row("tablespace", `${one.name}: ${one.location}`)),
     "",
     paint("bold", "stays"),
-    row("data", "all of it: databases, roles, passwords, grants, extensions"),
+    row("data", "everything: databases, roles, passwords, grants, extensions"),
     ...kept.map(({ name, value }) => row("setting", `${name} = ${value}`)),
     ...rules.flatMap(({ was, becomes, because }) =>
       because === "" && becomes !== null ? [row("access", was)] : [],

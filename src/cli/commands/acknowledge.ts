@@ -20,7 +20,7 @@ export function register(program: Command): void {
       });
       process.stdout.write(
         first
-          ? `${first} has acknowledged it before you: their name stays, and no message is sent\n`
+          ? `${first} has already acknowledged the alert: nothing was changed, and no notification is sent\n`
           : `acknowledged by ${by}: all receivers of the alert are notified\n`,
       );
     });

@@ -44,7 +44,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--from <url>",
-        "copy a primary on another host, such as postgres://postgres@10.1.0.7:5432, which is still the primary. The user must be a superuser. A password can be in PGPASSWORD. Of several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) it is the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
+        "copy a primary on another host, such as postgres://postgres@10.1.0.7:5432, which is still the primary. The user must be a superuser. A password can be in PGPASSWORD. With several hosts (postgres://postgres@10.9.0.1,10.9.0.2/) Holdfast uses the one that accepts writes. Parameters: sslmode, sslrootcert, sslcert, sslkey, as in libpq",
       )
         .argParser(readFrom)
         .conflicts(["dataDir", "superuser", "finish"]),
@@ -58,12 +58,12 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--stop-command <command>",
-        "with --finish: the shell command that stops it. Default: a fast shutdown through SQL",
+        "with --finish: the shell command that stops the old primary. Default: a fast shutdown through SQL",
       ).conflicts(["oldIsGone"]),
     )
     .option(
       "--old-is-gone",
-      "with --finish: it is gone for good, and no other server has replaced it as primary. Writes that the standby has not received are lost",
+      "with --finish: the old primary is permanently lost, and no other server has replaced it as primary. Writes that the standby has not received are lost",
     )
     .addOption(
       new Option(
@@ -84,7 +84,7 @@ export function register(program: Command): void {
       "user that PostgreSQL runs as, if you are root; default: the same as for agents",
     )
     .option("--token-file <file>", "file with the agents' bearer token", "/etc/holdfast/secrets/token")
-    .option("--dry-run", "show what was found, what would change and what prevents it, without a change")
+    .option("--dry-run", "show the findings, the planned changes and any obstacles; change nothing")
     .option("--no-wait", "do not wait until the agent has taken over the cluster")
     .addOption(
       spanOption(
@@ -156,7 +156,7 @@ function findPlace(
     wanted === undefined ? (able.find(isCopy) ?? able[0]) : able.find(({ name }) => name === wanted);
   if (member) return { topology, store, member };
   fail(
-    `${name} has no promotable member ${wanted}; there is: ${able.map((one) => one.name).join(", ")}`,
+    `${name} has no promotable member ${wanted}; promotable members: ${able.map((one) => one.name).join(", ")}`,
     exit.invalid,
   );
 }

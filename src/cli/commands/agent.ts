@@ -62,7 +62,7 @@ export function register(program: Command): void {
       requireHost(topology, options.region, options.topology);
       if (!votersOf(topology).includes(options.region))
         return complain(
-          `${options.region} has no agent in ${options.topology}: write there where it listens (spec.agent of the region), in the file of every region, since it votes then`,
+          `${options.region} has no agent in ${options.topology}: set spec.agent of the region to its listen address, in the file of every region, because the agent gets a vote`,
           exit.invalid,
         );
       const { runAgentProcess } = await import("../../agent/process/main.ts");

@@ -44,11 +44,11 @@ export function register(program: Command): void {
   agentCommand(program, "apply")
     .description("roll a topology out to all regions, one after the other, while they run")
     .argument("[file]", `topology file, or "-" for standard input (default: ${defaultFile})`)
-    .option("--print", "print the topology that runs, to change it and apply it")
+    .option("--print", "print the running topology, so that you can edit and apply it")
     .option("--dry-run", "show the plan, and change nothing")
     .option(
       "--yes",
-      "do not ask before it begins. It asks only if standard input and standard error are a terminal",
+      "do not ask for confirmation. The command asks only if standard input and standard error are a terminal",
     )
     .option(
       "--confirm-within <duration>",
@@ -58,7 +58,7 @@ export function register(program: Command): void {
     .option("--confirm", "confirm the topology that is being rolled out")
     .option("--take-back", "roll back the topology that is being rolled out")
     .addOption(reasonOption("reason, recorded with the topology"))
-    .option("--no-wait", "do not wait until all regions have it")
+    .option("--no-wait", "do not wait until all regions run the new topology")
     .option("--json", "print the outcome as JSON, always one object; with --dry-run the plan. It never asks")
     .action(async (file: string | undefined, options: Options) => {
       if (options.confirm && options.takeBack)
@@ -67,7 +67,7 @@ export function register(program: Command): void {
       const isAnswer = options.confirm || options.takeBack;
       if (isAnswer && file !== undefined)
         return complain(
-          "--confirm and --take-back concern the topology that is on its way: name no file",
+          "--confirm and --take-back concern the topology that is being rolled out: name no file",
           exit.usage,
         );
       await (isAnswer ? answer(options) : apply(file ?? defaultFile, options));
@@ -84,7 +84,10 @@ async function answer(options: Options): Promise<void> {
   const connection = connect(options);
   const { rollout } = await connection.ask((client) => client.topology());
   if (rollout === null || rollout.ended !== null)
-    return complain(`no topology is on its way${rollout ? `: ${lastSentence(rollout)}` : ""}`, exit.refused);
+    return complain(
+      `no topology is being rolled out${rollout ? `: ${lastSentence(rollout)}` : ""}`,
+      exit.refused,
+    );
   const act = options.confirm ? "confirm" : "take-back";
   const body = { act, number: rollout.number, by: userName(), why: options.reason ?? "" } as const;
   await connection.ask((client) => client.changeTopology(body));
@@ -128,7 +131,7 @@ async function apply(file: string, options: Options): Promise<void> {
     return say(
       silent.length === 0
         ? "Every region runs this topology already."
-        : `Every region that answers runs this topology already, and ${silent.join(", ")} takes it on return.`,
+        : `Every region that answers runs this topology already, and ${silent.join(", ")} applies it on return.`,
     );
   }
   say(describePlan(plan, paintFor(process.stdout), loaded.text));
@@ -155,7 +158,7 @@ async function apply(file: string, options: Options): Promise<void> {
     }),
   );
   const number = view.rollout?.number ?? 0;
-  say(`\nTopology ${number} is on its way; Ctrl-C does not stop it, "holdfast apply --take-back" does`);
+  say(`\nTopology ${number} is being rolled out; Ctrl-C does not stop it, "holdfast apply --take-back" does`);
   if (options.wait) await follow(connection, number, options, false, isAsked);
   else if (options.json) printJson(view.rollout);
 }
@@ -194,10 +197,13 @@ async function follow(
     const rollout = view?.rollout?.number === number ? view.rollout : null;
     if (rollout !== null) heardAt = Date.now();
     else if (silentMaxMs < Date.now() - heardAt)
-      return complain(`no agent tells what came of topology ${number}: see "holdfast status"`, exit.unknown);
+      return complain(
+        `no agent reports the outcome of topology ${number}: see "holdfast status"`,
+        exit.unknown,
+      );
     if (rollout !== null && rollout.ended === null && reached < rollout.reached) {
       reached = rollout.reached;
-      say(`${rollout.regions[reached - 1]} takes it (${reached} of ${rollout.regions.length})`);
+      say(`${rollout.regions[reached - 1]} is applying it (${reached} of ${rollout.regions.length})`);
     }
     if (rollout?.ended) {
       if (options.json) printJson(rollout);
@@ -257,7 +263,7 @@ function lastSentence({ number, ended }: RolloutView): string {
     ended?.how === "kept" ? "is in force" : ended?.how === "taken-back" ? "was rolled back" : "has ended";
   const region = /^(\S+) gets no answer from /.exec(ended?.because ?? "")?.[1];
   const more =
-    region === undefined ? "" : `; the log of the agent of ${region} says what its health check got`;
+    region === undefined ? "" : `; the log of the agent of ${region} has the result of its health check`;
   return `Topology ${number} ${how}: ${ended?.because}${more}`;
 }
 

@@ -24,12 +24,12 @@ export function register(program: Command): void {
   const audit = program.command("audit").description("the audit log of users and agents, and its integrity");
   agentCommand(audit, "list")
     .description("list what users did, and what agents did by themselves; the newest last")
-    .option("--last <n>", "how many entries at most", parseEpoch, 50)
+    .option("--last <n>", "maximum number of entries", parseEpoch, 50)
     .option("--since <span>", "only the last hours or days, such as 24h", parseSpan)
-    .option("--who <text>", "only those whose name contains this")
+    .option("--who <text>", "only entries whose user name contains this text")
     .option("--act <text>", "only actions that contain this, such as failover")
     .option("--on <name>", "only about this data store, service or region")
-    .option("--json", "print the entries as JSON, one in a line")
+    .option("--json", "print the entries as JSON, one per line")
     .action(async (options: ListOptions) => {
       const connection = connect(options);
       const paint = paintFor(process.stdout);
@@ -40,7 +40,7 @@ export function register(program: Command): void {
     });
 
   agentCommand(audit, "verify")
-    .description("compare the copies of all regions, and find what was edited, left out or cut off")
+    .description("compare the audit logs of all regions, and report modified, missing or truncated entries")
     .option("--json", "print what was found as JSON")
     .action(verify);
 }

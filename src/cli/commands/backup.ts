@@ -139,7 +139,9 @@ async function take(options: TakeOptions): Promise<void> {
     "HOLDFAST_BACKUP_NOT_TAKEN",
     async (signal) => {
       if (policy && options.folder === undefined && !(await keepsBackups(topology, policy)))
-        say(`the topology wants this backup on the host of ${hostOf(policy)}: it does not count here`);
+        say(
+          `the topology expects this backup on the host of ${hostOf(policy)}: a backup on this host does not satisfy the policy`,
+        );
       const taken = await takeBackup(
         {
           folder,

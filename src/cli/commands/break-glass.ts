@@ -18,10 +18,12 @@ const hourMs = 3_600_000;
 
 export function register(program: Command): void {
   agentCommand(program, "break-glass")
-    .description("in an emergency: act as an admin, alone and for a short time; visible to all users")
+    .description(
+      "in an emergency: act as an admin, without a second user and for a limited time; visible to all users",
+    )
     .addOption(reasonOption("reason, recorded in the audit and shown to all users"))
     .addOption(
-      new Option("--for <span>", "how long, 4h at most")
+      new Option("--for <span>", "duration of the access, at most 4h")
         .argParser(parseSpanWithin(1000, 4 * hourMs))
         .default(hourMs, "1h"),
     )
@@ -35,7 +37,7 @@ export function register(program: Command): void {
       const { token, until } = await connection.ask((client) => client.breakGlass(body));
       if (token === undefined || until === undefined) {
         endEmergency(connection.login);
-        return void process.stdout.write("all emergency accesses have ended\n");
+        return void process.stdout.write("all emergency access is revoked\n");
       }
       saveEmergency(connection.login, { token, until });
       // It is saved in the folder of root then.

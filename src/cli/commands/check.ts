@@ -43,10 +43,10 @@ export function register(program: Command): void {
       // A file that is named may be the next topology. That of the host may be older than what was applied.
       const running = args.length === 0 ? runningTopology(file) : null;
       const isOutdated = running !== null && running.topology.digest !== own.topology.digest;
-      const loaded = isOutdated ? { ...running, file: "the topology that runs" } : own;
+      const loaded = isOutdated ? { ...running, file: "the running topology" } : own;
       if (!options.json && isOutdated)
         process.stderr.write(
-          `${own.file} differs from what runs; "holdfast check ${own.file}" judges the file\n`,
+          `${own.file} differs from the running topology; "holdfast check ${own.file}" checks the file\n`,
         );
       if (!options.json) tellDoubts(loaded);
       if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);

@@ -5,7 +5,7 @@ import { completionFor, type Shell, shells } from "../help/completion.ts";
 export function register(program: Command): void {
   program
     .command("completion")
-    .description("print the script with which a shell completes commands, options and values")
+    .description("print a shell completion script for commands, options and values")
     .addArgument(new Argument("<shell>", "your shell").choices(shells))
     .action((shell: Shell) => void process.stdout.write(completionFor(shell, program)));
 }

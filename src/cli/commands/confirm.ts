@@ -6,8 +6,8 @@ import { reportOutcome, type WishOptions } from "../request.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "confirm")
-    .description("confirm what another user asked for, so that it is done now")
-    .argument("<id>", 'id of what waits for a second user, from "holdfast status"')
+    .description("confirm another user's pending action, which then runs")
+    .argument("<id>", 'id of the action that waits for a second user, from "holdfast status"')
     .option("--no-wait", "do not wait for the outcome of a switchover, failover, restart, reseed or restore")
     .option("--json", "print the agent's response as JSON")
     .action(async (id: string, options: WishOptions) => {
@@ -27,5 +27,5 @@ function tell(id: string, response: unknown): string {
   const { token } = (response ?? {}) as { readonly token?: string };
   if (typeof token === "string")
     return `confirmed. The new token is shown once; give it to its owner:\n${token}\n`;
-  return `${id} is confirmed and under way; follow it with "holdfast status"\n`;
+  return `${id} is confirmed and in progress; follow it with "holdfast status"\n`;
 }

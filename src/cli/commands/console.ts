@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
-const withoutAccount = `The shared token opens nothing in a browser. Unless you log in there with an identity provider, make an account, and run this command again:
+const withoutAccount = `The shared token does not work in a browser. Unless you log in there with an identity provider, create an account, and run this command again:
   holdfast people add NAME --role admin | holdfast login --with-token
 Your commands then act as NAME, for whom a restore in place needs a second user, until "holdfast logout".`;
 

@@ -32,7 +32,7 @@ export function register(program: Command): void {
       parseSpan,
     )
     .option("--reason <text>", "reason, recorded with the order")
-    .option("--no-wait", "do not wait until edges and routers follow")
+    .option("--no-wait", "do not wait until edges and routers have applied the change")
     .option("--json", "print the order as JSON")
     .action(async (service: string, options: Options) => {
       const level = options.off ? 0 : options.level;

@@ -90,7 +90,7 @@ export function register(program: Command): void {
       parseSpan,
     )
     .addOption(
-      new Option("--mode <name>", "who lets a standby take over: agents by themselves, or you")
+      new Option("--mode <name>", "who decides on a failover: the agents automatically, or you")
         .choices(["auto", "approve"])
         .default("auto"),
     )
@@ -100,7 +100,7 @@ export function register(program: Command): void {
       ).conflicts(["dns", "eventual"]),
     )
     .option("--witness", "the third region holds no data and only votes")
-    .option("--tls", "the regions speak TLS to one another, with certificates of their own")
+    .option("--tls", "the regions use TLS with one another, with certificates of their own")
     .addOption(
       new Option(
         "--store <kind>",
@@ -127,7 +127,7 @@ export function register(program: Command): void {
     )
     .option(
       "--eventual",
-      "show active-active replication: two regions that are cut off from each other go on selling, and are joined afterwards. With --no-load it then keeps running",
+      "show active-active replication: two regions that are cut off from each other keep accepting writes, and converge afterwards. With --no-load it then keeps running",
     )
     .option("--no-load", "generate no load; you bring clients and faults")
     .option(
@@ -173,7 +173,7 @@ async function run(options: Options, command: Command): Promise<void> {
   const isAsked = !options.once || options.state !== demoStateFile;
   if (other !== null && isAsked)
     return complain(
-      `a demo runs here already (process ${other}), and keeps its addresses in ${options.state}: end it, or name another file with --state`,
+      `a demo runs here already (process ${other}), and keeps its addresses in ${options.state}: stop it, or name another file with --state`,
       exit.refused,
     );
 
@@ -238,10 +238,10 @@ async function run(options: Options, command: Command): Promise<void> {
 /** A demo writes into its folder, and over its state file, and removes that at the end: neither may be anybody's. */
 function whyOccupied({ folder, state }: Options): string | null {
   const there = folder === undefined ? [] : listIfAny(resolve(folder));
-  if (there === null) return `${folder} is not a folder; choose an empty or new folder`;
+  if (there === null) return `${folder} is not a directory; choose an empty or new directory`;
   if (there.length > 0) {
     const shown = `${there.slice(0, 3).join(", ")}${there.length > 3 ? ", ..." : ""}`;
-    return `${folder} already contains files (${shown}); choose an empty or new folder`;
+    return `${folder} already contains files (${shown}); choose an empty or new directory`;
   }
   if (!existsSync(resolve(state)) || isLabState(resolve(state))) return null;
   return `${state} already exists and was not written by a demo; choose another file with --state`;
@@ -275,7 +275,7 @@ async function rehearseOnce(demo: Demo, options: Options, say: (text: string) =>
   process.stdout.write(summarizeReport(report, paintFor(process.stdout)));
   if (demo.nameClient)
     process.stdout.write(
-      `    a client that knows only the name waited for a region at most ${Math.round(demo.nameClient.longestMs)} ms; resolvers keep the name for 1000 ms\n`,
+      `    a client that knows only the DNS name waited for a region at most ${Math.round(demo.nameClient.longestMs)} ms; resolvers cache the record for 1000 ms\n`,
     );
   for (const file of [options.json, options.html]) if (file) say(`written: ${file}`);
   if (brokeSafety(report))

@@ -52,11 +52,11 @@ export function register(program: Command): void {
     )
     .argument("[command...]", "the command that starts your service, after --")
     .option("--once", "lose a region once, print the verdict and exit")
-    .option("--check", "the same, and try the service against all that it must do")
+    .option("--check", "like --once, and also check the service against all requirements for failover")
     .addOption(
       new Option(
         "--fault <name>",
-        "with --once or --check: what happens to the region of the primary. region-kill: everything in it dies, and starts again after 8 s. region-freeze: it stands still for 8 s. link-slow: its database is 80 ms away from the other regions for 8 s. region-errors, region-slow: your service there fails, or takes 500 ms longer, while its health check passes. disk-hang: the volume of its database hangs for 20 s (needs root). switchover: the primary moves to another region in a planned way",
+        "with --once or --check: what happens to the region of the primary. region-kill: everything in it dies, and starts again after 8 s. region-freeze: it is frozen for 8 s. link-slow: its database is 80 ms away from the other regions for 8 s. region-errors, region-slow: your service there fails, or takes 500 ms longer, while its health check passes. disk-hang: the volume of its database hangs for 20 s (needs root). switchover: the primary moves to another region in a planned way",
       )
         .choices(Object.values(keys))
         .default("region-kill"),
@@ -78,11 +78,11 @@ export function register(program: Command): void {
     )
     .option(
       "--health <path>",
-      "path at which your service says that it can serve. Default: that of holdfast.yaml, else none: it can while it listens",
+      "health check path of your service. Default: the one in holdfast.yaml; without one, the service counts as healthy while it listens",
     )
     .option(
       "--dump <file>",
-      "SQL file with which the database begins, also compressed; repeat it for several. Default: those that docker-compose.yml names",
+      "SQL file that initializes the database, optionally compressed; repeat it for several. Default: those that docker-compose.yml names",
       (file, others?: readonly string[]) => [...(others ?? []), resolve(file)],
     )
     .addOption(distanceOption("Before any fault, prints the time of each route from each region"))
@@ -97,7 +97,7 @@ export function register(program: Command): void {
 Examples:
   holdfast dev -- npm start                      then press k: the region of the primary dies
   holdfast dev --once -- npm start               in a pipeline
-  holdfast dev -- 'flask run --port $PORT'       one word with blanks is a line for the shell
+  holdfast dev -- 'flask run --port $PORT'       a single argument with spaces runs in a shell
   holdfast dev --request 'POST /todos {"title":"tea"}' --header 'Authorization: Bearer abc' -- npm start
 
 Your service gets PORT, REGION and DATABASE_URL. Each fault ends with a verdict: which requests failed and
@@ -121,7 +121,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
   const port = await freePort(options.port);
   if (port === null)
     return complain(
-      `port ${options.port ?? portsFrom} is in use: end what listens there, or choose another one with --port`,
+      `port ${options.port ?? portsFrom} is in use: stop the process that listens there, or choose another one with --port`,
       exit.refused,
     );
   const { stop, elapsed } = beginSession();
@@ -192,7 +192,7 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
     if (key === "q" || key === "\u0003") return stop.abort(new Error("interrupted"));
     const fault = keys[key];
     if (fault === undefined) return;
-    if (isBusy) return say("one after the other: wait for the verdict");
+    if (isBusy) return say("a fault is already running: wait for its verdict");
     isBusy = true;
     try {
       process.stdout.write(describe(await drill(dev, fault)));

@@ -16,7 +16,9 @@ interface Options extends ConnectOptions {
 
 export function register(program: Command): void {
   agentCommand(program, "diff")
-    .description("show the differences between two topology files, or between a file and what runs")
+    .description(
+      "show the differences between two topology files, or between a file and the running topology",
+    )
     .argument("[before]", 'topology file, or "-" for standard input')
     .argument("[after]", "topology file")
     .option("--running", "compare one file with the topology that each region runs")
@@ -47,7 +49,7 @@ function report(
   changes: readonly Change[],
   paint: Paint,
 ): string {
-  if (changes.length === 0) return `${before} and ${after.file} mean the same.`;
+  if (changes.length === 0) return `${before} and ${after.file} are equivalent.`;
   return changeLines(changes, paint, after.text).join("\n");
 }
 

@@ -56,7 +56,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--for <span>",
-        "how long to measure, 3s to 1h. Longer: rarer elections, and a smaller error of the clocks' speed",
+        "how long to measure, 3s to 1h. A longer run detects rarer etcd elections, and measures clock drift more precisely",
       )
         .argParser(parseSpanWithin(spanMs.min, spanMs.max))
         .default(10_000, "10s"),

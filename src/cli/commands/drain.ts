@@ -22,14 +22,17 @@ export function register(program: Command): void {
     .argument("<region>", "region that gets no more requests; it does not have to be reachable")
     .requiredOption("--reason <text>", "reason, shown in the status")
     .option("--service <name>", "drain only this service")
-    .option("--percent <n>", "share of the region's requests that leaves, 1 to 100", parsePercent, 100)
-    .option("--to-version <name>", "route them to this version of the service in the same region")
+    .option("--percent <n>", "share of the region's requests to drain, 1 to 100", parsePercent, 100)
+    .option(
+      "--to-version <name>",
+      "route the drained requests to this version of the service in the same region",
+    )
     .option(
       "--for <duration>",
       "stop draining after this time, such as 2h (default: until undrain)",
       parseSpan,
     )
-    .option("--no-wait", "do not wait until edges and routers follow")
+    .option("--no-wait", "do not wait until edges and routers have applied the change")
     .option("--json", "print the order as JSON")
     .action(async (region: string, options: Options) => {
       const connection = connect(options);

@@ -30,7 +30,7 @@ interface Options {
 export function register(program: Command): void {
   const drill = program
     .command("drill")
-    .description("inject faults into this installation or a demo, and file what was rehearsed");
+    .description("inject faults into this installation or a demo, and record drills");
   agentCommand(drill, "inject")
     .description("inject a fault into this installation; the agents stop it, even if this command is killed")
     .addArgument(new Argument("<fault>", "fault to inject").choices(liveFaults))
@@ -57,7 +57,7 @@ export function register(program: Command): void {
       "inject one fault into a running demo; it expires on its own, even if this command is stopped",
     )
     .addArgument(new Argument("<fault>", "fault to inject").choices(Object.keys(faultTexts)))
-    .option("--region <name>", "where; default: where the primary is")
+    .option("--region <name>", "region of the fault; default: the region of the primary")
     .option("--for <span>", "duration of the fault, such as 8s", parseSpan)
     .addOption(
       new Option("--state <file>", "state file of the demo").env("HOLDFAST_STATE").default(demoStateFile),
@@ -72,9 +72,9 @@ export function register(program: Command): void {
       for (const [name, text] of Object.entries(faultTexts)) print(`${name.padEnd(14)} ${text}`);
     });
   agentCommand(drill, "record")
-    .description("file simulated drills, so that all regions know what was rehearsed, and when")
+    .description("record simulated drills, so that all regions know what was rehearsed, and when")
     .argument("<files...>", 'reports of "demo --once --json", verdicts of "lab run --json"')
-    .option("--report <url>", "where the whole report can be read, for a single drill")
+    .option("--report <url>", "URL of the full report, for a single drill")
     .action(record);
   agentCommand(drill, "history")
     .description("print how long ago each kind of failure was rehearsed")
@@ -101,7 +101,7 @@ async function record(files: readonly string[], options: RecordOptions): Promise
   }
   const { report = "" } = options;
   if (report !== "" && drills.length !== 1)
-    return complain(`--report belongs to one drill, and these are ${drills.length}`, exit.usage);
+    return complain(`--report applies to a single drill, but the files contain ${drills.length}`, exit.usage);
   const connection = connect(options);
   for (const one of drills) {
     await connection.ask((client) => client.fileDrill({ ...one, report, by: userName() }));
@@ -143,7 +143,10 @@ async function run(fault: string, options: Options): Promise<void> {
     );
   }
   if (state.control === "")
-    return complain('this is "holdfast dev": press the key of the fault where it runs', exit.refused);
+    return complain(
+      'this demo belongs to "holdfast dev": press the fault\'s key in its terminal',
+      exit.refused,
+    );
   const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
   const call = async (
     path: string,

@@ -68,7 +68,9 @@ async function configure(options: Options, hasOwnAccount: boolean): Promise<stri
     const own = ownIn(topology, options);
     if (hasOwnAccount && own !== undefined) {
       if (process.getuid?.() === 0)
-        throw new Error("prepare it as the owner of the secrets and with the edge's group, not as root");
+        throw new Error(
+          "run this command as the owner of the secrets and with the edge's group, not as root",
+        );
       const because = whyNotShared(topology, own, [options.stateDir, options.secretsDir]);
       if (because !== "") throw new Error(because);
       shareWithEdge(options.stateDir, own.stateDir, process.getgid?.() ?? -1);

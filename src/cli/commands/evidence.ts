@@ -23,7 +23,7 @@ const dayMs = 86_400_000;
 
 export function register(program: Command): void {
   agentCommand(program, "evidence")
-    .description("write what was rehearsed, and what happened, into one signed directory for auditors")
+    .description("export drills and incidents into one signed directory for auditors")
     .argument("<dir>", "new or empty directory; with --check: one that was written before")
     .option("--from <day>", "first day, such as 2026-01-01; default: 13 months ago")
     .option("--to <day>", "last day, such as 2026-12-31; default: today")
@@ -36,12 +36,12 @@ async function run(folder: string, options: Options): Promise<void> {
   const today = new Date().toISOString().slice(0, 10);
   const { to = today, from = new Date(Date.now() - 396 * dayMs).toISOString().slice(0, 10) } = options;
   const wrong = [from, to].find((day) => new Date(Date.parse(day) || 0).toISOString().slice(0, 10) !== day);
-  if (wrong !== undefined) return complain(`${wrong} is no day such as 2026-12-31`, exit.usage);
+  if (wrong !== undefined) return complain(`${wrong} is not a date such as 2026-12-31`, exit.usage);
   if (to < from) return complain(`--to ${to} is before --from ${from}`, exit.usage);
   try {
     mkdirSync(folder, { recursive: true });
     if (readdirSync(folder).length > 0)
-      return complain(`${folder} has files already: name a new folder`, exit.invalid);
+      return complain(`${folder} has files already: name a new directory`, exit.invalid);
   } catch (error) {
     return complain(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
   }
@@ -50,7 +50,7 @@ async function run(folder: string, options: Options): Promise<void> {
   const { lines, entries } = await auditSince(connection, period.from);
   const end = entries.at(-1);
   if (end === undefined)
-    return complain(`the audit has no entry since ${from}: nothing was kept`, exit.refused);
+    return complain(`the audit log has no entry since ${from}: nothing was saved`, exit.refused);
   const { topology } = await connection.ask((client) => client.status());
   const items = evidenceOf(entries, period);
   const { evidencePage } = await import("../output/evidence-page.ts");
@@ -106,7 +106,7 @@ function check(folder: string): void {
     // A parser of keys passes over some changes.
     if (key.export({ type: "spki", format: "pem" }) !== file("key.pem").toString())
       flaws.push("key.pem was changed");
-    if (!verify(null, text, key, file(signature))) flaws.push(`${sums} is not what was signed`);
+    if (!verify(null, text, key, file(signature))) flaws.push(`${sums} does not match its signature`);
     for (const line of text.toString().split("\n").filter(Boolean)) {
       const [sum, name = ""] = line.split("  ");
       if (digest(file(name)) !== sum) flaws.push(`${name} was changed`);
@@ -118,7 +118,7 @@ function check(folder: string): void {
     const id = digest(key.export({ type: "spki", format: "der" })).slice(0, 16);
     if (flaws.length === 0)
       return void process.stdout.write(
-        `${folder} is as it was signed by key ${id}. It is yours if key.pem is the same as holdfast.pub of your hosts\n`,
+        `${folder} is unchanged since it was signed by key ${id}. The key is yours if key.pem is the same as holdfast.pub of your hosts\n`,
       );
   } catch (error) {
     const { path, message } = error as NodeJS.ErrnoException;

@@ -30,7 +30,7 @@ export function register(program: Command): void {
     .option("--here <region>", "region of this host; default: the one whose address this host has")
     .option(
       "--service <port>",
-      "port of your HTTP service on the hosts with a database, or none (default). Edges then carry its requests, and ask /healthz whether it can serve",
+      "port of your HTTP service on the hosts with a database, or none (default). Edges then proxy its requests, and check its health at /healthz",
       parseService,
     )
     .addOption(
@@ -45,7 +45,7 @@ export function register(program: Command): void {
     )
     .option(
       "--kit <file>",
-      "recovery kit, after the loss of every host: its topology and secrets are used. With --region for those that have a new address",
+      "recovery kit, after the loss of every host: its topology and secrets are used. Add --region for regions that have a new address",
       fromHere,
     )
     .addOption(hostOptions.configDir())

@@ -19,7 +19,10 @@ export function register(program: Command): void {
     .addOption(networkOptions.listen())
     .addOption(networkOptions.peerNetworks())
     .option("--no-start", "write the files only")
-    .option("--try", "measure whether this host fits, and change nothing: the invitation stays valid")
+    .option(
+      "--try",
+      "check whether this host meets the requirements, and change nothing: the invitation stays valid",
+    )
     .action(async (token: string | undefined, options: GivenJoin & { readonly try?: boolean }) => {
       if (options.try) await (await import("../try-host.ts")).tryHost(token ?? "", options);
       else await (await import("../setup/join.ts")).join(token, options);

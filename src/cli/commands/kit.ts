@@ -21,7 +21,7 @@ interface Options {
 export function register(program: Command): void {
   program
     .command("kit")
-    .description("write the recovery kit: all that a restore from nothing needs besides the archive")
+    .description("write the recovery kit: everything besides the archive that a restore on new hosts needs")
     .argument("<file>", "file to write, to keep in a location that survives the loss of all hosts", fromHere)
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("secrets directory of this host"))
@@ -44,7 +44,7 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
   replaceFile(file, `${JSON.stringify(kit, null, 2)}\n`, 0o600);
   const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);
   process.stdout.write(
-    `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to where the loss of all regions does not reach it, and keep it as secret as a password. Make a new one after each "holdfast apply", "holdfast secrets rotate" and major upgrade\n`,
+    `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to a location that survives the loss of all regions, and keep it as secret as a password. Make a new one after each "holdfast apply", "holdfast secrets rotate" and major upgrade\n`,
   );
   const needed = neededBesides(kit, topology, secretsDir);
   if (needed.length > 0) process.stdout.write(`New hosts also need: ${needed.join(", ")}\n`);
@@ -54,10 +54,10 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
     );
   if (places.length === 0)
     process.stderr.write(
-      "note: no data store has an archive, so the kit brings back everything but the data: add spec.archive\n",
+      "note: no data store has an archive, so the kit restores everything but the data: add spec.archive\n",
     );
   else if (places.every(({ to }) => to.kind === "folder"))
     process.stderr.write(
-      "note: the archive is in folders of the hosts. Unless one outlives its host, the kit brings back no data: add a bucket\n",
+      "note: the archive is in directories of the hosts. Unless one outlives its host, the kit restores no data: add a bucket\n",
     );
 }

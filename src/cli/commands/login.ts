@@ -44,9 +44,9 @@ async function fromInput(): Promise<string> {
   // People copy it from a header too.
   const token = (await text(process.stdin)).trim().replace(/^Bearer\s+/i, "");
   if (/^[!-~]+$/.test(token)) return token;
-  const found = token === "" ? "is empty" : "has more than a token";
+  const found = token === "" ? "is empty" : "contains more than a token";
   fail(
-    `standard input ${found}: give it the one word that "holdfast people add" or "holdfast people token" has printed`,
+    `standard input ${found}: pass only the token that "holdfast people add" or "holdfast people token" has printed`,
     exit.invalid,
   );
 }

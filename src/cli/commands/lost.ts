@@ -16,15 +16,18 @@ interface Options extends ConnectOptions {
 export function register(program: Command): void {
   agentCommand(program, "lost")
     .description("show row versions that lost a conflict in active-active replication, and restore one")
-    .option("--bring-back <id>", "write this version again, over the row as it is now")
-    .option("--leave <id>", "leave the row as it is: the version is settled, and kept for 30 days")
-    .option("--open", "show only those that are not settled")
-    .option("--json", "print them as JSON")
+    .option("--bring-back <id>", "restore this row version, overwriting the current row")
+    .option(
+      "--leave <id>",
+      "keep the current row: the losing version is marked as settled, and stored for 30 days",
+    )
+    .option("--open", "show only conflicts that are not settled")
+    .option("--json", "print the conflicts as JSON")
     .action(async (options: Options) => {
       const connection = connect(options);
       const id = options.bringBack ?? options.leave;
       if (options.bringBack !== undefined && options.leave !== undefined)
-        return complain("--bring-back and --leave are two decisions: make one of them", exit.invalid);
+        return complain("--bring-back and --leave cannot be combined", exit.invalid);
       if (id !== undefined) return decide(connection, id, options.bringBack !== undefined);
       const answers = await connection.askEach(versionsIn);
       const shown = together(answers.flatMap(({ answer }) => answer?.versions ?? [])).filter(
@@ -33,7 +36,7 @@ export function register(program: Command): void {
       process.stdout.write(options.json ? `${JSON.stringify(shown, null, 2)}\n` : render(shown));
       for (const { region, answer, because } of answers) {
         const why = answer ? answer.because : because;
-        if (why !== "") complain(`the versions of ${region} are missing here: ${why}`, exit.unreachable);
+        if (why !== "") complain(`the row versions of ${region} are missing here: ${why}`, exit.unreachable);
       }
     });
 }
@@ -69,7 +72,7 @@ export async function decide(
   if (!answers.some(({ answer }) => answer === true)) {
     const silent = answers.filter(({ answer }) => answer === null);
     return silent.length === 0
-      ? complain(`no region keeps a version ${id}: "holdfast lost" lists them`, exit.invalid)
+      ? complain(`no region has a row version ${id}: "holdfast lost" lists them`, exit.invalid)
       : complain(
           `${id} is not settled: ${silent.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
           exit.unreachable,
@@ -94,7 +97,7 @@ function together(all: readonly LostVersion[]): readonly LostVersion[] {
 }
 
 function render(versions: readonly LostVersion[]): string {
-  if (versions.length === 0) return "no version of a row has lost against another region's\n";
+  if (versions.length === 0) return "no row version has lost a conflict\n";
   return versions
     .map(({ id, table, key, values, instead, from, at, winner, settled }) => {
       const changed = Object.keys({ ...values, ...instead }).filter(

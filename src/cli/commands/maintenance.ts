@@ -19,13 +19,16 @@ interface Options extends ConnectOptions {
 
 export function register(program: Command): void {
   agentCommand(program, "maintenance")
-    .description("free a region or one host of requests and primaries, so that it can be switched off")
+    .description("move requests and primaries off a region or one host, so that it can be switched off")
     .argument(
       "<region>",
       "region or host that you work on; REGION:HOST for a host that is named like its region",
     )
-    .option("--begin", "drain it, hand over its primaries, and wait until nothing needs it")
-    .option("--end", "wait until it is back, let requests in again, and hand its primaries back")
+    .option(
+      "--begin",
+      "drain the region or host, switch its primaries over, and wait until it can be switched off",
+    )
+    .option("--end", "wait until the region or host is back, stop draining it, and switch its primaries back")
     .option("--reason <text>", "needed with --begin: reason, shown in the status")
     .option(
       "--alone",
@@ -42,7 +45,7 @@ export function register(program: Command): void {
     .addOption(
       spanOption(
         "--grace <duration>",
-        "with --begin: time for requests under way to finish; drainMs + graceMs of your edges",
+        "with --begin: time for requests in progress to finish; drainMs + graceMs of your edges",
         "35s",
       ),
     )

@@ -36,13 +36,20 @@ export function register(program: Command): void {
   add("add", "add a user, or change a user's role; prints a token unless the user logs in with SSO")
     .argument(
       "<name>",
-      "name in all records; with an identity provider, what its claim says, such as an email address",
+      "name in all records; with an identity provider, the value of its claim, such as an email address",
     )
-    .addOption(new Option("--role <role>", "what they may do").choices([...roles]).makeOptionMandatory())
+    .addOption(
+      new Option("--role <role>", "role that determines the user's permissions")
+        .choices([...roles])
+        .makeOptionMandatory(),
+    )
     .option("--service <name>", "only actions on this service; may be repeated", collect)
     .option("--region <name>", "only actions that name this region; may be repeated", collect)
     .addOption(validFor("how long the token is valid, 366 days at most"))
-    .option("--no-token", "make no token: they log in at the identity provider, or have one")
+    .option(
+      "--no-token",
+      "create no token, because the user logs in at the identity provider or already has one",
+    )
     .option("--machine", "a service account, such as a pipeline")
     .action((name: string, options: ConnectOptions & AddOptions) =>
       send(options, {
@@ -72,7 +79,7 @@ export function register(program: Command): void {
     .action((id: string, options: ConnectOptions) => send(options, { act: "revoke-token", id }));
 
   add("provider", "let users log in at your identity provider (OpenID Connect)")
-    .option("--issuer <url>", "its issuer, such as https://login.example.com/realms/ops")
+    .option("--issuer <url>", "issuer URL of the provider, such as https://login.example.com/realms/ops")
     .option(
       "--client-id <id>",
       "client id of Holdfast there: a public client, with device codes or loopback redirects",
@@ -83,7 +90,7 @@ export function register(program: Command): void {
       "email",
     )
     .option("--group <name=role>", "role of all members of a group; may be repeated", collectGroup)
-    .option("--none", "go on without one; open sessions stay until they expire")
+    .option("--none", "remove the identity provider; open sessions stay until they expire")
     .action(async (options: ConnectOptions & ProviderOptions) => {
       const { issuer, clientId, claim, group } = options;
       if (options.none) return await send(options, { act: "no-provider" });
@@ -104,7 +111,8 @@ export function register(program: Command): void {
       '"processes": users can only read with it, and open an emergency access ("holdfast break-glass"); "admin": it allows everything, as at first',
     )
     .action(async (use: string, options: ConnectOptions) => {
-      if (use !== "processes" && use !== "admin") return complain('say "processes" or "admin"', exit.usage);
+      if (use !== "processes" && use !== "admin")
+        return complain('must be "processes" or "admin"', exit.usage);
       await send(options, { act: "shared-token", for: use });
     });
 
@@ -193,14 +201,14 @@ function render(view: PeopleView): string {
     `${paint("bold", name)}${kind === "service" ? " (service)" : ""}  ${sayGrant(grant as Grant)}`,
     ...tokens.map(({ id, until }) =>
       until <= now
-        ? paint("dim", `  token ${id}, ended ${dayOf(until)}`)
+        ? paint("dim", `  token ${id}, expired ${dayOf(until)}`)
         : `  token ${id}, until ${dayOf(until)}`,
     ),
   ]);
   const groups = Object.entries(provider?.groups ?? {}).map(([group, role]) => `${group} is ${role}`);
   const shared =
     sharedToken === "admin"
-      ? 'the regions\' shared token allows everything ("holdfast people shared-token processes" ends that)'
+      ? 'the regions\' shared token allows everything ("holdfast people shared-token processes" restricts it)'
       : "the regions' shared token is for processes, for reading, and for an emergency access";
   return `${[
     ...(lines.length === 0 ? ['there are no accounts yet: "holdfast people add NAME --role ROLE"'] : lines),

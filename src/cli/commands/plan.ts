@@ -10,35 +10,35 @@ import { folderHere, type ShowOptions, showPlan } from "../plans/show.ts";
 export function register(program: Command): void {
   const plan = program
     .command("plan")
-    .description("what to do to leave a region, to return to it, and in your own plans, step by step");
+    .description("show and run step-by-step plans: leaving a region, returning to it, and your own");
   registerPage(plan, "leave", "print how to move requests and primaries out of a region");
   registerPage(plan, "return", "print how to bring requests and primaries back to a region");
   pageCommand(plan, "show")
     .description("print a plan of the topology")
     .argument("<name>", "name of the Plan")
-    .argument("[region]", "region that it is about, if it leaves that out")
+    .argument("[region]", "region to run the plan for, if the plan names none")
     .action((name: string, region: string | undefined, options: ShowOptions) =>
       showPlan(join(name, region), options),
     );
   agentCommand(plan, "check")
-    .description("try what the steps of plans need, on all hosts, and change nothing")
+    .description("check the prerequisites of plan steps on all hosts, and change nothing")
     .argument("[name]", "plan; default: all")
     .option("--json", "print as JSON")
     .action(checkPlans);
   agentCommand(plan, "run")
     .description("run a plan; agents continue it if this command stops or a region fails")
     .argument("<name>", "name of a Plan, or leave or return")
-    .argument("[region]", "region that it is about")
+    .argument("[region]", "region to run the plan for")
     .addOption(reasonOption("reason, recorded with everything that is done"))
     .option("--planned", "take the steps for a reachable region (default: by its current state)")
     .option("--unplanned", "take the steps for an unreachable region")
-    .option("--no-wait", "do not wait until it is over")
+    .option("--no-wait", "do not wait until the plan has finished")
     .option("--json", "print the run as JSON")
     .action((name: string, region: string | undefined, options: RunOptions) =>
       startPlan(join(name, region), options),
     );
   agentCommand(plan, "runs")
-    .description("list the plans that are carried out, or were, or show one with its steps")
+    .description("list current and past runs of plans, or show one with its steps")
     .argument("[id]", "id of one run")
     .option("--json", "print as JSON")
     .action(listRuns);
@@ -55,7 +55,7 @@ export function register(program: Command): void {
 function registerPage(plan: Command, name: "leave" | "return", description: string): void {
   pageCommand(plan, name)
     .description(description)
-    .argument("<region>", "region that it is about")
+    .argument("<region>", "region to run the plan for")
     .action((region: string, options: ShowOptions) => showPlan(join(name, region), options));
 }
 
@@ -63,10 +63,10 @@ function pageCommand(plan: Command, name: string): Command {
   return agentCommand(plan, name)
     .option("--planned", "the steps for a reachable region (default: by its current state)")
     .option("--unplanned", "the steps for an unreachable region")
-    .option("--markdown", "print a page with all cases, to have on paper")
+    .option("--markdown", "print a runbook with all cases, for use on paper")
     .option(
       "--from <dir>",
-      `ask no agent: read the plans that an agent has kept there (default, if no agent responds: ${folderHere})`,
+      `contact no agent: read the plans that an agent has saved in this directory (default, if no agent responds: ${folderHere})`,
     )
     .option("--json", "print as JSON");
 }

@@ -22,7 +22,7 @@ export function register(program: Command): void {
     .command("practice")
     .description("play an outage in a demo: you see what customers notice, find out why, and resolve it")
     .addArgument(
-      new Argument("[number]", "which outage; default: one by chance").choices(
+      new Argument("[number]", "outage to practise; default: a random one").choices(
         outages.map((_, index) => String(index + 1)),
       ),
     )
@@ -34,7 +34,10 @@ async function run(number: string | undefined, options: { readonly json?: string
   const outage = outages[number ? Number(number) - 1 : Math.floor(Math.random() * outages.length)];
   if (!outage) return;
   if (runningDemoOf(demoStateFile) !== null)
-    return complain("a demo runs in this folder already: end it, or practise in another one", exit.refused);
+    return complain(
+      "a demo runs in this directory already: stop it, or practise in another one",
+      exit.refused,
+    );
   const { stop } = beginSession();
   const lines = createInterface({ input: process.stdin });
   const say = (text: string) =>
@@ -52,7 +55,7 @@ async function run(number: string | undefined, options: { readonly json?: string
         return names;
       },
     });
-    if (names === null) throw new Error("there is no name server");
+    if (names === null) throw new Error("there is no DNS server");
     const { layout } = demo.world;
     const token = readFileSync(resolve(layout.secretsDir, "token"), "utf8").trim();
     const agents = layout.regions.map(({ host, ports }) => ({ host, port: ports.agent })).reverse();
@@ -62,7 +65,7 @@ async function run(number: string | undefined, options: { readonly json?: string
         "",
         "You are on call for a shop in three regions. A failover waits for your approval.",
         `  console        http://${host}:${port}/console/#/now&token=${encodeURIComponent(token)}`,
-        "  command line   in this folder, in another terminal: holdfast status",
+        "  command line   in this directory, in another terminal: holdfast status",
         `  names          customers ask 127.0.0.1:${layout.names?.resolverPort} for ${layout.names?.domain}`,
         ...callable.map((who, index) => `  ${index + 1} and Enter    call ${who}`),
         "  Ctrl-C         give up, and read what it was",

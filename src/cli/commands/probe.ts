@@ -51,13 +51,13 @@ export function register(program: Command): void {
       "--watch",
       "repeat until Ctrl-C, with a line for each change. An entry point is down after three failures in a row, and up again after five successes",
     )
-    .addOption(spanOption("--every <span>", "with --watch: how often", "2s"))
+    .addOption(spanOption("--every <span>", "with --watch: interval between probes", "2s"))
     .addOption(spanOption("--timeout <span>", "time limit for one response", "2s"))
     .option(
       "--near <network>",
       'measure how far each region is from here, and print the "near" rule of a DnsZone for this network',
     )
-    .option("--json", "print JSON: one object, with --watch one a line")
+    .option("--json", "print JSON: one object, with --watch one per line")
     .action(run);
 }
 
@@ -73,7 +73,7 @@ async function run(file: string, options: Options): Promise<void> {
   const stop = new AbortController();
   process.once("SIGINT", () => stop.abort()).once("SIGTERM", () => stop.abort());
   const isHere = loaded.topology.regions.every(({ agent }) => agent === undefined || isLocal(agent.host));
-  const silence = `nothing answers: ${isHere ? "all of this topology is on this machine, and does not run" : "this place is cut off, and says nothing of the regions"}`;
+  const silence = `no entry point responds: ${isHere ? "the whole topology is on this machine, and is not running" : "this host may be cut off, so the state of the regions is unknown"}`;
   let shown = "";
   do {
     await Promise.all(entrances.map(lookAt));
@@ -98,7 +98,10 @@ async function run(file: string, options: Options): Promise<void> {
 
 async function showDistances(topology: Topology, network: string, { timeout, json }: Options): Promise<void> {
   if (parseNetwork(network) === null)
-    return complain(`${network} is no network; write it as 198.51.100.0/24 or 2001:db8::/32`, exit.invalid);
+    return complain(
+      `${network} is not a network; write it as 198.51.100.0/24 or 2001:db8::/32`,
+      exit.invalid,
+    );
   const distances = await measureDistances(topology, timeout);
   const silent = distances.filter(({ roundTripMs }) => roundTripMs === null).length;
   const lines = distances.map(

@@ -26,15 +26,15 @@ interface Options extends ConnectOptions {
 
 export function register(program: Command): void {
   agentCommand(program, "readiness")
-    .description("say what each failure would bring now, from what was measured, and what to do about it")
+    .description("predict the impact of each failure from measurements, and recommend actions")
     .addOption(
-      new Option("--at-least <grade>", "exit with 7 if the lowest finding is below this")
+      new Option("--at-least <grade>", "exit with 7 if the lowest grade is below this one")
         .choices(grades.slice(0, -1))
         .default("proven"),
     )
-    .option("--assumptions", "print also what the topology takes for granted, growth, and standby modes")
+    .option("--assumptions", "also print the topology's assumptions, growth forecasts and standby modes")
     .option("--since <file>", "print also what has changed since the review that --json wrote to this file")
-    .option("--json", "print all of it as JSON")
+    .option("--json", "print the full report as JSON")
     .action(run);
 }
 
@@ -59,7 +59,7 @@ async function reviewIn(file: string): Promise<ReadinessView | string> {
   const { readinessAnswer } = await import("../../agent/api/review-routes.ts");
   try {
     const review = readAs<ReadinessView>(readinessAnswer, readFileSync(file, "utf8"));
-    return review ?? `${file} is no review: write one with "holdfast readiness --json > FILE"`;
+    return review ?? `${file} is not a review: write one with "holdfast readiness --json > FILE"`;
   } catch (error) {
     return `cannot read ${file}: ${(error as Error).message}`;
   }
@@ -85,9 +85,9 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
       "Not protected, and not checked",
       (view.unprotected ?? []).map(({ text, advice }) => `${text}: ${advice}`),
     ),
-    ...section("Taken for granted", assumptionLines(assumptions)),
+    ...section("Assumptions", assumptionLines(assumptions)),
     ...section(
-      "What regions are ready for",
+      "Standby modes of regions",
       aligned(
         standbys.map(({ region, mode, pricePerMonth, text }) => [
           region,

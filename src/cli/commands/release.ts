@@ -101,7 +101,7 @@ async function letLive(member: Member, { stateDir }: Options): Promise<void> {
   } catch {
     if (!isToldOfFencer)
       process.stderr.write(
-        `no fencer answers in ${stateDir}: if one guards ${member.name}, it ends the cluster that is given back: stop it for good (systemctl disable --now holdfast-fencer)\n`,
+        `no fencer answers in ${stateDir}: if one guards ${member.name}, it will kill the released cluster: disable it (systemctl disable --now holdfast-fencer)\n`,
       );
     isToldOfFencer = true;
   } finally {

@@ -10,7 +10,7 @@ export function register(program: Command): void {
       "restart the members of a data store one after the other, so that pending settings take effect",
     )
     .argument("[data-store]", "data store; may be omitted if there is only one")
-    .option("--rolling", "one member at a time, the only way there is; may be omitted");
+    .option("--rolling", "restart one member at a time, which is the only mode; may be omitted");
   withRequestOptions(command).action(async (named: string | undefined, options: WishOptions) => {
     const connection = connect(options);
     const dataStore = await onlyStore(named, connection);
@@ -24,7 +24,7 @@ export function register(program: Command): void {
     await askAndFollow({ kind: "restart", dataStore, toRegion: null }, options);
     if (before !== undefined && options.wait && before !== ((await leader()) ?? before))
       process.stderr.write(
-        `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" returns its role\n`,
+        `note: ${before} was primary before; "holdfast switchover ${dataStore} --to ${before}" makes it primary again\n`,
       );
   });
 }

@@ -33,8 +33,8 @@ export function register(program: Command): void {
     )
     .argument("[data-store]", "data store; may be omitted if there is only one")
     .option("--to <moment>", "14:03, 2026-12-23 14:03:20, 10m ago, or latest", (text) => parseMoment(text))
-    .option("--plan", "only say what would be done, how long it takes, and what would be missing")
-    .option("--beside", "start a copy beside the real data store; the default")
+    .option("--plan", "only print what would be done, how long it takes, and what would be missing")
+    .option("--beside", "start a restored copy beside the live data store; the default")
     .option(
       "--table <name>",
       "copy this table from the restored copy to the primary: NAME, SCHEMA.NAME or DATABASE.SCHEMA.NAME; may be repeated",
@@ -56,11 +56,11 @@ export function register(program: Command): void {
     .option("--end", "stop the restored copy and remove it")
     .option(
       "--as-first",
-      "after the loss of every member: the data store begins with the restored data, on the member of this host",
+      "after the loss of every member: start the data store from the restored data, on the member of this host",
     )
     .option(
       "--in-place",
-      "restore the data store itself to that moment, in all regions; with an account, a second user must confirm",
+      "restore the data store itself to the target time, in all regions; with an account, a second user must confirm",
     )
     .option("--back", "undo the last restore in place: return to the data that it set aside")
     .addOption(reasonOption("needed with --in-place and --back: reason, recorded with the request"))
@@ -70,7 +70,10 @@ export function register(program: Command): void {
         "with --in-place, --back or --as-first: accept data of another major version of PostgreSQL",
       ).choices(["version-change"]),
     )
-    .option("--verify", "read all that a restore could need, and say what is missing or altered")
+    .option(
+      "--verify",
+      "read every archived object that a restore could need, and report what is missing or altered",
+    )
     .option(
       "--include-deleted",
       "in a bucket with versioning or Object Lock: read the oldest version of each object, even if it was deleted or overwritten",
@@ -105,20 +108,16 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   const [one, other] = Object.entries(ways).filter(
     ([name]) => options[name as keyof typeof ways] !== undefined,
   );
-  if (one && other)
-    return complain(`${one[1]} and ${other[1]} do different things: give one of them`, exit.usage);
+  if (one && other) return complain(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
   const copied = options.table?.join(", ") ?? options.schema ?? options.database;
   // They would be carried out.
   if (options.plan && one && (copied !== undefined || options.end || options.back))
-    return complain(`--plan goes with --to, and not with ${one[1]}: nothing was done`, exit.usage);
+    return complain(`--plan needs --to, and cannot be combined with ${one[1]}: nothing was done`, exit.usage);
   if (copied === undefined && (options.as ?? options.into) !== undefined)
-    return complain("--as and --into go with --table, --schema or --database: nothing was done", exit.usage);
+    return complain("--as and --into need --table, --schema or --database: nothing was done", exit.usage);
   // The agents read the archive for a restore in place.
   if (options.includeDeleted && (options.inPlace || options.back))
-    return complain(
-      "--include-deleted goes with --beside, --as-first or --verify: nothing was done",
-      exit.usage,
-    );
+    return complain("--include-deleted needs --beside, --as-first or --verify: nothing was done", exit.usage);
   const { topology } = runningToActBy(options.topology);
   const store = chooseStore(topology, named, options.from);
   if (store.shared && (options.inPlace || options.back))
@@ -128,7 +127,10 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     );
   const places = store.archive?.places.map(({ name }) => name) ?? [];
   if (options.from !== undefined && !places.includes(options.from))
-    return complain(`there is no place ${options.from}; the archive has ${places.join(", ")}`, exit.usage);
+    return complain(
+      `there is no archive destination ${options.from}; the archive has ${places.join(", ")}`,
+      exit.usage,
+    );
   const folder = join(resolve(options.folder), store.name);
   if (options.end) return endCopy(folder);
   if (copied !== undefined)
@@ -144,14 +146,14 @@ async function run(named: string | undefined, options: Options): Promise<void> {
     );
   if (options.back) return askInPlace(store, null, options);
   if (options.to === undefined)
-    return complain("say to which moment, such as --to 14:03 or --to latest", exit.usage);
+    return complain("specify the recovery target time, such as --to 14:03 or --to latest", exit.usage);
   if (options.to !== "latest" && Date.now() + aheadMaxMs < options.to)
     return complain(
-      `${new Date(options.to).toISOString()} is in the future: check date and zone, or say --to latest`,
+      `${new Date(options.to).toISOString()} is in the future: check date and time zone, or use --to latest`,
       exit.usage,
     );
   if (options.inPlace && options.to === "latest")
-    return complain("say to which earlier moment, such as --to 14:03", exit.usage);
+    return complain("specify a recovery target time in the past, such as --to 14:03", exit.usage);
   const to = options.to === "latest" ? null : options.to;
   const restore = options.asFirst ? restoreAsFirst : options.inPlace ? planInPlace : restoreBeside;
   await bounded(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>

@@ -27,11 +27,11 @@ export function register(program: Command): void {
     .description("print the review of an incident as Markdown, or add to it")
     .argument("[id]", 'id from "holdfast incidents"; not needed with --trends')
     .option("--note <text>", "add a note")
-    .option("--action <text>", "add an action that would have made it shorter, or impossible")
-    .option("--owner <name>", "with --action: who does it; default: you")
-    .option("--due <date>", "with --action: until when, such as 2027-01-31")
-    .option("--done <n>", "say that action n is done")
-    .option("--how <text>", "with --done: how, such as the drill that shows it")
+    .option("--action <text>", "add a follow-up action that would have shortened or prevented the incident")
+    .option("--owner <name>", "with --action: its owner; default: you")
+    .option("--due <date>", "with --action: its due date, such as 2027-01-31")
+    .option("--done <n>", "mark action n as done")
+    .option("--how <text>", "with --done: evidence that the action is done, such as a drill")
     .option(
       "--role <name>",
       "take a role, such as lead, communication or scribe; 50 characters at most. A role has one holder: the user who got it last",
@@ -88,7 +88,7 @@ async function printTrends(id: string | undefined, options: Options): Promise<vo
     options.html,
   ];
   if (id !== undefined || others.some((one) => one !== undefined))
-    return complain("--trends is about all incidents: give it alone, or with --json", exit.usage);
+    return complain("--trends covers all incidents: use it alone, or with --json", exit.usage);
   const connection = connect(options);
   const trends = await connection.ask((client) => client.trends());
   if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);
@@ -123,13 +123,15 @@ function changeOf(options: Options): ReviewBody | string | null {
   if ([note, action, done, role].filter((one) => one !== undefined).length > 1)
     return "give one of --note, --action, --done and --role";
   if (role !== undefined) return { add: "role", role, person };
-  if (person !== undefined) return "--person belongs to --role";
+  if (person !== undefined) return "--person needs --role";
   if (note !== undefined) return { add: "note", text: note };
   if (action !== undefined)
     return { add: "action", text: action, owner: owner ?? userName(), due: due ?? "" };
-  if (owner !== undefined || due !== undefined) return "--owner and --due belong to --action";
-  if (done === undefined) return how === undefined ? null : "--how belongs to --done";
+  if (owner !== undefined || due !== undefined) return "--owner and --due need --action";
+  if (done === undefined) return how === undefined ? null : "--how needs --done";
   const number = Number(done);
   if (!Number.isInteger(number) || number < 1) return `--done takes the number of an action, not ${done}`;
-  return how === undefined ? "say with --how what shows that it is done" : { add: "done", number, how };
+  return how === undefined
+    ? "--done needs --how, with evidence that the action is done"
+    : { add: "done", number, how };
 }

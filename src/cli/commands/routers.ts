@@ -115,8 +115,7 @@ function linesOf(plane: PlaneView, newest: Newest | null, withAbilities: boolean
   const lines = [`  ${mark} ${plane.name.padEnd(18)} ${plane.kind.padEnd(8)} ${table}, ${state}`];
   const also = (text: string) => lines.push(`    ${text}`);
   if (plane.because !== "") also(plane.because);
-  if (plane.mended > 0)
-    also(`drift corrected ${plane.mended} times, last when this was found: ${plane.mendedLast}`);
+  if (plane.mended > 0) also(`drift corrected ${plane.mended} times, most recently: ${plane.mendedLast}`);
   // As the agent tells them, which may be of another version.
   for (const [name, { can, how }] of Object.entries(plane.abilities)) {
     if (withAbilities || can !== "yes") also(`${paint("dim", `${can.padEnd(6)} ${name.padEnd(8)}`)} ${how}`);

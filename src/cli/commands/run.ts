@@ -68,11 +68,12 @@ async function runFrom(from: string, { host, stateDir, handover }: Options): Pro
 async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   const pid = runningIn(stateDir);
   if (stop) {
-    if (pid === null) return complain("nothing runs here", exit.ok);
+    if (pid === null) return complain("Holdfast is not running on this host", exit.ok);
     const because = await endRunning(pid);
     return because === "" ? undefined : complain(because, exit.failed);
   }
-  if (pid !== null) return complain(`it runs already, as process ${pid}: holdfast run --stop`, exit.refused);
+  if (pid !== null)
+    return complain(`Holdfast is already running, as process ${pid}: holdfast run --stop`, exit.refused);
   const region = regionOf(configDir);
   if (region === null)
     return complain(

@@ -132,7 +132,7 @@ export async function change(
   if (act === "rotate" && hasOld && !isRepeated)
     return complain(`finish the last rotation first: holdfast secrets retire ${shown}`, exit.refused);
   if (!options.wait) {
-    process.stdout.write(`the change is under way; "holdfast secrets status" shows its progress\n`);
+    process.stdout.write(`the change is in progress; "holdfast secrets status" shows its progress\n`);
     return;
   }
   let after = await untilEverywhere(allAgents, pendingIn);
@@ -154,7 +154,7 @@ function requireChangeable(act: SecretsBody["act"], name: SecretName, survey: Su
   if (old) fail(`the agent of ${old.region} cannot change ${role}: update it`, exit.refused);
   const roles = [...new Set(survey.flatMap(({ view }) => Object.keys(view?.roles ?? {})))];
   const names = [...(act === "rotate" ? secretNames : manuallyRetired), ...roles].join(", ");
-  if (!roles.includes(role)) fail(`there is no secret ${role}; there is: ${names}`, exit.invalid);
+  if (!roles.includes(role)) fail(`there is no secret ${role}; known secrets: ${names}`, exit.invalid);
 }
 
 async function ask(
@@ -192,7 +192,7 @@ function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): 
   const lags = whatLags(survey);
   if (lags.length > 0) return `the old ${name} is still in use:\n  ${lags.join("\n  ")}`;
   if (name === "token" && survey.some(({ view }) => view?.isTokenOld))
-    return 'this command itself still uses the old token: update the folder of its --token-file first ("holdfast secrets fetch")';
+    return 'this command itself still uses the old token: update the directory of its --token-file first ("holdfast secrets fetch")';
   return "";
 }
 
@@ -200,17 +200,17 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
   const view = survey.find((each) => each.view !== null)?.view;
   const folder = view?.folder ?? "/etc/holdfast/secrets";
   if (name === "authority") {
-    if (act === "retire") return "certificates of the old authority are refused now";
+    if (act === "retire") return "certificates of the old CA are refused now";
     return view?.alsoBefore.includes(name)
-      ? "all processes have certificates of the new authority, and those of the old one still count. Then:\n  holdfast secrets retire authority"
-      : 'every region has the authority: its processes get their certificates within seconds, and refuse plain text as soon as all have one ("holdfast trust")';
+      ? "all processes have certificates of the new CA, and those of the old one are still accepted. Then:\n  holdfast secrets retire authority"
+      : 'every region has the CA: its processes get their certificates within seconds, and refuse plain text as soon as all have one ("holdfast trust")';
   }
   if (name === "token" || name === "signing-key") {
     if (act === "retire") return `agents and edges now refuse the old ${name}`;
     const others =
       name === "token"
         ? `Give scripts that call agents the new one, from ${join(folder, "token")}. On hosts without an agent run "holdfast secrets fetch".`
-        : 'On hosts that have the secrets folder but no agent, run "holdfast secrets fetch".';
+        : 'On hosts that have the secrets directory but no agent, run "holdfast secrets fetch".';
     return `all agents and edges use the new ${name}, and still accept the old one.\n\n${others} Then:\n  holdfast secrets retire ${name}`;
   }
   const role = roleOf(name);
@@ -234,7 +234,7 @@ async function fetchSecrets(options: FetchOptions): Promise<void> {
   const { secretsDir } = options;
   if (!existsSync(join(secretsDir, "holdfast.key")))
     return complain(
-      `there is no holdfast.key in ${secretsDir}: copy the whole folder from a region once; from then on this command keeps it up to date`,
+      `there is no holdfast.key in ${secretsDir}: copy the whole directory from a region once; from then on this command keeps it up to date`,
       exit.invalid,
     );
   const newest = newestOf(await requireSurvey(connection));

@@ -7,8 +7,8 @@ import { reasonOption } from "../input/reason.ts";
 export function register(program: Command): void {
   agentCommand(program, "settle")
     .description("settle a loss of writes: status and notifications no longer report it, and its files stay")
-    .argument("<loss>", 'its name, as in "holdfast status"')
-    .addOption(reasonOption("what became of these writes; it is kept").makeOptionMandatory())
+    .argument("<loss>", 'id of the loss, as in "holdfast status"')
+    .addOption(reasonOption("how the lost writes were handled; stored with the loss").makeOptionMandatory())
     .action(async (loss: string, options: ConnectOptions & { readonly reason: string }) => {
       const connection = connect(options);
       await connection.ask((client) => client.settle(loss, { by: userName(), why: options.reason }));

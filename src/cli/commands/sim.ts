@@ -62,7 +62,7 @@ function tellKept(file: string): void {
   if (typeof kept?.world?.seed !== "number")
     throw new HoldfastError(
       "HOLDFAST_FILE_UNREADABLE",
-      `${file} is no plan that "holdfast sim --keep" wrote`,
+      `${file} is not a plan that "holdfast sim --keep" wrote`,
     );
   const { version: keptBy = firstVersion, ...plan } = kept;
   tellOne(plan);
@@ -79,7 +79,7 @@ function tellOne(plan: Plan): void {
     `\nseed ${seed}: ${shape.members} members, ${shape.witnesses} witnesses, ${shape.replication}, ${shape.profile}, ${store} store; ${(result.span / 1e6).toFixed(0)} s, ${result.acts} events, ${result.acknowledged} writes acknowledged`,
   );
   print(
-    `digest ${hex(result.digest)}${again.digest === result.digest ? ", the same twice" : `, and ${hex(again.digest)} without its story`}`,
+    `digest ${hex(result.digest)}${again.digest === result.digest ? ", identical in both runs" : `, and ${hex(again.digest)} without event logging`}`,
   );
   if (again.digest !== result.digest || result.violation) exitWith(exit.failed);
   print(
@@ -104,7 +104,7 @@ function tellHunt(options: Options): void {
   if (!failure?.violation) {
     const missing = options.scan ? [] : neverHappened(report.sometimes, options.from, report.runs);
     if (missing.length > 0) {
-      print(`these never happened, so that the run proves little: ${missing.join(", ")}`);
+      print(`these situations never occurred, so the run proves little: ${missing.join(", ")}`);
       exitWith(exit.failed);
     }
     return;

@@ -18,7 +18,7 @@ export function register(program: Command): void {
     .option("--openslo", "print the objectives as OpenSLO documents instead")
     .option(
       "--import <file>",
-      "print the topology with the availabilities of these OpenSLO documents instead, and say what else they ask for",
+      "print the topology with the availabilities of these OpenSLO documents instead, and list what cannot be imported",
     )
     .action((file: string, options: Options) => {
       const loaded = requireTopology(file);
@@ -34,7 +34,7 @@ export function register(program: Command): void {
           `${service}: availability ${before} -> ${Number((availability * 100).toPrecision(12))}%\n`,
         );
       if (read.taken.length === 0)
-        fail(`${options.import} has no objective that the topology can take`, exit.invalid);
+        fail(`${options.import} has no objective that can be imported into the topology`, exit.invalid);
       process.stdout.write(read.text);
     });
 }

@@ -60,7 +60,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
   if (options.undo) {
     const store = await places.open(to).catch((error: Error) => {
       process.stderr.write(
-        `${error.message}\nundoing the move without it: its mark stays until the next move to it\n`,
+        `${error.message}\nundoing the move without it: its migration marker stays until the next move to it\n`,
       );
       return null;
     });

@@ -31,46 +31,48 @@ export function register(program: Command): void {
     );
   trust
     .command("status", { isDefault: true })
-    .description("ask each agent and edge for its certificate, and say which has expired or will soon")
+    .description("ask each agent and edge for its certificate, and report which has expired or will soon")
     .argument("[file]", "topology file", defaultFile)
     .option("--json", "print all certificates as JSON")
     .action(status);
   const step = (name: string, act: "rotate" | "retire", description: string) =>
     agentCommand(trust, name)
       .description(description)
-      .option("--no-wait", "do not wait until all regions have it")
+      .option("--no-wait", "do not wait until all regions run the new topology")
       .action((options: ConnectOptions & { readonly wait: boolean }) => change(act, "authority", options));
   step(
     "upgrade",
     "rotate",
-    "make an authority for an installation that speaks plain text; its processes then change to TLS on their own",
+    "create a CA for an installation that uses plain text; its processes then switch to TLS automatically",
   );
   step(
     "rotate",
     "rotate",
-    "replace the authority: all processes get new certificates, and those of the old one count until you retire it",
+    "replace the CA: all processes get new certificates, and those of the old one are accepted until you retire it",
   );
   trust
     .command("edge")
-    .description("make the secrets directory of a host that runs an edge and no agent: it can sign nothing")
+    .description(
+      "create the secrets directory of a host that runs an edge and no agent: it contains no signing keys",
+    )
     .argument("<name>", "edge, as the topology names it")
     .requiredOption("--out <dir>", "directory to write", fromHere)
     .option("--topology <file>", "topology file", defaultFile)
     .addOption(secretsDir("secrets directory of a host with an agent"))
     .action(packEdge);
-  step("retire", "retire", "refuse certificates of the old authority");
+  step("retire", "retire", "refuse certificates of the old CA");
   agentCommand(trust, "revoke")
     .description("refuse a certificate everywhere before it expires, because its key may have leaked")
     .argument(
       "[process...]",
-      'as "holdfast trust" names it, such as "edge edge-west": the certificate that it shows now',
+      'process whose current certificate is revoked, as "holdfast trust" names it, such as "edge edge-west"',
     )
     .option(
       "--file <file>",
       "the certificate in this file, such as that of a database or of a lost host",
       fromHere,
     )
-    .option("--here", "on this host alone, while the control store is unavailable")
+    .option("--here", "revoke on this host only, while the control store is unavailable")
     .addOption(secretsDir("with --here: the secrets directory"))
     .option("--no-wait", "do not wait until all regions refuse it")
     .action(revoke);
@@ -90,7 +92,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null || authorities === null)
-    return complain(`${trust} has no authority: "holdfast trust upgrade" makes one`, exit.invalid);
+    return complain(`${trust} has no CA: "holdfast trust upgrade" makes one`, exit.invalid);
   const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
   const { acmeAccount } = readEdgeSecrets(secretsDir);
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });
@@ -104,7 +106,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   };
   for (const [path, text] of Object.entries(files)) replaceFile(join(out, path), text);
   process.stdout.write(
-    `${out} is the secrets folder for the host of ${name}: move it there, and name it with --secrets-dir\n`,
+    `${out} is the secrets directory for the host of ${name}: move it there, and name it with --secrets-dir\n`,
   );
 }
 

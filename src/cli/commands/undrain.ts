@@ -11,10 +11,10 @@ interface Options extends ConnectOptions {
 
 export function register(program: Command): void {
   agentCommand(program, "undrain")
-    .description("let requests into a drained region again")
+    .description("route requests to a drained region again")
     .argument("<region>", "region that was drained")
     .option("--service <name>", "stop draining this service")
-    .option("--no-wait", "do not wait until edges and routers follow")
+    .option("--no-wait", "do not wait until edges and routers have applied the change")
     .option("--json", "print the order as JSON")
     .action(async (region: string, options: Options) => {
       const connection = connect(options);

@@ -18,8 +18,8 @@ export function register(program: Command): void {
       "--purge",
       "also remove units, topology, secrets and state. Files that Holdfast did not make stay",
     )
-    .option("--force", "go on even if a data store has no primary without this host")
-    .option("--dry-run", "say what would be stopped, removed and kept; change nothing")
+    .option("--force", "continue even if a data store has no primary without this host")
+    .option("--dry-run", "print what would be stopped, removed and kept; change nothing")
     .option(
       "--purge-list <file>",
       "for package managers, which remove the rest when the program is gone: write what --purge would remove to a file",

@@ -65,7 +65,7 @@ export function register(program: Command): void {
     )
     .option(
       "--install",
-      "write the units to --folder, and print the next steps. Without names it also renews those that are there on request, such as backup",
+      "write the units to --folder, and print the next steps. Without names it also updates installed optional units, such as backup",
     )
     .option("--folder <dir>", "directory for the units", "/etc/systemd/system")
     .option("--force", "replace units that were edited by hand; the old files are kept as *.old")
@@ -135,7 +135,7 @@ function install(units: readonly Unit[], { folder, force, region, user }: Option
   const closed = user === "root" ? null : findClosedFolder();
   if (closed !== null)
     process.stderr.write(
-      `warning: user ${user} cannot enter ${closed}, so the units will not start; install Node and holdfast in a folder that all users can read\n`,
+      `warning: user ${user} cannot enter ${closed}, so the units will not start; install Node and holdfast in a directory that all users can read\n`,
     );
   const enabled = units.filter(({ text }) => text.includes("[Install]")).map(({ file }) => file);
   const next = [`systemctl daemon-reload && systemctl enable --now ${enabled.join(" ")}`];

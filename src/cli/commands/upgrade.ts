@@ -77,7 +77,7 @@ function tellRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: stri
   const others = Object.entries(beside).filter(([, of]) => of !== agent);
   const which =
     agent === null
-      ? "version unknown, its agent was never heard"
+      ? "version unknown, its agent has never reported"
       : [agent, ...others.map(([name, of]) => `${name} ${of}`)].join(", ");
   const role = leads.length > 0 ? `; primary of ${leads.join(", ")}` : "";
   return `${state === "upgraded" ? "✓" : "·"} ${which}${state === "half" ? ` (not all on ${to})` : ""}${role}${isSilent ? "; its agent is silent" : ""}`;

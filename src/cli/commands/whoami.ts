@@ -5,7 +5,7 @@ import { sayMe } from "../login/identity.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "whoami")
-    .description("show in whose name your commands run, and what they may do")
+    .description("show the current user and that user's permissions")
     .option("--json", "print as JSON")
     .action(async (options: ConnectOptions) => {
       const connection = connect(options);

@@ -22,10 +22,10 @@ export async function certificateLines(topology: Topology): Promise<readonly Dia
       "certificates",
       "certificates",
       ill.map((one) => `${one.name} ${tellCertificate(one)}`).join("; ") ||
-        `${found.length} processes have one that holds`,
+        `${found.length} processes have a valid certificate`,
       {
         fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
-        fits: "each process has one, and renews it ten days before its end",
+        fits: "each process has a certificate, and renews it ten days before it expires",
         advice: ill.length > 0 ? 'see the log of its agent, and "holdfast trust"' : "",
       },
       { processes: found.length, ill: ill.length },
@@ -36,7 +36,7 @@ export async function certificateLines(topology: Topology): Promise<readonly Dia
 /** Of this host. Empty where there is no list that ends. */
 export function revocationLines(secretsDir: string, now: number): readonly Diagnostic[] {
   const what = "revoked certificates";
-  const fits = "the next list of each authority is there long before the last one ends";
+  const fits = "each CA's next revocation list is installed well before the current one expires";
   try {
     const lists = revocationListsIn(readTrust(trustFolderOf(secretsDir)).revoked, now);
     if (lists.length === 0) return [];
@@ -48,7 +48,7 @@ export function revocationLines(secretsDir: string, now: number): readonly Diagn
         "revocation-lists",
         what,
         late.map(({ authority, lateMs }) => tellRevocationList(authority, lateMs)).join("; ") ||
-          `${lists.length === 1 ? "the list holds" : `${lists.length} lists hold`} for another ${describeSpan(Math.min(...lists.map(({ endsAt }) => endsAt)) - now)}`,
+          `${lists.length === 1 ? "the revocation list is valid" : `${lists.length} revocation lists are valid`} for another ${describeSpan(Math.min(...lists.map(({ endsAt }) => endsAt)) - now)}`,
         {
           fit: late.some(({ lateMs }) => lateMs <= 0) ? "problem" : late.length > 0 ? "warning" : "ok",
           fits,

@@ -25,7 +25,7 @@ export async function delegationLines(
       measurement("dns-delegation", `${domain}: delegation`, `${formatAddress(parent)}: ${told.because}`, {
         fit: "problem",
         fits: "an answer",
-        advice: "name a server of the domain above with --parent",
+        advice: "name a DNS server of the parent zone with --parent",
       }),
     ];
   const serversIn = (records: readonly NameRecord[]) =>
@@ -68,7 +68,7 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagn
   const strange = found.filter((name) => !expected.includes(name));
   const numbers = { ttlSeconds };
   if (missing.length === 0 && strange.length === 0) {
-    const kept = `${measured}; resolvers keep it for ${describeSpan(1000 * ttlSeconds)}`;
+    const kept = `${measured}; resolvers cache it for ${describeSpan(1000 * ttlSeconds)}`;
     return measurement("dns-delegation", what, kept, { fit: "ok", fits, advice: "" }, numbers);
   }
   const recordsOf = (names: readonly string[]) => names.map((name) => `${domain}. NS ${name}.`).join("; ");
@@ -83,7 +83,7 @@ export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagn
         ]
       : []),
     ...(strange.length > 0
-      ? [`remove from it: ${recordsOf(strange)}, since this zone has no such server`]
+      ? [`remove from the parent zone: ${recordsOf(strange)}, since this zone has no such server`]
       : []),
   ].join("; ");
   const isReached = found.some((name) => expected.includes(name));

@@ -97,7 +97,9 @@ function serialIn(told: Told): number | null {
 
 function whyNoSerial(told: Told): string {
   if (told.kind === "silent") return told.because;
-  return told.code === 0 ? "it does not serve this domain" : `it answers ${codeName(told.code)}`;
+  return told.code === 0
+    ? "it does not serve this domain"
+    : `the server responded with ${codeName(told.code)}`;
 }
 
 /** Serial numbers go in a circle: a half of it ahead is later (RFC 1982). */
@@ -118,7 +120,7 @@ function serverLine(
   newest: number | null,
 ): Diagnostic {
   const what = `${domain}: ${name}`;
-  const fits = "an answer with authority, over UDP and TCP, by the newest table";
+  const fits = "an authoritative response over UDP and TCP, based on the newest routing table";
   const place = formatAddress(at);
   if (told.kind === "silent" || serial === null) {
     const because = whyNoSerial(told);
@@ -130,7 +132,7 @@ function serverLine(
   }
   const numbers = { serial, tookMs: Number(told.tookMs.toPrecision(3)) };
   if (overTcp.kind === "silent") {
-    const advice = `open TCP port ${at.port}: long answers and limited resolvers come that way`;
+    const advice = `open TCP port ${at.port}: large responses and rate-limited resolvers use TCP`;
     return measurement(
       "dns-server",
       what,
@@ -149,7 +151,7 @@ function serverLine(
   if (closed.length > 0)
     return warning(
       `serial ${serial} at ${place}, but no answer at ${closed.map(formatAddress).join(", ")}`,
-      "resolvers ask there: open UDP and TCP port 53, and forward it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
+      "resolvers query that address: open UDP and TCP port 53, and forward it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
     );
   return measurement(
     "dns-server",
@@ -172,7 +174,7 @@ async function secondaryLine(
     const verdict = {
       fit: "problem",
       fits: "an answer",
-      advice: "does it run, and may this host ask it?",
+      advice: "check that the server runs, and accepts queries from this host",
     } as const;
     return measurement("dns-secondary", what, `${formatAddress(address)}: ${told.because}`, verdict);
   }
@@ -201,9 +203,9 @@ export function copyLine(
   const compared = `${measured}, the newest is ${newest}`;
   if (isLater(newest, serial)) {
     const advice =
-      "until it looks by itself, it sends clients to outdated addresses: let it take NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
+      "until its next refresh, it sends clients to outdated addresses: let it accept NOTIFY from our edges (BIND: primaries or allow-notify, Knot: acl)";
     return measurement("dns-secondary", what, compared, { fit: "warning", fits, advice }, numbers);
   }
-  const advice = `it takes no table whose number is lower than its own: on that server run \`rndc retransfer ${domain}\` (BIND) or \`knotc zone-retransfer ${domain}\` (Knot)`;
+  const advice = `the secondary accepts no zone whose serial is lower than its own: on that server run \`rndc retransfer ${domain}\` (BIND) or \`knotc zone-retransfer ${domain}\` (Knot)`;
   return measurement("dns-secondary", what, compared, { fit: "problem", fits, advice }, numbers);
 }

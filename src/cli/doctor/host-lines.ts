@@ -34,7 +34,7 @@ const agentTimeoutMs = 2000;
 export async function nameLines(topology: Topology): Promise<readonly Diagnostic[]> {
   const hidden = await hiddenNames(meetingHosts(topology));
   return hidden.map(({ host, address }) =>
-    measurement("host-name", "names: this host", `${host} means ${address} here`, {
+    measurement("host-name", "names: this host", `${host} resolves to ${address} here`, {
       fit: "warning",
       fits: "an address that other hosts reach",
       advice: `give ${host} the address of its network in /etc/hosts, or write that address in holdfast.yaml`,
@@ -85,8 +85,8 @@ export async function agentLines(
       : `${b.offsetMs < 0 ? "behind" : "ahead"} by ${shown(Math.abs(b.offsetMs))} ± ${shown(b.errorMs)}`;
   const speed =
     errorRatio < Math.max(profile.maxClockDriftRatio, Math.abs(ratio))
-      ? `its speed differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over`
-      : "its speed could not be judged in";
+      ? `its clock rate differs by ${percent(ratio)} ± ${percent(errorRatio)}, measured over`
+      : "its clock rate could not be measured in";
   return [
     ...lines,
     measurement(
@@ -136,7 +136,7 @@ export async function diskLines(
       lines.push(
         measurement("disk-sync", what, `not measured in ${folder}: ${because}`, {
           fit: "warning",
-          fits: "a folder that this user can write to",
+          fits: "a directory that this user can write to",
           advice: "run doctor as the user that runs the agent",
         }),
       );
@@ -229,7 +229,9 @@ export async function partLines(topology: Topology, regions: RegionsHere): Promi
     measurement("watchdog", "parts: watchdog", watchdog ?? "none", {
       fit: "ok",
       fits: "optional: it restarts the host if the fencer cannot kill PostgreSQL",
-      advice: watchdog ? "" : "to use one, run modprobe softdog on hosts that may restart on their own",
+      advice: watchdog
+        ? ""
+        : "to use a watchdog, run modprobe softdog on hosts that may restart on their own",
     }),
   );
   return lines;

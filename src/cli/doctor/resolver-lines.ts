@@ -62,13 +62,13 @@ async function addressesAt(
 const codeAdvice: ReadonlyMap<number, string> = new Map([
   [
     2,
-    "it finds no server that answers: the delegation, the glue or a DS record may be wrong, --parent shows them",
+    "the resolver finds no server that answers: the delegation, the glue or a DS record may be wrong, --parent shows them",
   ],
   [
     3,
-    "it finds no such name: the delegation may be missing, --parent shows it. If it is there, the resolver still keeps its answer from before",
+    "the resolver finds no such name: the delegation may be missing, --parent shows it. If it exists, the resolver has cached an earlier response",
   ],
-  [5, "it does not answer this host: run this from a network that it serves, or name another"],
+  [5, "the resolver does not respond to this host: run this from a network that it serves, or name another"],
 ]);
 
 type Kept = Pick<NameRecord, "type" | "text" | "ttlSeconds">;
@@ -96,7 +96,7 @@ export function resolverLine(
       kept.kind === "silent"
         ? [
             kept.because,
-            "does it answer this host for other names? Then it still waits for a server of this domain",
+            "if the resolver responds to this host for other names, it is still waiting for a server of this domain",
           ]
         : [
             `no address, ${codeName(kept.code)}`,
@@ -112,10 +112,10 @@ export function resolverLine(
   const isLong = ttlSeconds < leftSeconds;
   const flush = `: \`unbound-control flush ${name}\` or \`rndc flushname ${name}\` there removes it at once`;
   const advice = [
-    ...(isOld ? [`this answer is old, and goes in ${left}${isLong ? flush : ""}`] : []),
+    ...(isOld ? [`this cached response is stale, and expires in ${left}${isLong ? flush : ""}`] : []),
     ...(isLong
       ? [
-          `it keeps answers for longer than their TTL of ${describeSpan(1000 * ttlSeconds)}, so its clients are sent to a lost region for that long: lower the shortest TTL of the resolver (unbound: cache-min-ttl, BIND: min-cache-ttl)`,
+          `the resolver caches responses for longer than their TTL of ${describeSpan(1000 * ttlSeconds)}, so its clients are sent to a lost region for that long: lower the shortest TTL of the resolver (unbound: cache-min-ttl, BIND: min-cache-ttl)`,
         ]
       : []),
   ].join("; ");

@@ -32,7 +32,7 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
   if (keys.length === 0) {
     if (parents.length > 0)
       return problem(
-        "there is one, but the edges do not sign the zone",
+        "a DS record exists, but the edges do not sign the zone",
         "none",
         isWanted
           ? "restart the edges, which then sign it"
@@ -51,37 +51,37 @@ export function signingLine({ domain, isWanted, keys, parents }: Signing): Diagn
   const waitMs = 1000 * Math.max(0, ...parents.map(({ ttlSeconds }) => ttlSeconds));
   if (parents.length === 0)
     return warning(
-      "there is none: resolvers do not look at signatures",
+      "no DS record exists, so resolvers do not validate signatures",
       recordsOf(signing),
       `add to the parent zone: ${recordsOf(signing)}`,
     );
   if (!signing.some(isKnown))
     return known.length === 0
       ? problem(
-          `of another key: ${parents.map(({ text }) => text).join("; ")}`,
+          `DS record for another key: ${parents.map(({ text }) => text).join("; ")}`,
           recordsOf(signing),
           `add to the parent zone: ${recordsOf(signing)}`,
         )
       : problem(
-          `of key ${numbersOf(known)}, but key ${numbersOf(signing)} signs`,
+          `DS record for key ${numbersOf(known)}, but key ${numbersOf(signing)} signs`,
           recordsOf(signing),
           `put key ${numbersOf(known)} first in dnssec.keyFiles again, until the parent zone also has ${recordsOf(signing)}`,
         );
   if (unknown.length > 0)
     return warning(
-      `of key ${numbersOf(signing)}, which signs; key ${numbersOf(unknown)} has none`,
+      `DS record for key ${numbersOf(signing)}, which signs; key ${numbersOf(unknown)} has none`,
       recordsOf(keys),
       `if key ${numbersOf(unknown)} is the next one, add ${recordsOf(unknown)} to the parent zone, and put the key first ${describeSpan(waitMs)} later; if it is the old one, remove it from dnssec.keyFiles`,
     );
   const left = parents.filter(({ text }) => !keys.some(({ ds }) => ds === text));
   if (left.length > 0)
     return warning(
-      `of key ${numbersOf(signing)}, which signs, and of a key that the zone does not have`,
+      `DS records for key ${numbersOf(signing)}, which signs, and for a key that the zone does not have`,
       recordsOf(keys),
       `remove from the parent zone: ${left.map(({ text }) => `${domain}. DS ${text}`).join("; ")}`,
     );
   const next = keys.filter(({ signs }) => !signs);
   const more = next.length > 0 ? `; key ${numbersOf(next)} has one too` : "";
-  const measured = `of key ${numbersOf(signing)}, which signs${more}; resolvers keep it for ${describeSpan(waitMs)}`;
+  const measured = `DS record for key ${numbersOf(signing)}, which signs${more}; resolvers cache it for ${describeSpan(waitMs)}`;
   return measurement("dns-signing", what, measured, { fit: "ok", fits: recordsOf(keys), advice: "" });
 }

@@ -17,11 +17,12 @@ async function updateLine(
   { address, edges }: UpdatedServer,
 ): Promise<Diagnostic> {
   const what = `${domain}: ${formatAddress(address)}`;
-  const fits = "names written by our edges";
+  const fits = "DNS records written by the edges";
   const problem = (measured: string, advice: string) =>
     measurement("dns-updates", what, measured, { fit: "problem", fits, advice });
   const told = await askMark(address, domain);
-  if (told.kind === "silent") return problem(told.because, "is it the primary server of the zone?");
+  if (told.kind === "silent")
+    return problem(told.because, "check that this server is the primary server of the zone");
   const aliases = await Promise.all(
     Object.keys(names).map(async (label) => {
       const name = label === "@" ? domain : `${label}.${domain}`;

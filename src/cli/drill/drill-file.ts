@@ -54,7 +54,7 @@ export function drillsIn(text: string): readonly DrillBody[] | string {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    return `it is no JSON: ${(error as Error).message}`;
+    return `the file is not JSON: ${(error as Error).message}`;
   }
   const one = report.safeParse(value).data;
   if (one)
@@ -99,8 +99,8 @@ export function drillsIn(text: string): readonly DrillBody[] | string {
   );
   if (drills.length > 0) return drills;
   return several.played.some(({ verdict }) => verdict !== null)
-    ? "it does not say when its scenarios ran: run them again with this version"
-    : "none of its scenarios was played";
+    ? "the file does not record when its scenarios ran: run them again with this version"
+    : "none of its scenarios was run";
 }
 
 function outcomeOf(isMet: boolean, problems: readonly string[]): Pick<DrillBody, "outcome" | "problems"> {

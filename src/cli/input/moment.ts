@@ -23,7 +23,7 @@ export function parseMoment(text: string, now: WallMs = Date.now()): WallMs | "l
   const at = /^\d{4}-\d{2}-\d{2}[ T]\d{1,2}:\d{2}/.test(said) ? Date.parse(inIsoForm(said)) : Number.NaN;
   if (!Number.isNaN(at)) return at;
   throw new InvalidArgumentError(
-    "must be a moment, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
+    "must be a time, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
   );
 }
 

@@ -58,6 +58,6 @@ function describeChaos(played: readonly Played[], faults: readonly string[]): st
   const kinds = [...groupBy(faults, (kind) => kind)].map(([kind, some]) => `${some.length} ${kind}`);
   return [
     `${verdicts.length} ${verdicts.length === 1 ? "round" : "rounds"}, ${verdicts.filter(({ met }) => met).length} passed; ${faults.length} faults: ${kinds.join(", ")}`,
-    `${sum(({ figures }) => figures.epoch.after - figures.epoch.before)} changes of primary; ${sum(({ figures }) => figures.acknowledged.outside + figures.acknowledged.inside)} orders acknowledged; ${sum(({ figures }) => figures.history?.ok ?? 0)} statements in the checked histories, ${sum(({ figures }) => figures.history?.moved ?? 0)} sessions moved; ${sum(({ figures }) => figures.safeFailed)} repeatable requests failed`,
+    `${sum(({ figures }) => figures.epoch.after - figures.epoch.before)} changes of primary; ${sum(({ figures }) => figures.acknowledged.outside + figures.acknowledged.inside)} orders acknowledged; ${sum(({ figures }) => figures.history?.ok ?? 0)} statements in the checked histories, ${sum(({ figures }) => figures.history?.moved ?? 0)} sessions moved; ${sum(({ figures }) => figures.safeFailed)} idempotent requests failed`,
   ].join("\n");
 }

@@ -19,7 +19,7 @@ const kinds = {
   incident: "Incidents",
   switchover: "Switchovers",
   drill: "Drills",
-  plan: "Plans that were carried out",
+  plan: "Plans that were run",
   restore: "Restores",
 } as const satisfies Readonly<Record<EvidenceItem["kind"], string>>;
 

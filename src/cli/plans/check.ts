@@ -23,7 +23,8 @@ export async function checkPlans(name: string | undefined, options: ConnectOptio
       process.stdout.write(`${own.length === 0 ? "✓" : "×"} ${plan}\n`);
       for (const { step, because } of own) process.stdout.write(`    ${step}: ${because}\n`);
     }
-    if (silent.length > 0) process.stdout.write(`not asked, since silent: ${silent.join(", ")}\n`);
+    if (silent.length > 0)
+      process.stdout.write(`not checked, because their agents do not respond: ${silent.join(", ")}\n`);
   }
   if (troubles.length > 0)
     complain(

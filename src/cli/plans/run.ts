@@ -89,7 +89,7 @@ async function askFor(connection: Connection, run: RunView, step: RunStepView): 
 
 function complainOrSay({ plan, ended }: RunView, isJson: boolean): void {
   const code = exitCodes[ended?.how ?? ""] ?? exit.failed;
-  const text = `${plan} is over: ${ended?.because}`;
+  const text = `${plan} has finished: ${ended?.because}`;
   if (code !== exit.ok) return complain(text, code);
   if (!isJson) process.stdout.write(`${text}\n`);
 }

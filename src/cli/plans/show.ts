@@ -43,7 +43,7 @@ function knownPlans({ plans }: PlansView, name: string): string {
 /** null after printing the problem: a login may be what is missing. */
 export async function plansFor(options: ShowOptions): Promise<PlansView | null> {
   if (options.from !== undefined)
-    return fromDisk(options.from) ?? fail(`no agent has kept plans in ${options.from}`, exit.invalid);
+    return fromDisk(options.from) ?? fail(`no agent has saved plans in ${options.from}`, exit.invalid);
   const told = await orComplain(() => connect(options).ask((client) => client.plans()));
   if (told !== null) return told;
   const kept = fromDisk(folderHere);
@@ -55,5 +55,10 @@ export async function plansFor(options: ShowOptions): Promise<PlansView | null> 
 
 function fromDisk(folder: string): PlansView | null {
   const kept = readKeptPlans(folder);
-  return kept && { ...kept, stuck: "this is read from a disk, and agents may not answer the commands" };
+  return (
+    kept && {
+      ...kept,
+      stuck: "these plans were read from disk, and the agents may not respond to their commands",
+    }
+  );
 }

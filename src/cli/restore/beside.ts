@@ -24,18 +24,18 @@ export async function restoreBeside(job: RestoreJob, folder: string): Promise<vo
   if (existsSync(join(folder, besideFile)) && !options.plan)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${folder} has a copy already: look at it, or remove it with "${commandFor(folder)} --end"`,
+      `${folder} already has a restored copy: inspect it, or remove it with "${commandFor(folder)} --end"`,
     );
   const chosen = await choose(job);
   const until = tellPlan(store, chosen, folder);
-  say(`it will lack what was written after that moment. The live ${store.name} goes on unchanged`);
+  say(`the copy will lack writes made after the target time. The live ${store.name} is not changed`);
   if (options.plan) return;
   const { server, copyMs, recoveryMs } = await carryOut(chosen, folder, options, signal);
   const beside: Beside = { store: store.name, to: until, socketDir: server.socketDir, port: server.port };
   writeFileSync(join(folder, besideFile), `${JSON.stringify(beside)}\n`);
   process.stdout.write(
     [
-      `${store.name} as it was at ${until} runs beside the real one, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near it"})`,
+      `${store.name} as it was at ${until} runs beside the live data store, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near the target time"})`,
       `look at it:         psql -h ${server.socketDir} -U holdfast ${store.databases?.[0]?.name ?? defaultDatabase}`,
       `copy a table back:  ${commandFor(folder)} --table NAME`,
       "                    (or --schema NAME, --database NAME)",

@@ -67,7 +67,7 @@ export function whyNotHere(one: ArchivePlace, store: DataStore, options: Archive
   const { name, to } = one;
   const here = regionHere(options);
   return to.kind === "folder" && here !== null && here !== hostOf(to) && !isMounted(one, store, here)
-    ? `the place ${name} is the folder ${to.path} on the host of ${hostOf(to)}, and this is ${here}: run the command there`
+    ? `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and this is ${here}: run the command there`
     : "";
 }
 
@@ -98,9 +98,9 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
     if (giveUpAt < performance.now())
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",
-        `${place.title} ends before ${new Date(to).toISOString()}: its last commit is from ${plan.stop.lastCommitAt ?? "before its base backup"}, and ${completeAt === null ? "no agent says that nothing was written since" : `it is complete up to ${new Date(completeAt).toISOString()}`}. "--to latest" restores all that it has`,
+        `${place.title} ends before ${new Date(to).toISOString()}: its last commit is from ${plan.stop.lastCommitAt ?? "before its base backup"}, and ${completeAt === null ? "no agent confirms that nothing was written since" : `it is complete up to ${new Date(completeAt).toISOString()}`}. "--to latest" restores all that it has`,
       );
-    if (!isTold) say(`waiting until ${place.title} has everything up to that moment`);
+    if (!isTold) say(`waiting until ${place.title} has all WAL up to the target time`);
     await sleep(1000, undefined, { signal });
   }
 }
@@ -118,7 +118,7 @@ export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into:
     say(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
   if (plan.isLeft) {
     const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
-    say(`that moment is in a history which ${store.name} has left since${plan.isProven ? "" : end}`);
+    say(`the target time is on a timeline that ${store.name} has since left${plan.isProven ? "" : end}`);
   }
   return until;
 }

@@ -23,7 +23,7 @@ export async function planInPlace(job: RestoreJob): Promise<void> {
   tellPlan(store, chosen, "the host of the primary");
   checkVersion(job, chosen.plan, status);
   say(
-    `${store.name} goes on meanwhile. Then writes pause for some seconds, and all regions go on from that moment; until a copy follows, commits wait for none. What was written after it is kept beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" begins with it again or you remove it`,
+    `${store.name} keeps serving during the restore. Then writes pause for some seconds, and all regions continue from the target time; until a standby streams, commits wait for none. Later writes are saved beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" restores them or you remove them`,
   );
 }
 
@@ -53,7 +53,7 @@ function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | n
   const whyNot = ({ name, to }: ArchivePlace) =>
     to.kind !== "folder" || hostOf(to) === leader || (here === leader && isMounted({ name, to }, store, here))
       ? ""
-      : `the place ${name} is the folder ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the folder in ${leader}, and run it there`;
+      : `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the directory in ${leader}, and run it there`;
   const places = wanted.filter((one) => whyNot(one) === "");
   if (places.length > 0) return { ...store, archive: { ...store.archive, places } };
   throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", wanted.map(whyNot).join("; "));
@@ -67,10 +67,11 @@ export async function askInPlace({ name }: DataStore, to: WallMs | null, options
       "a restore in place needs --reason <text>, which is recorded with the request",
       exit.usage,
     );
-  if (to === null) say(`--back sets aside what ${name} has now, with the writes since the last restore`);
+  if (to === null)
+    say(`--back sets aside the current data of ${name}, including the writes since the last restore`);
   process.once("SIGINT", () => {
     complain(
-      `\nthe agents go on with the restore of ${name}: "holdfast status" shows how far`,
+      `\nthe agents continue the restore of ${name}: "holdfast status" shows the progress`,
       exit.interrupted,
     );
     process.exit();
@@ -96,7 +97,7 @@ export async function restoreAsFirst(job: RestoreJob): Promise<void> {
   const until = tellPlan(store, chosen, member.dataDir);
   checkVersion(job, chosen.plan, null);
   say(
-    `${store.name} begins with it on ${member.name}, and the other members copy it. Missing will be what was written after that moment`,
+    `${store.name} starts from the restored data on ${member.name}, and the other members clone it. Writes made after the target time will be missing`,
   );
   if (options.plan) return;
   const folder = await prepareFolder(member, options.pgUser);

@@ -61,7 +61,7 @@ export async function copyBack(
       signal,
     );
     return print(
-      `${scope.title} is there, with ${tables} tables as of ${server.to}, in the database ${target}`,
+      `${scope.title} is restored, with ${tables} tables as of ${server.to}, in the database ${target}`,
       remarks,
     );
   }

@@ -34,7 +34,7 @@ export async function verify(store: DataStore, options: ArchiveOptions, signal: 
     process.stdout.write(`${what}, ${verdict}\n`);
     if (keyless[0])
       process.stdout.write(
-        `  no listed key opens ${keyless.length} objects. The first: ${keyless[0].because}\n`,
+        `  no listed key can decrypt ${keyless.length} objects. The first: ${keyless[0].because}\n`,
       );
     if (damages.length + keyless.length > 0) exitWith(exit.damaged);
   }

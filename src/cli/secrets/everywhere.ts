@@ -10,7 +10,7 @@ const waitMaxMs = 60_000;
 const askEveryMs = 500;
 const refusals = {
   outdated: { because: "its agent has an older version without this command: update it", isOutdated: true },
-  stranger: { because: "its agent has another token: copy the whole secrets folder to that region" },
+  stranger: { because: "its agent has another token: copy the whole secrets directory to that region" },
 };
 
 export async function surveyOf(connection: Connection): Promise<Survey> {

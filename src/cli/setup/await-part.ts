@@ -33,7 +33,7 @@ export function awaitParts({ withinMs, host, say }: Patience): AwaitPart {
           `${part} has not answered within ${withinMs / 1000} s: ${whyInLog(host)}. Then run this command again`,
         );
       if (!isTold && beganAt + saysAfterMs <= now) {
-        say(`${part} does not answer yet; at most ${Math.ceil((until - now) / 1000)} s more`);
+        say(`${part} does not answer yet; waiting at most ${Math.ceil((until - now) / 1000)} s more`);
         isTold = true;
       }
       await sleep(lookEveryMs);

@@ -75,7 +75,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
   const restoredStores = listed(restored);
   const restoredData = restoredStores.map((path) => join(path, "data")).filter((path) => existsSync(path));
   const known: readonly Kept[] = [
-    ...restoredData.map((path) => ({ path: dirname(path), what: 'a copy by "holdfast restore"' })),
+    ...restoredData.map((path) => ({ path: dirname(path), what: 'a copy made by "holdfast restore"' })),
     ...[...databases].flatMap((dataDir) => [
       {
         path: dataDir,
@@ -88,7 +88,7 @@ export function belongingsOf(host: HostFolders, topology: Topology | null, regio
     ]),
     ...backups.map((path) => ({ path, what: "backups" })),
     ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
-    ...keys.map((path) => ({ path, what: "the key without which nothing is restored from the archive" })),
+    ...keys.map((path) => ({ path, what: "the key that is needed to restore from the archive" })),
     ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
   ].filter(({ path }) => existsSync(path));
   const ours = (folder: string, kind: keyof typeof names) =>

@@ -31,7 +31,7 @@ export function whyUsedBefore(
   const back = `or put ${configDir} of that installation back`;
   // Its etcd would go on with records, and other members, that the new secrets do not fit.
   if (member !== null && existsSync(join(stateDir, "etcd", "member")))
-    return `${stateDir} has the control store of an earlier installation: move the folder away, ${back}`;
+    return `${stateDir} has the control store of an earlier installation: move the directory away, ${back}`;
   const data = membersIn(topology, hostName).find(({ dataDir }) => existsSync(join(dataDir, "PG_VERSION")));
   return data === undefined
     ? ""

@@ -68,7 +68,7 @@ function findObstacles(
   const { secrets } = filesIn(configDir);
   const trust = trustFolderOf(secrets);
   if (readTrust(trust).authorities !== null && readAuthority(trust) === null)
-    return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets folder`];
+    return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets directory`];
   const shared = whyNotShared(topology, edge, [stateDir, secrets]);
   if (shared !== "") return [shared];
   ensureUser(edgeUser, "/nonexistent");
@@ -83,7 +83,8 @@ function findObstacles(
     ...[...folders]
       .filter((folder) => !can("-x", folder))
       .map(
-        (folder) => `${edgeUser} cannot enter ${folder}: run "chmod o+x" on it and on the folders above it`,
+        (folder) =>
+          `${edgeUser} cannot enter ${folder}: run "chmod o+x" on it and on the directories above it`,
       ),
     ...filesReadBy(topology, edge)
       .filter((file) => existsSync(file) && !can("-r", file))

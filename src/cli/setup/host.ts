@@ -52,7 +52,7 @@ export const hostOptions = {
   install: () =>
     new Option(
       "--install",
-      "install PostgreSQL and etcd if they are missing, with apt-get or dnf; in a terminal the command asks",
+      "install PostgreSQL and etcd if they are missing, with apt-get or dnf; in a terminal the command asks for confirmation",
     ),
 };
 
@@ -91,7 +91,7 @@ export function whyUnwritable({ configDir, stateDir }: HostFolders): string {
   const closed = isRoot() ? undefined : [configDir, stateDir].find((folder) => !canWrite(folder));
   return closed === undefined
     ? ""
-    : `you may not write to ${closed}: run this command with sudo, or name folders of yours with --config-dir and --state-dir`;
+    : `you may not write to ${closed}: run this command with sudo, or name directories of yours with --config-dir and --state-dir`;
 }
 
 function canWrite(folder: string): boolean {
@@ -107,7 +107,7 @@ function canWrite(folder: string): boolean {
 export function whyNoState({ stateDir }: Pick<HostFolders, "stateDir">): string {
   return existsSync(stateDir)
     ? ""
-    : `the state folder ${stateDir} is missing: mount its disk, or name another folder with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
+    : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
 }
 
 /** Creates the folders, and for root the user that owns them. Existing files stay as they are. */

@@ -85,7 +85,7 @@ export async function init(given: GivenInit): Promise<void> {
     return complain(
       kit
         ? `${given.kit} ${other}. Nothing was changed.`
-        : `${files.topology} exists already, and ${other}. To change a topology that runs, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
+        : `${files.topology} exists already, and ${other}. To change a running topology, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
   if (given.mode !== "auto" && given.mode !== topology.mode)
@@ -161,7 +161,7 @@ async function compose(options: GivenInit): Promise<string> {
   const serving = regions.filter(({ votesOnly }) => !votesOnly);
   if (regions.length < 3 || serving.length < 2)
     fail(
-      `${regions.length === 0 ? "name the regions" : "these regions are too few"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
+      `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
       exit.usage,
     );
   const apart = whyApart(regions);
@@ -176,8 +176,7 @@ async function compose(options: GivenInit): Promise<string> {
 
 /** What the options say otherwise than the topology that this host keeps; empty: nothing. */
 function whyOther({ name, regions }: Topology, options: GivenInit): string {
-  if (options.name !== undefined && options.name !== name)
-    return `is that of ${name}, not of ${options.name}`;
+  if (options.name !== undefined && options.name !== name) return `describes ${name}, not ${options.name}`;
   for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {
     const known = hostNamed({ regions }, given.name) ?? regions.find((one) => one.name === given.name);
     if (known === undefined) return `has no region ${given.name}`;

@@ -24,7 +24,7 @@ const portAfterAgent = 2;
 export async function invite(topology: Topology, region: string, own: string, options: HostFolders) {
   const { stateDir } = options;
   const agent = hostNamed(topology, own)?.agent;
-  if (agent === undefined) throw new Error(`${own} has no agent, which would answer the new host`);
+  if (agent === undefined) throw new Error(`${own} has no agent to respond to the new host`);
   const listen = { host: agent.host, port: agent.port + portAfterAgent };
   const secret = makeSecret();
   const pin = pinIn(await inviterCertificate(stateDir, topology.name, own));
@@ -48,7 +48,7 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
   const own = regionOf(options.configDir);
   if (own === null)
     return complain(
-      `Holdfast is not set up on this host, so it cannot invite others: run this command on a host that runs, or "holdfast init" for a new installation`,
+      `Holdfast is not set up on this host, so it cannot invite others: run this command on a host that runs Holdfast, or "holdfast init" for a new installation`,
       exit.refused,
     );
   const stateless = whyNoState(options);
@@ -66,7 +66,7 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
   const view = await statusOf(topology, files.token);
   if (view && hostViews(view).find(({ name }) => name === region)?.agentAlive)
     return complain(
-      `${region} has a host whose agent runs: stop it there first, if another host shall take its place`,
+      `${region} already has a running agent: stop that agent first if another host is to replace it`,
       exit.refused,
     );
   const { command, until } = await invite(topology, region, own, options);
@@ -74,7 +74,7 @@ export async function inviteOne(region: string, options: HostFolders): Promise<v
   process.stderr.write(
     `\nType this as root on the host of ${region}, where Holdfast is installed. It works once, until ${until}.\n${
       view === null
-        ? `The agent of ${own} does not answer yet: it must run, since it lets the new host in.\n`
+        ? `The agent of ${own} does not answer yet: it must run, since it admits the new host.\n`
         : ""
     }`,
   );
@@ -86,11 +86,11 @@ function whyNobody(topology: Topology, region: string): string {
   if (hosts) return `${region} lists hosts: invite one of ${hosts.map(({ name }) => name).join(", ")}`;
   const known = [...new Set([...topology.regions.map(({ name }) => name), ...votersOf(topology)])];
   const what = known.includes(region)
-    ? `${region} has no agent, which would vote: say where it listens (spec.agent)`
+    ? `${region} has no agent, so it cannot vote: set its listen address in spec.agent`
     : `no region ${region}; known regions and hosts: ${known.join(", ")}. For a new one add a Region with its agent, or an entry to the hosts of a Region, and its member and edge if it has a database`;
   return [
     what,
-    "  1. holdfast apply --print > next.yaml, and write it there",
+    "  1. holdfast apply --print > next.yaml, and add it to that file",
     "  2. holdfast apply next.yaml",
     `  3. holdfast invite ${region}`,
   ].join("\n");

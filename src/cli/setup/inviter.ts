@@ -69,7 +69,7 @@ function ask<T>(
           sent.destroy(
             new HoldfastError(
               "HOLDFAST_INVITER_UNKNOWN",
-              `${where} is not the host that made this token: its certificate is another. Nothing was sent to it`,
+              `${where} is not the host that made this token: its certificate does not match. Nothing was sent to it`,
             ),
           );
       });
@@ -79,5 +79,5 @@ function ask<T>(
 
 function whySilent(error: Error): string {
   if (error.name !== "AbortError") return error.message;
-  return `nothing came back within ${answersWithinMs / 1000} s, as when a firewall stops this port`;
+  return `no response within ${answersWithinMs / 1000} s; a firewall may block this port`;
 }

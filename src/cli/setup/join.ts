@@ -77,12 +77,15 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
   await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
     if (member !== null)
-      say("waiting", "etcd of this host gets its vote when you run this command again, without --no-start");
+      say(
+        "waiting",
+        "etcd of this host becomes a voting member when you run this command again, without --no-start",
+      );
     return;
   }
   say("started", startHost(topology, region, options));
   if (member !== null) {
-    const text = `etcd of this host copies the control store; at most ${voteWithinMs / 1000} s`;
+    const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
     await whileWaiting(text, giveVote(options, topology, member, voteWithinMs));
     giveToRunner(options);
   }
@@ -104,7 +107,7 @@ async function knownHost(token: Token | undefined, given: GivenJoin): Promise<Kn
   const region = regionOf(configDir);
   if (region === null)
     fail(
-      `${files.topology} is here already, and ${files.region} does not name the region of this host: write REGION=NAME there to go on with it, or move ${configDir} away to join as a new host. Nothing was changed.`,
+      `${files.topology} already exists, and ${files.region} does not name the region of this host: write REGION=NAME there to keep using it, or move ${configDir} away to join as a new host. Nothing was changed.`,
       exit.refused,
     );
   // The host that made the token may be gone, and this one needs nothing more of it.

@@ -58,7 +58,7 @@ export function makeKit(
   const paths = [...keys, ...(existsSync(commandsFile) ? [commandsFile] : [])].filter(isElsewhere);
   return {
     schema: 1,
-    about: `all that ${topology.name} needs, besides its archives, to begin again on new hosts: "holdfast init --kit FILE". Keep it as secret as a password`,
+    about: `everything that ${topology.name} needs, besides its archives, to be restored on new hosts: "holdfast init --kit FILE". Keep it as secret as a password`,
     by: version,
     topology: text,
     secrets: readBaggage(secretsDir),
@@ -107,11 +107,12 @@ export function readKit(path: string, regions: readonly StarterRegion[]): Kit {
   let kit: Kit;
   try {
     kit = JSON.parse(readTextFile(path)) as Kit;
-    if (kit.schema !== 1 || typeof kit.topology !== "string") throw new Error("it has another form");
+    if (kit.schema !== 1 || typeof kit.topology !== "string")
+      throw new Error("the file has an unexpected format");
   } catch (cause) {
     throw new HoldfastError(
       "HOLDFAST_REQUEST_INVALID",
-      `${path} is no recovery kit, as "holdfast kit" writes it: ${(cause as Error).message}`,
+      `${path} is not a recovery kit, as "holdfast kit" writes it: ${(cause as Error).message}`,
       cause,
     );
   }

@@ -18,7 +18,7 @@ export function nextSteps({ store, clusters, invitations, isStarted, until }: Ne
   const joining = invitations.map(({ region, command }) => `  ${region}\n    ${command}\n`);
   const starting = isStarted
     ? ""
-    : "\nStart this host first, since it answers the others: the same command without --no-start.\n";
+    : "\nStart this host first, since the others join through it: the same command without --no-start.\n";
   return `${starting}${store === null ? "" : beforeJoining(store, clusters)}
 Now type this as root on the other hosts, where Holdfast is installed:
 
@@ -30,14 +30,14 @@ Then type "holdfast kit FILE" here, and keep the file elsewhere: with an archive
 }
 
 function beforeJoining(store: string, clusters: readonly FoundCluster[]): string {
-  const begins = `\n${store} begins empty as soon as the other hosts with a database have joined.`;
+  const begins = `\n${store} is created empty as soon as the other hosts with a database have joined.`;
   if (clusters.length === 0)
-    return `${begins} To bring a database that you have, run "holdfast adopt ${store}" before that; to bring one back from its archive, "holdfast restore ${store} --to latest --as-first".\n`;
+    return `${begins} To use an existing database, run "holdfast adopt ${store}" before that; to restore one from its archive, "holdfast restore ${store} --to latest --as-first".\n`;
   const adopting = clusters.map(
     ({ name, port, dataDir }) =>
       `  PostgreSQL ${name} on port ${port}\n    holdfast adopt ${store} --no-wait --data-dir ${dataDir}\n`,
   );
-  return `${begins} If it is to have data of this host, type this first:\n\n${adopting.join("\n")}`;
+  return `${begins} To use a database that exists on this host, run this first:\n\n${adopting.join("\n")}`;
 }
 
 /** The first data store that would begin empty; null: there is none. `view`: null if no agent runs yet. */

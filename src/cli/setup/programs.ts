@@ -121,7 +121,7 @@ function wantedBy({ program, cluster, major }: Need): string {
 
 function stepsFor(need: Need, manager: Manager | null): string {
   if (need.program === "etcd")
-    return `download ${wantedBy(need).split(",")[0]} from https://github.com/etcd-io/etcd/releases, and copy the programs etcd and etcdctl to /usr/local/bin, or to another folder that comes first in PATH`;
+    return `download ${wantedBy(need).split(",")[0]} from https://github.com/etcd-io/etcd/releases, and copy the programs etcd and etcdctl to /usr/local/bin, or to another directory that comes first in PATH`;
   const major = need.major ?? supportedMajors.at(-1);
   if (manager === "apt-get")
     return 'add PostgreSQL\'s own repository ("apt-get install -y postgresql-common && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh"), and add --install to this command';

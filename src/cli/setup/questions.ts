@@ -25,7 +25,7 @@ export function parseRegion(text: string, votesOnly: boolean): StarterRegion {
     throw new InvalidArgumentError("must have the form NAME=ADDRESS, such as eu-west=10.1.0.5");
   if (!namePattern.test(name)) throw new InvalidArgumentError(`"${name}" cannot be a name: ${nameRule}`);
   const known = hostIn(host);
-  if (known === null) throw new InvalidArgumentError(`"${host}" is no address of a host: ${hostRule}`);
+  if (known === null) throw new InvalidArgumentError(`"${host}" is not an address of a host: ${hostRule}`);
   return { name, host: known, votesOnly };
 }
 
@@ -47,7 +47,7 @@ export function whyApart(regions: readonly StarterRegion[]): string {
   const isTrial = own.length === regions.length && !own.some(({ host }) => isAnyAddress(host));
   const [first] = own;
   if (first !== undefined && !isTrial)
-    return `${first.host} means its own host to each region: give ${first.name} the address that the others reach it at`;
+    return `${first.host} refers to the local host in every region: give ${first.name} the address at which the others reach it`;
   for (const [at, one] of regions.entries()) {
     const others = regions.slice(at + 1);
     if (others.some(({ name }) => name === one.name))
@@ -84,7 +84,7 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
   };
   const askName = (text: string, usual: string, known: readonly string[] = []) =>
     question(text, usual, (answer) =>
-      known.includes(answer) ? `${answer} is there already` : namePattern.test(answer) ? "" : nameRule,
+      known.includes(answer) ? `${answer} already exists` : namePattern.test(answer) ? "" : nameRule,
     );
   const askHost = (text: string, usual = "") =>
     question(text, usual, (answer) => (hostIn(answer) === null ? hostRule : "")).then(

@@ -32,7 +32,7 @@ export async function closedPorts(
     [...hosts].map(async ([host, addresses]) => {
       const problems = await Promise.all(addresses.map(knockAt));
       if (problems.some((problem) => /ENOTFOUND|EAI_AGAIN/.test(problem)))
-        return [`this host cannot find out the address of ${host}: add it to your name server or /etc/hosts`];
+        return [`this host cannot resolve the address of ${host}: add it to your DNS server or /etc/hosts`];
       // A host that refuses is there: nobody listens yet.
       const closed = addresses
         .filter((_, at) => !/^$|ECONNREFUSED|ECONNRESET/.test(problems[at] ?? ""))

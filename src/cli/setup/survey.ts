@@ -94,7 +94,7 @@ export async function surveyHost(
   const closed = isRoot() && user !== "root" ? findClosedFolder() : null;
   if (closed !== null)
     obstacles.push(
-      `user ${user} cannot enter ${closed}, where Node or Holdfast is: install both for all users, as root and outside of a home folder`,
+      `user ${user} cannot access ${closed}, where Node or Holdfast is: install both for all users, as root and outside of a home directory`,
     );
   const silent = member === null ? await silentStore(topology) : "";
   if (silent !== "") obstacles.push(silent);
@@ -159,7 +159,7 @@ function whyElsewhere(topology: Topology, hostName: string, host: string): strin
     return `cannot listen on ${localHost(host)}: this host has ${own.join(", ") || "no address"}; correct --listen`;
   const here = hostsOf(topology).find(({ agent }) => own.includes(agent.host));
   return here === undefined
-    ? `${host} is no address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${hostName}, or give ${hostName} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
+    ? `${host} is not an address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${hostName}, or give ${hostName} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
     : `this command is for the host of ${hostName}, ${host}; this is the host of ${here.name}, ${here.agent.host}, which has a command of its own`;
 }
 

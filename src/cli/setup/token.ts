@@ -68,5 +68,4 @@ function sha256(bytes: Uint8Array): Buffer {
   return createHash("sha256").update(bytes).digest();
 }
 
-export const wrongToken =
-  'this is no whole token: copy the line that "holdfast invite" has printed, to its end';
+export const wrongToken = 'the token is incomplete: copy the whole line that "holdfast invite" printed';

@@ -51,7 +51,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const host = { configDir, stateDir: given.stateDir ?? installed.stateDir ?? "/var/lib/holdfast" };
   if (configDir !== usualConfigDir && host.stateDir === installed.stateDir)
     return complain(
-      `${host.stateDir} belongs to the units of this host, whose folder is ${usualConfigDir}: name the state folder of ${configDir} with --state-dir`,
+      `${host.stateDir} belongs to the units of this host, whose directory is ${usualConfigDir}: name the state directory of ${configDir} with --state-dir`,
       exit.invalid,
     );
   const unwritable = whyUnwritable(host);
@@ -67,7 +67,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const belongings = belongingsOf(host, topology, region);
   const dataDirs = belongings.servers;
   if (topology !== null && !dryRun && canAsk()) {
-    const what = `${region} of ${topology.name} ends on this host${purge ? ", and its secrets and state are removed" : ""}`;
+    const what = `${region} of ${topology.name} stops on this host${purge ? ", and its secrets and state are removed" : ""}`;
     const answer = await askPerson(`${what}. Go on? [y/N] `);
     if (!/^y(es)?$/i.test(answer ?? "")) return complain("Nothing was changed.", exit.interrupted);
   }
@@ -91,14 +91,14 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const needs = mayLeave ? await handOver(view, region, host, file, isForced) : quorums;
   if (needs.length > 0 && !given.force)
     return complain(
-      `Nothing has ended, since this host is needed: ${needs.join("; ")}. To end it all the same: holdfast uninstall --force`,
+      `Nothing was stopped, since this host is needed: ${needs.join("; ")}. To stop it anyway: holdfast uninstall --force`,
       exit.refused,
     );
   // What fails later must not keep it from the package manager.
   if (purgeList !== undefined) writeFileSync(purgeList, listFor(belongings), { mode: 0o600 });
   await endAll(units, dataDirs, host);
   if (purge && process.exitCode !== exit.ok)
-    return complain("Nothing was removed, since not all has ended.", exit.failed);
+    return complain("Nothing was removed, since some processes are still running.", exit.failed);
   if (purge) removeAll(belongings);
   for (const { path, what } of belongings.kept) if (existsSync(path)) say("kept", `${path}: ${what}`);
   if (topology !== null) process.stdout.write(`\n${whatIsLeft(topology, region, view)}\n`);
@@ -112,13 +112,15 @@ function whatIsLeft({ name, regions }: Topology, region: string, view: StatusVie
   const who = others.map((one) => one.name).join(" and ");
   if (!isVoteQuorum(electorateOf({ regions }), (host) => others.some((one) => one.name === host)))
     return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
-  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. For good: "holdfast apply" there, with a topology without it (a takeover needs three regions that vote). For another host in its place: "holdfast invite ${region}".`;
+  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently: "holdfast apply" there, with a topology without it (a takeover needs three regions that vote). To replace it with another host: "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */
 function firstSteps(view: StatusView, region: string, needs: readonly string[]): readonly string[] {
   return [
-    ...needs.map((because) => `without --force nothing would end, since this host is needed: ${because}`),
+    ...needs.map(
+      (because) => `without --force nothing would be stopped, since this host is needed: ${because}`,
+    ),
     ...(needs.length > 0 ? ["with --force:"] : []),
     ...primariesIn(view, hostScope(view, region)).map(
       ({ name }) => `move    ${name}: to another host, if one can take over`,
@@ -153,7 +155,7 @@ function tellPlan(
     ...(purge ? made.map((path) => `remove  ${path}`) : []),
     ...kept.map(({ path, what }) => `keep    ${path}: ${what}`),
   ];
-  process.stdout.write(`${all.join("\n") || "nothing of Holdfast is here"}\n`);
+  process.stdout.write(`${all.join("\n") || "Holdfast has no processes or files on this host"}\n`);
 }
 
 /**
@@ -207,7 +209,7 @@ async function endAll(
   const pid = runningIn(stateDir);
   const because = pid === null ? "" : await endRunning(pid);
   if (because !== "") complain(because, exit.failed);
-  else if (pid !== null) say("ended", "all that ran in the background");
+  else if (pid !== null) say("ended", "all background processes");
   end(units.filter((unit) => !isGuard(unit)));
   for (const dataDir of dataDirs)
     if (await terminateServer(dataDir)) say("ended", `PostgreSQL in ${dataDir}`);

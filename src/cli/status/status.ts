@@ -80,7 +80,8 @@ function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView,
         : `${paint("yellow", `the plan ${plan} waits for an operator:`)} ${first}; "holdfast plan runs ${id}"`,
     ),
     ...breakGlass.map(
-      ({ by, why, until }) => `${paint("red", `${by} may do everything until ${time(until)}:`)} ${why}`,
+      ({ by, why, until }) =>
+        `${paint("red", `${by} has emergency admin access until ${time(until)}:`)} ${why}`,
     ),
     ...proposals.map(
       ({ id, act, on, by, why, until }) =>

@@ -48,5 +48,5 @@ export function tableDoubts(
 }
 
 export function describeRoom({ bytes, bytesMax }: TableRoom): string {
-  return `${Math.ceil(bytes / 1024)} of ${bytesMax / 1024} KiB, the largest value in the control store`;
+  return `${Math.ceil(bytes / 1024)} of ${bytesMax / 1024} KiB, the size limit of a value in the control store`;
 }

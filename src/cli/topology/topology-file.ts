@@ -164,7 +164,7 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
   if (loaded.kind === "unreadable") {
     const hint =
       loaded.file === defaultFile && loaded.because === absent
-        ? `go to the folder that has it, or name another file. "holdfast init" writes a first one, and there are examples in ${join(packageFolder, "examples", "topologies")}`
+        ? `go to the directory that has it, or name another file. "holdfast init" writes a first one, and there are examples in ${join(packageFolder, "examples", "topologies")}`
         : loaded.isUndecodable
           ? "open it in an editor that saves it as UTF-8, or copy it from another host"
           : loaded.because === folder
@@ -181,7 +181,7 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
 }
 
 const absent = "no such file";
-const folder = "it is a folder, not a file";
+const folder = "it is a directory, not a file";
 
 function reason(error: unknown): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";

@@ -49,7 +49,7 @@ export function tellIfOtherRuns(
   const runs = kept && compileInPlace(file, kept.changed ?? kept.text);
   if (runs?.kind === "valid" && runs.topology.name === name && runs.topology.digest !== digest)
     process.stderr.write(
-      `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast apply --print" prints the one that runs\n`,
+      `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast apply --print" prints the running one\n`,
     );
 }
 

@@ -12,18 +12,18 @@ export function zoneFileLines(zone: DnsZone): readonly Diagnostic[] {
 
 export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic {
   const what = `${domain}: zone file`;
-  const fits = "records that every name server accepts";
+  const fits = "records that every DNS server accepts";
   switch (survey.kind) {
     case "good":
       if (survey.records === 0) {
         const advice =
-          "did an export fail? Edges that run keep the records from before, and a restart ends that";
+          "check whether an export failed. Running edges serve the previous records only until they restart";
         return measurement("zone-file", what, "it has no records", { fit: "warning", fits, advice });
       }
       return measurement("zone-file", what, `${survey.records} records`, { fit: "ok", fits, advice: "" });
     case "refused": {
       const advice =
-        "fix it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they go on with the records from before, and an edge that restarts does not answer for the domain";
+        "fix it on the hosts of all edges, then `systemctl reload holdfast-edge`. Until then they serve the previous records, and an edge that restarts does not answer for the domain";
       return measurement("zone-file", what, survey.because, { fit: "problem", fits, advice });
     }
     case "dot-missing": {
@@ -32,12 +32,12 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
         type === null
           ? `it has records for ${name}`
           : `the ${type} record of ${name} points to a name that ends with ${domain}.${domain}`;
-      const advice = `write a dot at the end of whole names: ${domain}. and not ${domain}`;
+      const advice = `write a dot at the end of fully qualified names: ${domain}. and not ${domain}`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }
     case "not-ascii": {
-      const advice = "clients ask for its punycode: write that (xn--...), as idn2 prints it";
-      return measurement("zone-file", what, `${survey.name} has letters beyond ASCII`, {
+      const advice = "clients query its punycode form: write that (xn--...), as idn2 prints it";
+      return measurement("zone-file", what, `${survey.name} has non-ASCII characters`, {
         fit: "warning",
         fits,
         advice,
@@ -62,8 +62,8 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
     }
     case "other-server": {
       const advice =
-        "resolvers ask it too, and get addresses that do not move: remove the record, or give that server a copy in `secondaries`";
-      return measurement("zone-file", what, `it names ${survey.name} as a name server of ${domain}`, {
+        "resolvers query that server too, and get addresses that do not fail over: remove the record, or add that server to `secondaries`";
+      return measurement("zone-file", what, `it names ${survey.name} as a DNS server of ${domain}`, {
         fit: "warning",
         fits,
         advice,

@@ -94,8 +94,8 @@ export function whyNotShared(
       );
     if (column.sequence !== null && Math.abs(column.sequence.step) < stepMin)
       refuse(
-        `its key ${column.name} is counted up in each region by itself, so two regions give the same number`,
-        `use a uuid; or let each region count apart: alter sequence ${column.sequence.name} increment by ${stepMin} restart with N, with N of its own in each region`,
+        `its key ${column.name} comes from a separate sequence in each region, so two regions generate the same number`,
+        `use a uuid; or give each region its own values: alter sequence ${column.sequence.name} increment by ${stepMin} restart with N, with a different N in each region`,
         true,
       );
   }

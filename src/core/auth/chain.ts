@@ -137,7 +137,7 @@ function differences(
         region,
         n,
         kind: "differs",
-        because: `from entry ${n} on it differs from ${from.join(", ")}, although its hashes fit`,
+        because: `from entry ${n} on it differs from ${from.join(", ")}, although its hashes are valid`,
       });
     }
   }
@@ -152,16 +152,16 @@ function flawsWithin({ region, lines }: Copy, digest: Digest): readonly Flaw[] {
     const at: number = entry?.n ?? (last?.n ?? 0) + 1;
     const whole = entry !== null && isWhole(line, digest);
     if (!whole) {
-      const because = `entry ${at} was changed: its text does not fit its hash`;
+      const because = `entry ${at} was changed: its text does not match its hash`;
       flaws.push({ region, n: at, kind: "edited", because });
     } else if (last !== null && entry.n !== last.n + 1) {
       const because =
         entry.n <= last.n
-          ? `entry ${entry.n} stands behind entry ${last.n}`
+          ? `entry ${entry.n} comes after entry ${last.n}`
           : `entries ${last.n + 1} to ${entry.n - 1} are missing`;
       flaws.push({ region, n: last.n + 1, kind: "gap", because });
     } else if (last !== null && entry.before !== last.hash && last.hash !== "") {
-      const because = `entry ${at} does not follow the entry ${last.n} that is there: one of them was replaced`;
+      const because = `entry ${at} does not follow the stored entry ${last.n}: one of them was replaced`;
       flaws.push({ region, n: at, kind: "edited", because });
     }
     // The hash of a changed entry says nothing about the next one.

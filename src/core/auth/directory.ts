@@ -117,7 +117,7 @@ function locksOut(
 export function withProposal(record: PeopleRecord, proposal: Proposal, at: WallMs): Changed {
   const { proposals } = tidied(record, at);
   if (proposalsMax <= proposals.length)
-    return { kind: "refused", because: `${proposalsMax} acts wait for a second user already` };
+    return { kind: "refused", because: `${proposalsMax} actions are already waiting for a second user` };
   return {
     kind: "changed",
     record: { ...record, number: record.number + 1, proposals: [...proposals, proposal] },

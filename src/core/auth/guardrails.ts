@@ -101,13 +101,13 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAct, facts: Guard
   const { topology, view, now } = facts;
   switch (refuse.kind) {
     case "always":
-      return "it takes a second user";
+      return "a second user must confirm it";
     case "between": {
       const [from, until] = [refuse.from, refuse.until].map((text) => text.replace("Z", "")) as [
         string,
         string,
       ];
-      return from <= now && now < until ? `nothing is changed from ${refuse.from} until ${refuse.until}` : "";
+      return from <= now && now < until ? `changes are frozen from ${refuse.from} until ${refuse.until}` : "";
     }
     case "fewerRegions": {
       // Who hands over stays as a standby; who is drained, restarted or copied does not count meanwhile.
@@ -116,7 +116,7 @@ function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAct, facts: Guard
         if (on.dataStore !== undefined && store.name !== on.dataStore) continue;
         const left = regionsThatTakeOver(store, view, topology, away);
         if (left.length < refuse.than)
-          return `${left.length === 0 ? "no region" : left.join(" and ")} could take ${store.name} over afterwards, at least ${refuse.than} must`;
+          return `${left.length === 0 ? "no region" : left.join(" and ")} could take ${store.name} over afterwards, but at least ${refuse.than} must be able to`;
       }
       return "";
     }

@@ -44,15 +44,15 @@ export const rules = {
     reads: true,
     processes: true,
   },
-  switchover: { means: "hand a data store over to another region", roles: operators },
-  failback: { means: "give a data store back to its first region", roles: operators },
+  switchover: { means: "switch the primary of a data store to another region", roles: operators },
+  failback: { means: "move the primary of a data store back to its home region", roles: operators },
   restart: { means: "restart the members of a data store", roles: operators },
-  reseed: { means: "rebuild the copy of a member", roles: operators },
+  reseed: { means: "rebuild a standby", roles: operators },
   degrade: { means: "switch features of a service off and on", roles: operators },
-  drain: { means: "route requests out of a region, for maintenance too, and in again", roles: operators },
+  drain: { means: "drain and undrain a region, also for maintenance", roles: operators },
   "inject-fault": { means: "start a live drill on this installation", roles: operators },
   "stop-drill": { means: "stop a live drill", roles: ["operator", "approver", "admin"], movesNothing: true },
-  "run-plan": { means: "start a plan, and answer what it asks", roles: operators },
+  "run-plan": { means: "start a plan, and respond to its steps", roles: operators },
   "approve-step": { means: "approve a step of a plan that another user has started", roles: approvers },
   review: {
     means: "add notes and actions to a review, file drills, and sign evidence",
@@ -64,9 +64,9 @@ export const rules = {
     roles: ["operator", "approver", "admin"],
     movesNothing: true,
   },
-  apply: { means: "bring a new topology to all regions", roles: ["admin"] },
+  apply: { means: "roll out a new topology to all regions", roles: ["admin"] },
   "try-apply": {
-    means: "ask each host what it lacks for a new topology",
+    means: "check each host against the requirements of a new topology",
     roles: operators,
     reads: true,
     processes: true,
@@ -79,7 +79,7 @@ export const rules = {
     needsSecond: true,
   },
   restore: {
-    means: "let a data store begin again with its data of an earlier moment",
+    means: "restore a data store in place to an earlier point in time",
     roles: operators,
     needsSecond: true,
   },
@@ -117,7 +117,7 @@ export const rules = {
     roles: [],
     processes: true,
   },
-  process: { means: "speak as an agent", roles: [], processes: true },
+  process: { means: "call the routes that agents use among themselves", roles: [], processes: true },
 } as const satisfies Readonly<Record<string, Rule>>;
 
 export type Act = keyof typeof rules;
@@ -149,7 +149,9 @@ export function judgeAct(
   const { role } = actor.grant;
   if (!rule.roles.includes(role)) {
     const needed =
-      rule.roles.length === 0 ? "only the shared token of a host may" : `needs ${rule.roles.join(" or ")}`;
+      rule.roles.length === 0
+        ? "only the shared token of a host may do this"
+        : `needs ${rule.roles.join(" or ")}`;
     return refuse(`${needed}, and ${actor.name} is ${role}`);
   }
   const isFree = rule.reads || rule.movesNothing || act === "confirm";
@@ -167,9 +169,9 @@ function whyOutside(
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
 ): string {
   if (regions.length > 0 && region === undefined)
-    return `is limited to ${regions.join(", ")}, and this names no region`;
+    return `is limited to ${regions.join(", ")}, and this action names no region`;
   if (regions.length > 0 && !regions.includes(region as string))
-    return `is limited to ${regions.join(", ")}, and this is about ${region}`;
+    return `is limited to ${regions.join(", ")}, and this action concerns ${region}`;
   if (mine.length === 0) return "";
   const concerned =
     dataStore === undefined
@@ -177,11 +179,11 @@ function whyOutside(
         ? []
         : [service]
       : services.filter(({ dataStores }) => dataStores.includes(dataStore)).map(({ name }) => name);
-  if (concerned.length === 0) return `is limited to ${mine.join(", ")}, and this names no service`;
+  if (concerned.length === 0) return `is limited to ${mine.join(", ")}, and this action names no service`;
   const others = concerned.filter((name) => !mine.includes(name));
   return others.length === 0
     ? ""
-    : `is limited to ${mine.join(", ")}, and this concerns ${others.join(", ")}`;
+    : `is limited to ${mine.join(", ")}, and this action concerns ${others.join(", ")}`;
 }
 
 /** PEOPLE-2. Empty: `actor` may be the second person. */
@@ -195,9 +197,9 @@ export function whyNotSecond(
   // The person who made its token could be both.
   if (accounts.some(({ name, kind }) => name === actor.name && kind === "service"))
     return `${actor.name} is a service account, not a user`;
-  if (actor.name === by) return `${by} asked for it, so another user has to confirm it`;
+  if (actor.name === by) return `${by} requested this action, so another user has to confirm it`;
   if (needs && !needs.includes(actor.grant.role))
-    return `it lifts a guardrail, which takes ${needs.join(" or ")}, and ${actor.name} is ${actor.grant.role}`;
+    return `this action overrides a guardrail, which requires ${needs.join(" or ")}, and ${actor.name} is ${actor.grant.role}`;
   const outside = whyOutside(actor.grant, on, services);
   return outside === "" ? "" : `${actor.name} ${outside}`;
 }

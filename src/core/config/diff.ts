@@ -131,26 +131,26 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
   const hadAgent = `${before}${after}`.includes('"agent":');
   const isVote = (below === 2 && hadAgent) || (below === 3 && part === "agent");
   if (room === "regions" && isVote && kind !== "changed")
-    return "the number of votes changes: bring this change to all regions before you make another one";
+    return "the number of votes changes: roll this change out to all regions before you make another one";
   if (room === "regions" && below === 1) return "the order of regions in a failover changes";
   if (room === "regions" && part === "jurisdiction")
     return "the services and data that are allowed there change";
   if (room === "dataStores" && below === 2 && kind === "removed")
-    return "Holdfast no longer manages this data; the folders are kept";
+    return "Holdfast no longer manages this data; the directories are kept";
   if (room === "dataStores" && part === "replication") {
     return after === '"asynchronous"'
       ? "from then on a failover may lose acknowledged writes"
       : "from then on commits wait for standbys";
   }
   if (room === "dataStores" && part === "acknowledgements" && Number(after) < Number(before)) {
-    return "each acknowledged write is on fewer copies";
+    return "each acknowledged write is on fewer members";
   }
   if (room === "dataStores" && part === "backups" && (member === "folder" || member === "region"))
-    return "existing backups stay in the old place, and Holdfast no longer checks them";
+    return "existing backups stay in the old location, and Holdfast no longer checks them";
   if (room === "dataStores" && part === "archive" && kind === "removed" && below === 3)
-    return "nothing is archived from then on; what its places have stays there";
+    return "archiving stops; existing data stays in the archive destinations";
   if (room === "dataStores" && part === "archive" && kind !== "added")
-    return "what a former place has stays there, and a new one begins with a base backup";
+    return "a removed archive destination keeps its data, and a new one starts with a base backup";
   if (room === "dataStores" && (part === "singletons" || part === "onRoleChange") && kind !== "removed")
     return "hosts run these commands as their /etc/holdfast/commands.yaml defines them";
   if (room === "dataStores" && part === "tcpRoutes" && kind !== "added")
@@ -158,14 +158,14 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
   if (room === "dataStores" && (part === "settings" || part === "preload"))
     return 'settings that need a restart of PostgreSQL wait for "holdfast restart"; for a raised limit such as max_connections, standbys restart by themselves';
   if (room === "dataStores" && (part === "roles" || part === "databases") && onlyWhenMade.has(field ?? ""))
-    return "this counts only when it is created: change one that exists in SQL too (ALTER, GRANT or REVOKE)";
+    return "this applies only when the object is created: change an existing one in SQL too (ALTER, GRANT or REVOKE)";
   if (room === "dataStores" && (part === "roles" || part === "databases") && kind === "removed" && below <= 4)
     return "Holdfast drops nothing: what exists stays until you drop it in SQL";
   if (room === "dataStores" && part === "members" && member !== undefined) {
     if (below === 4 && kind === "removed")
-      return 'the data has one copy less; if this member is the primary, run "holdfast switchover" first';
+      return 'the data store has one member less; if this member is the primary, run "holdfast switchover" first';
     if (field === "dataDir")
-      return "Holdfast does not move the data: it copies the primary to the new folder";
+      return "Holdfast does not move the data: it copies the primary to the new directory";
     if (field === "region") return "the agent of the new region takes the member over: stop the member first";
   }
   if (room === "edges" && part !== undefined && servingWords.has(part))

@@ -72,7 +72,7 @@ const topology = object({
       share: byDefault(
         { kind: "share", example: "1%" },
         "1%",
-        "Share of the requests that come without a trace. A client that sends `traceparent` decides for itself.",
+        "Sampling rate for requests that arrive without a trace. A client that sends `traceparent` decides for itself.",
       ),
     }),
     "Traces. Absent: none.",
@@ -99,7 +99,11 @@ const topology = object({
         "10m",
         "An automatic failback waits until nothing has been degraded for this long: no agent silent, no standby missing, no degradation level set, no service down in that region.",
       ),
-      perDayMax: byDefault(integer(0, 100, 1), "1", "Most automatic failbacks of a data store in 24 hours."),
+      perDayMax: byDefault(
+        integer(0, 100, 1),
+        "1",
+        "Maximum number of automatic failbacks of a data store in 24 hours.",
+      ),
     }),
     "{}",
     "How the primary returns to its region after a failover.",
@@ -119,7 +123,7 @@ const topology = object({
       onSlow: byDefault(
         flag,
         "true",
-        "The same for slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets.",
+        "Whether Holdfast also acts on slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets.",
       ),
       slowAbove: byDefault(
         duration("250ms", 1, 60_000),
@@ -129,7 +133,7 @@ const topology = object({
       slowFor: byDefault(
         duration("1m", 5000, 86_400_000),
         "1m",
-        "How long that must last. Storage counts as slow for up to as long after it has recovered.",
+        "How long storage must be slow before Holdfast acts. Storage counts as slow for up to as long after it has recovered.",
       ),
       slowFactor: byDefault(
         integer(2, 1000, 10),
@@ -139,23 +143,23 @@ const topology = object({
       holdDown: byDefault(
         duration("10m", 0, 86_400_000),
         "10m",
-        "Least time between two such moves of the primary of a data store.",
+        "Minimum time between two storage-related moves of the primary of a data store.",
       ),
       perDayMax: byDefault(
         integer(0, 100, 3),
         "3",
-        "Most such moves of the primary of a data store in 24 hours.",
+        "Maximum number of storage-related moves of the primary of a data store in 24 hours.",
       ),
     }),
     "When stalled or slow storage moves a primary. Absent: the defaults of its fields apply.",
   ),
   rehearse: optional(
     object({
-      hour: byDefault(integer(0, 23, 3), "3", "Quiet hour of the day, UTC, in which it may begin."),
+      hour: byDefault(integer(0, 23, 3), "3", "Quiet hour of the day, UTC, in which the drill may begin."),
       every: byDefault(
         duration("30d", 86_400_000),
         "30d",
-        "It begins when no primary has moved for this long, for whatever reason.",
+        "The drill begins when no primary has moved for this long, for whatever reason.",
       ),
     }),
     "Holdfast moves every primary to another region and back by itself, and files the result as a drill. It does so in mode `auto` only, while all is well, no guardrail forbids it, and the loss of any one region would stop nothing. `{}` for the defaults. Absent: never.",
@@ -183,7 +187,7 @@ const regionKind = object({
       ),
     }),
     "{}",
-    "What the region can carry.",
+    "Capacity of the region.",
   ),
   standby: optional(
     object({
@@ -194,11 +198,11 @@ const regionKind = object({
       plan: optional(name, "Plan that scales or starts its services. Every mode but `hot` needs one."),
       within: optional(duration("15m"), "How soon the region has to serve after a loss elsewhere."),
     }),
-    "What a region with the role `standby` is ready for. `holdfast readiness` times it, and asks for its proofs. Absent: nothing is promised.",
+    "Recovery mode and objective of a region with the role `standby`. `holdfast readiness` estimates its recovery time, and checks that it was tested. Absent: nothing is promised.",
   ),
   pricePerMonth: optional(
     amount(1e9, 800),
-    "What the region costs, in any currency. `holdfast readiness --assumptions` sets it against the time that the region saves.",
+    "What the region costs, in any currency. `holdfast readiness --assumptions` compares it with the recovery time that the region saves.",
   ),
   agent: optional(
     address("10.1.0.5:7400"),
@@ -208,7 +212,7 @@ const regionKind = object({
 });
 
 const dataStoreKind = object({
-  engine: byDefault(choice("postgresql"), "postgresql", "Database that keeps the data."),
+  engine: byDefault(choice("postgresql"), "postgresql", "Database engine."),
   replication: byDefault(
     variant({
       synchronous: object({
@@ -253,7 +257,7 @@ const dataStoreKind = object({
       megabytesPerSecondMax: byDefault(
         amount(1000, 20),
         "0",
-        "Most megabytes per second that a new, rebuilt or rewound standby reads from the primary, 0.04 to 1000; 0: no limit. Set a limit if regions share a narrow link: a transfer that fills the link costs the primary its lease.",
+        "Maximum megabytes per second that a new, rebuilt or rewound standby reads from the primary, 0.04 to 1000; 0: no limit. Set a limit if regions share a narrow link: a transfer that fills the link costs the primary its lease.",
       ),
     }),
     "{}",
@@ -297,11 +301,11 @@ const dataStoreKind = object({
         "Readiness turns red when the last successful restore test is longer ago than this.",
       ),
     }),
-    "Base backups that must exist; `holdfast backup` makes them. A standby is no backup: it also replays a DROP TABLE.",
+    "Base backups that must exist; `holdfast backup` makes them. A standby is not a backup: it also replays a DROP TABLE.",
   ),
   archive: optional(
     archiveKind,
-    "Where the agents keep every change of the data, seconds behind it. Absent: nowhere.",
+    "Continuous archive of WAL and base backups, seconds behind the primary. Absent: no archive.",
   ),
   walCopy: optional(
     object({
@@ -322,7 +326,7 @@ const dataStoreKind = object({
     list(
       object({
         name: required(name, "Unique within the topology."),
-        region: required(region, "Region in which it runs; not a witness."),
+        region: required(region, "Region in which the member runs; not a witness."),
         host: hostField,
         address: required(
           address("10.1.0.6:5432"),
@@ -333,7 +337,7 @@ const dataStoreKind = object({
         promotable: byDefault(
           flag,
           "true",
-          "Whether the member may become primary. Commits wait for one that may not only while no other standby streams.",
+          "Whether the member may become primary. Commits wait for a non-promotable member only while no other standby streams.",
         ),
         standbyOf: optional(
           name,
@@ -347,7 +351,7 @@ const dataStoreKind = object({
 });
 
 const edge = object({
-  region: required(region, "Region in which it runs."),
+  region: required(region, "Region in which the edge runs."),
   host: hostField,
   http: optional(
     address("10.1.0.8:8080"),
@@ -367,7 +371,7 @@ const edge = object({
 });
 
 const router = object({
-  region: required(region, "Region in which it runs, on the machine of an agent."),
+  region: required(region, "Region in which the router runs, on the machine of an agent."),
   host: hostField,
   plane: required(
     variant({
@@ -400,11 +404,11 @@ export const kinds = {
   DataStore: { doc: "A replicated database and its members.", spec: dataStoreKind },
   Service: { doc: "An HTTP service, and its objectives.", spec: serviceKind },
   Edge: {
-    doc: "A data plane of ours: forwards each request to a region that may serve it and can.",
+    doc: "Holdfast's own data plane: it forwards each request to an allowed, healthy region.",
     spec: edge,
   },
   Router: {
-    doc: "A data plane that is not ours, such as HAProxy. The agent of its region gives it the same routing tables as our edges.",
+    doc: "A third-party data plane, such as HAProxy. The agent of its region gives it the same routing tables as Holdfast's edges.",
     spec: router,
   },
   DnsZone: {
@@ -416,7 +420,7 @@ export const kinds = {
     spec: notificationKind,
   },
   Plan: {
-    doc: "What operators do in an outage, step by step, around what Holdfast does. `holdfast plan` prints it.",
+    doc: "A runbook: the manual and automatic steps to take in an outage. `holdfast plan` prints it.",
     spec: planKind,
   },
   Guardrail: {
@@ -436,7 +440,7 @@ export type SpecOf<K extends KindName> = ValueOf<(typeof kinds)[K]["spec"]>;
 /** The whole document of a kind, as one shape. */
 export function documentShape(kind: KindName) {
   return object({
-    apiVersion: required(choice(apiVersion), "Version of the language."),
+    apiVersion: required(choice(apiVersion), "Version of the configuration format."),
     kind: required(choice(kind), kinds[kind].doc),
     metadata: required(metadata, "Identifies the object."),
     spec: required(kinds[kind].spec, "Its fields."),

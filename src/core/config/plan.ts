@@ -31,14 +31,14 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
       found.push(
         after.regions.some(({ name, hosts }) => name === region && hosts)
           ? `the host ${region} runs, and is not among the hosts of its region: list it under the name ${region}, or stop its agent first`
-          : `${region} would lose its agent, which runs: stop it first, there: systemctl disable --now holdfast-agent`,
+          : `${region} would lose its running agent: stop it first on that host: systemctl disable --now holdfast-agent`,
       );
   for (const store of before.dataStores) {
     const { members = [], walCopy } = after.dataStores.find(({ name }) => name === store.name) ?? {};
     const kept = store.walCopy;
     if (kept && walCopy && (hostOf(kept) !== hostOf(walCopy) || kept.folder !== walCopy.folder))
       found.push(
-        `${kept.name} would begin empty in another place: while all members stream, apply a file without walCopy, then one with its new place`,
+        `${kept.name} would start empty in another location: while all members stream, apply a file without walCopy, then one with its new location`,
       );
     for (const member of store.members) {
       const next = members.find(({ name }) => name === member.name);
@@ -50,7 +50,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
         next && (["region", "hostName", "address", "gate", "dataDir"] as const).filter(differs(member, next));
       if (moved && moved.length > 0)
         found.push(
-          `${moved.join(" and ").replace("hostName", "host")} of ${member.name} would change while it runs: apply a file without this member, then one with its new place. To replace its host in one step, give the host and the member new names`,
+          `${moved.join(" and ").replace("hostName", "host")} of ${member.name} would change while it runs: apply a file without this member, then one with its new location. To replace its host in one step, give the host and the member new names`,
         );
     }
   }
@@ -60,7 +60,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
     const [old, next] = [gateEdgeOf(before, hostOf(primary)), gateEdgeOf(after, hostOf(primary))];
     if (old && !isSame(old.admin, next?.admin))
       found.push(
-        `${old.name} opens the way to the primary of ${name}, and its agent would not reach it before you restart it: run "holdfast switchover ${name}" first, or keep its admin address`,
+        `${old.name} runs the gate of the primary of ${name}, and its agent would not reach it before you restart it: run "holdfast switchover ${name}" first, or keep its admin address`,
       );
   }
   return found;
@@ -69,7 +69,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
 /** What gets worse: how long writes stop when a region falls silent, and objectives and copies as `holdfast check` finds them. */
 export function whatItCosts(before: Topology, after: Topology): readonly string[] {
   const [old, next] = [outlookOf(before), outlookOf(after)];
-  const slower = `when a region falls silent, writes stop for ${describeSpan(next.recoverMs)} at worst, and not for ${describeSpan(old.recoverMs)}`;
+  const slower = `when a region stops responding, writes stop for ${describeSpan(next.recoverMs)} at worst, instead of ${describeSpan(old.recoverMs)}`;
   const worse = [...next.findings].flatMap(([key, text]) => (old.findings.has(key) ? [] : [text]));
   return old.recoverMs < next.recoverMs ? [slower, ...worse] : worse;
 }
@@ -90,12 +90,12 @@ export function whatLasts(changes: readonly Change[]): readonly string[] {
     [
       /^DataStore\/\S+ acknowledgements$/,
       ({ before, after }) => Number(after) < Number(before),
-      "writes that are acknowledged meanwhile are on fewer copies",
+      "writes that are acknowledged meanwhile are on fewer members",
     ],
     [
       /^DataStore\/\S+ survive$/,
       ({ kind }) => kind === "added",
-      "writes that the loss of a region costs meanwhile stay lost",
+      "writes that are lost with a region in the meantime are not recovered",
     ],
     [
       /^DataStore\/\S+ replication$/,
@@ -105,19 +105,23 @@ export function whatLasts(changes: readonly Change[]): readonly string[] {
     [
       /^DataStore\/\S+ members\.[^.]+$/,
       ({ kind }) => kind === "removed",
-      "the removed copy grows old, and is brought up to date or copied again when it returns",
+      "the removed member falls behind, and catches up or is cloned again when it returns",
     ],
     [
       /^DataStore\/\S+ members\.[^.]+$/,
       ({ kind }) => kind === "added",
-      "rows are copied to the new member, and stay in its folder",
+      "rows are copied to the new member, and stay in its directory",
     ],
-    [/^DataStore\/\S+ walCopy$/, ({ kind }) => kind === "added", "WAL has rows, and stays in that folder"],
-    [/^DataStore\/[^ ]+$/, ({ kind }) => kind === "added", "new databases stay in their folders"],
+    [
+      /^DataStore\/\S+ walCopy$/,
+      ({ kind }) => kind === "added",
+      "the WAL contains row data, and stays in that directory",
+    ],
+    [/^DataStore\/[^ ]+$/, ({ kind }) => kind === "added", "new databases stay in their directories"],
     [
       /^DataStore\/\S+ (databases|roles|extensions)/,
       ({ kind }) => kind !== "removed",
-      "databases, roles and extensions that are made stay",
+      "databases, roles and extensions that were created are not dropped",
     ],
   ];
   return changes.flatMap((change) =>

@@ -80,9 +80,9 @@ interface Wanted {
 type Tell = (node: Node, message: string, hint: string, severity?: Problem["severity"]) => void;
 
 const instead: Readonly<Record<string, string>> = {
-  AlertPolicy: '"holdfast slo" makes the alerts',
-  AlertCondition: '"holdfast slo" makes the alerts',
-  AlertNotificationTarget: "a document of the kind Notification says who gets messages",
+  AlertPolicy: '"holdfast slo" generates the alert rules',
+  AlertCondition: '"holdfast slo" generates the alert rules',
+  AlertNotificationTarget: "a document of the kind Notification defines who is notified",
   DataSource: "Holdfast counts requests at its own edges",
   SLI: "Holdfast counts requests at its own edges",
 };
@@ -94,13 +94,13 @@ function readDocument(document: Node, known: Known, wanted: Map<ServiceName, Wan
     return tell(
       version ?? document,
       `not read: ${textOf(version) || "no apiVersion"}`,
-      'only "openslo/v1" is',
+      'only "openslo/v1" is supported',
     );
   if (kind === "Service") return;
   if (kind !== "SLO")
     return tell(
       at(document, "kind") ?? document,
-      `${kind || "a document"} is not taken`,
+      `${kind || "a document"} is not imported`,
       instead[kind] ?? "",
     );
   const spec = at(document, "spec");
@@ -120,14 +120,18 @@ function readDocument(document: Node, known: Known, wanted: Map<ServiceName, Wan
     );
   const method = at(spec, "budgetingMethod");
   if (method && textOf(method) !== "Occurrences")
-    return tell(method, `${textOf(method)} is not taken`, "Holdfast counts requests: Occurrences");
+    return tell(method, `${textOf(method)} is not imported`, "Holdfast counts requests: Occurrences");
   for (const objective of itemsOf(at(spec, "objectives"))) {
     const availability = availabilityOf(objective, spec, tell);
     if (availability === null) continue;
     const before = wanted.get(name);
     if (before !== undefined) {
       const looser = before.availability < availability ? before : { node: objective };
-      tell(looser.node, `${name} has a stricter objective`, "a service has one, and the strictest is taken");
+      tell(
+        looser.node,
+        `${name} has a stricter objective`,
+        "a service has one objective, so the strictest is imported",
+      );
     }
     if (before === undefined || before.availability < availability)
       wanted.set(name, { availability, node: objective });
@@ -142,7 +146,7 @@ function availabilityOf(objective: Node, spec: Node | undefined, tell: Tell): nu
   if (threshold) {
     tell(
       threshold,
-      "an objective for a threshold is not taken",
+      "an objective for a threshold is not imported",
       "for latency give a class of requests a latencyTarget (levels and classes of a service)",
     );
     return null;
@@ -162,14 +166,14 @@ function tellRest(spec: Node | undefined, tell: Tell): void {
   for (const window of itemsOf(at(spec, "timeWindow"))) {
     const isRolling = at(window, "isRolling");
     if (textOf(at(window, "duration")) !== "30d" || (isScalar(isRolling) && isRolling.value === false))
-      tell(window, "this time window is not taken", "budgets of Holdfast are those of the last 30 days");
+      tell(window, "this time window is not imported", "Holdfast's error budgets cover the last 30 days");
   }
   const indicator = at(spec, "indicator") ?? at(spec, "indicatorRef");
   if (indicator && !JSON.stringify(indicator).includes("holdfast_edge_requests_total"))
-    tell(indicator, "this indicator is not taken", "Holdfast counts requests at its own edges");
+    tell(indicator, "this indicator is not imported", "Holdfast counts requests at its own edges");
   const policies = at(spec, "alertPolicies");
   if (itemsOf(policies).length > 0)
-    tell(policies as Node, "alert policies are not taken", instead.AlertPolicy as string);
+    tell(policies as Node, "alert policies are not imported", instead.AlertPolicy as string);
 }
 
 function availabilitiesIn({ documents }: Reading): Known {

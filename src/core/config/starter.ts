@@ -81,12 +81,12 @@ export function starterText(starter: Starter): string {
   const lines = [
     `# Regions, data and services of ${name}.`,
     '# "holdfast validate" checks a change, "holdfast check" computes what it means for a failover.',
-    '# "holdfast apply" lets all hosts run it, and leaves their files as they are: "holdfast apply --print" prints what runs.',
+    '# "holdfast apply" rolls it out to all hosts, and leaves their files as they are: "holdfast apply --print" prints the running topology.',
     "# Every field: docs/reference/topology.md in the package.",
     ...document("Topology", name, [
       '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',
       `  mode: ${mode}`,
-      "  # The right to write lasts 1.9 to 5 s, as short as the delays allow that the agents measure. A fixed length is a choice:",
+      "  # The primary's lease lasts 1.9 to 5 s, depending on the delays that the agents measure. For a fixed duration:",
       "  # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)",
       "  store:",
       "    etcd:",
@@ -105,7 +105,7 @@ export function starterText(starter: Starter): string {
     "# PostgreSQL: the first member becomes the first primary, the others copy it.",
     ...document("DataStore", `${name}-db`, [
       "  replication:",
-      "    synchronous: { acknowledgements: 1 } # while a copy streams, a commit is on two hosts before the client hears of it",
+      "    synchronous: { acknowledgements: 1 } # while a standby streams, a commit is on two hosts before it is acknowledged",
       ...(keeper
         ? [
             "  walCopy: # the newest WAL: while one member is away, a commit is still on two hosts",

@@ -78,7 +78,7 @@ export interface ProviderApi {
 export const pagesMax = 50;
 export const tooLong = {
   kind: "failed",
-  because: `it lists more than ${pagesMax} pages of records`,
+  because: `the provider lists more than ${pagesMax} pages of records`,
 } as const;
 
 export function isBelow(name: string, domain: string): boolean {

@@ -67,7 +67,7 @@ const otherTypes: Readonly<Record<string, number>> = {
   EUI64: 109,
 };
 
-const nothingIncluded: ReadIncluded = () => ({ kind: "failed", because: "no files are included here" });
+const nothingIncluded: ReadIncluded = () => ({ kind: "failed", because: "$INCLUDE is not supported here" });
 
 export function parseZoneFile(
   text: string,
@@ -121,7 +121,7 @@ class ZoneFileReader implements ZoneFile {
       }
       if (!isIndented) name = parseName(first, origin);
       if (name === null) {
-        tell(line, `${JSON.stringify(first)} is no name`);
+        tell(line, `${JSON.stringify(first)} is not a valid DNS name`);
         continue;
       }
       const problem = this.#take(name, isIndented ? words : words.slice(1), origin);
@@ -140,7 +140,7 @@ class ZoneFileReader implements ZoneFile {
       }
       case "$TTL": {
         const ttl = parseTtl(value);
-        if (ttl === null) return unless("a time is needed, such as 3600 or 1h");
+        if (ttl === null) return unless("a TTL is needed, such as 3600 or 1h");
         this.#ttl = ttl;
         return unless("");
       }
@@ -188,7 +188,7 @@ class ZoneFileReader implements ZoneFile {
       });
       const text = fillIn(owner, number);
       const name = parseName(text, origin);
-      if (name === null) problem = `${JSON.stringify(text)} is no name`;
+      if (name === null) problem = `${JSON.stringify(text)} is not a valid DNS name`;
       else problem ||= this.#take(name, entry?.words ?? [], origin);
       if (problem !== "") return `for ${number}: ${problem}`;
     }
@@ -237,7 +237,7 @@ function readRecord(
   const carried = words.slice(at + 1);
   const data = parseData(type, carried, origin);
   if (data === null)
-    return `${written} records carry ${describeData(type)}, and not "${shorten(carried.join(" "))}"`;
+    return `${written} records must contain ${describeData(type)}, and not "${shorten(carried.join(" "))}"`;
   const otherwise = type === types.SOA ? minimumIn(data) : usualTtlSeconds;
   return { name, type, ttlSeconds: writtenTtl ?? usualTtl ?? otherwise, data };
 }
@@ -254,7 +254,7 @@ function minimumIn(data: string): number {
 function unknownType(written: string): string {
   if (written === "") return "the type is missing, such as A";
   const other = otherTypes[written.toUpperCase()];
-  const what = `${JSON.stringify(written)} is no type of records that is known here`;
+  const what = `${JSON.stringify(written)} is not a supported record type`;
   return other === undefined
     ? what
     : `${what}: write it as TYPE${other} \\# LENGTH HEX, as dig +unknownformat does`;
@@ -285,9 +285,12 @@ function entriesOf(text: string, tell: (line: number, message: string) => void):
         words.push(token.slice(1, -1));
       } else {
         if (/\p{Cc}/u.test(token))
-          tell(index + 1, "there is a control character, as coloured output has it: remove it");
+          tell(index + 1, "there is a control character, perhaps from coloured terminal output: remove it");
         if (token.includes(noBreakSpace))
-          tell(index + 1, "there is a no-break space (U+00A0), as web pages have it: write an ordinary one");
+          tell(
+            index + 1,
+            "there is a no-break space (U+00A0), perhaps from a web page: use an ordinary space",
+          );
         words.push(token);
       }
     }

@@ -27,7 +27,8 @@ export function describeArchive(
   if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
   // A base backup counts once the WAL up to its end is there too.
   if (behindMs === null || from === null || now - behindMs < from) {
-    const unknown = "not known yet from when it restores: the agents look for a base backup, or take one";
+    const unknown =
+      "the earliest restorable time is not known yet: the agents are looking for a base backup, or taking one";
     return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }, ...earlier, ...keys];
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);

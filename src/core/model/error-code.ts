@@ -17,43 +17,45 @@ export const errorCodes = {
     advice: "Stop the process that uses the address, or choose another address in the topology.",
   },
   HOLDFAST_AGENT_ANSWER: {
-    means: "The answer did not come from an agent, or came from an agent of another version.",
+    means: "The response did not come from an agent, or came from an agent of another version.",
     retryable: false,
     advice: "Check the address, and that both sides run the same version.",
   },
   HOLDFAST_AGENT_UNREACHABLE: {
-    means: "The agent did not answer in time.",
+    means: "The agent did not respond in time.",
     retryable: true,
     advice:
       "Check that the agent runs and that its address is reachable from here, or ask the agent of another region.",
   },
   HOLDFAST_ANSWER_UNREADABLE: {
-    means: "The service has answered, but not with valid HTTP, so the edge cannot pass the answer on.",
+    means: "The service's response is not valid HTTP, so the edge cannot forward it.",
     retryable: false,
     advice:
-      "The detail of the answer, and the event `answer-unreadable` in the edge's log, say what is wrong with it. Fix it in the service, or give the endpoint the right port and scheme.",
+      "The detail of the response, and the event `answer-unreadable` in the edge's log, say what is wrong with it. Fix it in the service, or give the endpoint the right port and scheme.",
   },
   HOLDFAST_ARCHIVE_DAMAGED: {
-    means: "An object of the archive is missing, cut or altered.",
+    means: "An object of the archive is missing, truncated or altered.",
     retryable: false,
     advice:
-      "Restore from another place of the archive, or to a moment that does not need the object. Keep the damaged one until you know the cause.",
+      "Restore from another archive destination, or to a point in time that does not need the object. Keep the damaged one until you know the cause.",
   },
   HOLDFAST_ARCHIVE_KEY: {
-    means: "An object of the archive is encrypted, and no secret key in `keyFile` on this host opens it.",
+    means:
+      "An object of the archive is encrypted, and no secret key in `keyFile` on this host can decrypt it.",
     retryable: false,
     advice:
       "Add the secret key that was in use at that time to `keyFile`, on a line of its own. An older recovery kit may have it.",
   },
   HOLDFAST_ARCHIVE_PLACE: {
-    means: "A place of the archive does not answer, or refuses.",
+    means: "An archive destination does not respond, or refuses the request.",
     retryable: true,
-    advice: "Correct what the message names: the disk, the network, the bucket, or the rights of its key.",
+    advice:
+      "Correct what the message names: the disk, the network, the bucket, or the permissions of its credentials.",
   },
   HOLDFAST_BACKUP_NOT_FOUND: {
     means: "No backup has this name, or there are no backups.",
     retryable: false,
-    advice: 'Run "holdfast backup list" to see the backups and the folder that they are in.',
+    advice: 'Run "holdfast backup list" to see the backups and the directory that they are in.',
   },
   HOLDFAST_BACKUP_NOT_TAKEN: {
     means: "The backup failed; its partial files are removed.",
@@ -64,10 +66,10 @@ export const errorCodes = {
     means: "The disk has too little free space for the backup or its test; partial files are removed.",
     retryable: false,
     advice:
-      "Free space, or choose a folder on another disk. For base backups on one host, keep fewer with --keep.",
+      "Free space, or choose a directory on another disk. For base backups on one host, keep fewer with --keep.",
   },
   HOLDFAST_BACKUP_NO_SOURCE: {
-    means: "There is no member to copy: neither the primary nor a standby that streams from it answered.",
+    means: "There is no member to copy: neither the primary nor a standby that streams from it responded.",
     retryable: true,
     advice:
       "Run the command on the host of a member, check that the members run, and use the same secrets as the agents.",
@@ -88,17 +90,17 @@ export const errorCodes = {
     advice: "Send a smaller body, or raise `requestMaxBytes` of the service.",
   },
   HOLDFAST_CERTIFICATE_REFUSED: {
-    means: "The other process answers, but its certificate was rejected.",
+    means: "The other process responds, but its certificate was rejected.",
     retryable: false,
     advice:
-      'It is alive: "holdfast trust" shows which certificate has ended or is another one\'s. Processes renew theirs by themselves, and their logs say what keeps them from it.',
+      'The process is running: "holdfast trust" shows which certificate has expired or belongs to another process. Processes renew their certificates automatically, and log why a renewal fails.',
   },
   HOLDFAST_DEADLINE: {
     means:
       "The service's deadline passed, including waiting time and retries. The request is safe to repeat.",
     retryable: true,
     advice:
-      "Send the request again. If it keeps failing, compare the deadline with the time that answers and holds take.",
+      "Send the request again. If it keeps failing, compare the deadline with the response time plus the time that edges hold requests.",
   },
   HOLDFAST_DEGRADED: {
     means: "The service's current degradation level turns requests of this class off.",
@@ -106,7 +108,7 @@ export const errorCodes = {
     advice: 'Try again later. "holdfast status" shows who ordered the level, why, and until when.',
   },
   HOLDFAST_DRAIN_REFUSED: {
-    means: "The region cannot be drained, or let in again, in this way. Nothing was changed.",
+    means: "The region cannot be drained or undrained as requested. Nothing was changed.",
     retryable: false,
     advice: 'The message names the reason. "holdfast status" shows which regions are drained, and by whom.',
   },
@@ -117,16 +119,16 @@ export const errorCodes = {
   },
   HOLDFAST_EDGE_ANSWER: {
     means:
-      "The answer on the edge's admin address did not come from an edge, or came from an edge of another version.",
+      "The response on the edge's admin address did not come from an edge, or came from an edge of another version.",
     retryable: false,
     advice: "Check the admin address in the topology, and that both sides run the same version.",
   },
   HOLDFAST_EDGE_CERTIFICATE: {
     means:
-      "A new certificate of the edge, or its key, cannot be used, or the authority did not issue one. The edge keeps serving the old certificate.",
+      "A new certificate of the edge, or its key, cannot be used, or the CA did not issue one. The edge keeps serving the old certificate.",
     retryable: true,
     advice:
-      "Do what the message says before the old certificate expires: put a certificate and its matching key there, or let the authority reach the edge.",
+      "Do what the message says before the old certificate expires: put a certificate and its matching key there, or let the CA reach the edge.",
   },
   HOLDFAST_EDGE_CONFIG: {
     means: "The edge's configuration is missing, or a value in it is not valid.",
@@ -135,7 +137,7 @@ export const errorCodes = {
   },
   HOLDFAST_EDGE_READING: {
     means:
-      "The thread that reads big routing tables in an edge ended. The edge reads them in its main thread instead.",
+      "The thread that reads big routing tables in an edge exited. The edge reads them in its main thread instead.",
     retryable: true,
     advice:
       "Nothing is lost: the next big table starts a new thread. If it happens again, check the free memory of the machine.",
@@ -146,13 +148,13 @@ export const errorCodes = {
     advice: "Use the same token file for the agent and the edge.",
   },
   HOLDFAST_EDGE_UNREACHABLE: {
-    means: "The edge did not answer its agent in time. It keeps serving with the routing table that it has.",
+    means: "The edge did not respond its agent in time. It keeps serving with the routing table that it has.",
     retryable: true,
     advice: "Check that the edge runs, and that its agent can reach its admin address.",
   },
   HOLDFAST_EDGE_WORKER: {
     means:
-      "One of the edge's worker processes ended, hung, or did not apply a routing table in time. A new process replaces it.",
+      "One of the edge's worker processes exited, hung, or did not apply a routing table in time. A new process replaces it.",
     retryable: true,
     advice:
       "If it happens again, read the log lines before it, and check the free memory and CPU of the machine.",
@@ -171,10 +173,10 @@ export const errorCodes = {
     means: "The fencer's state file cannot be opened or written.",
     retryable: false,
     advice:
-      "Check the folder, its owner and the free space. Do not promote the member until the fencer runs.",
+      "Check the directory, its owner and the free space. Do not promote the member until the fencer runs.",
   },
   HOLDFAST_FENCER_UNREACHABLE: {
-    means: "The member's fencer did not answer in time, so it may or may not have received the keepalive.",
+    means: "The member's fencer did not respond in time, so it may or may not have received the keepalive.",
     retryable: true,
     advice:
       "Check that the fencer runs and listens on the socket that the message names; start it again if not.",
@@ -187,17 +189,17 @@ export const errorCodes = {
   HOLDFAST_FILE_UNWRITABLE: {
     means: "Holdfast cannot replace one of its own files; the file keeps its old content.",
     retryable: true,
-    advice: "Check the free space, the owner of the folder, and the disk.",
+    advice: "Check the free space, the owner of the directory, and the disk.",
   },
   HOLDFAST_HAPROXY_REPLY: {
     means:
-      "HAProxy gave an unexpected answer on its runtime socket, so it may or may not have applied the change.",
+      "HAProxy gave an unexpected response on its runtime socket, so it may or may not have applied the change.",
     retryable: false,
     advice: "Check HAProxy's version, and that it runs with the configuration that Holdfast wrote.",
   },
   HOLDFAST_HAPROXY_UNREACHABLE: {
     means:
-      "HAProxy did not answer on its runtime socket in time. It keeps serving with the routing table that it has.",
+      "HAProxy did not respond on its runtime socket in time. It keeps serving with the routing table that it has.",
     retryable: true,
     advice: "Check that HAProxy runs, and that the agent has permission to open its socket.",
   },
@@ -228,15 +230,15 @@ export const errorCodes = {
     advice: "Correct the client: each new request needs a new key.",
   },
   HOLDFAST_INVITER_UNKNOWN: {
-    means: "The host that answered is not the one that made the invitation.",
+    means: "The host that responded is not the one that made the invitation.",
     retryable: false,
     advice:
-      "Check that the address in the message is that of your host and that nothing in between answers for it, and make a new invitation there.",
+      "Check that the address in the message is that of your host and that nothing in between intercepts the connection, and create a new invitation there.",
   },
   HOLDFAST_JURISDICTION_GONE: {
     means: "Every region that may serve this request is drained, forbidden, fenced or down.",
     retryable: true,
-    advice: "Restore one of the regions that the answer names; no other region may serve this request.",
+    advice: "Restore one of the regions that the response names; no other region may serve this request.",
   },
   HOLDFAST_JURISDICTION_NONE: {
     means:
@@ -257,10 +259,10 @@ export const errorCodes = {
     advice: "Stop the process that uses the address, or give the edge another address.",
   },
   HOLDFAST_MESSAGE_NOT_TAKEN: {
-    means: "The receiver of a notifier did not take the message.",
+    means: "The receiver of a notifier did not accept the notification.",
     retryable: true,
     advice:
-      "The message has its answer. Check address, login and secret in the topology, and whether this region reaches it; behind a proxy the agent needs HTTPS_PROXY.",
+      "The error message includes the receiver's response. Check address, login and secret in the topology, and whether this region reaches it; behind a proxy the agent needs HTTPS_PROXY.",
   },
   HOLDFAST_METHOD: {
     means: "The edge does not support this HTTP method.",
@@ -286,12 +288,12 @@ export const errorCodes = {
       "Check the result before you send the request again. With an Idempotency-Key it is safe to repeat.",
   },
   HOLDFAST_PEER_ANSWER: {
-    means: "Another region's agent sent an invalid answer. It does not count as a promise.",
+    means: "Another region's agent sent an invalid response. It does not count as a promise.",
     retryable: false,
     advice: "Check that all agents use the same token and version.",
   },
   HOLDFAST_PEER_UNREACHABLE: {
-    means: "Another region's agent did not answer in time. It made no promise.",
+    means: "Another region's agent did not respond in time. It made no promise.",
     retryable: true,
     advice: "Check the link between the two regions.",
   },
@@ -306,30 +308,30 @@ export const errorCodes = {
     means: "The member has writes that its new primary does not have.",
     retryable: true,
     advice:
-      "Nothing. Holdfast saves and lists these writes, then rewinds the member or copies the primary again.",
+      "No action is needed. Holdfast saves and lists these writes, then rewinds the member or copies the primary again.",
   },
   HOLDFAST_PG_EPOCH: {
     means: "The request names an older epoch than the one stored on the member's disk.",
     retryable: false,
     advice:
-      "Nothing, if an outdated request arrived late. If you restored the control store from a snapshot, see the guide.",
+      "No action is needed if an outdated request arrived late. If you restored the control store from a snapshot, see the guide.",
   },
   HOLDFAST_PG_FOLDER: {
-    means: "The member's data folder cannot be used.",
+    means: "The member's data directory cannot be used.",
     retryable: false,
     advice: "Correct the path, owner or mode that the message names.",
   },
   HOLDFAST_PG_FOREIGN_DATA: {
     means:
-      "The data folder belongs to another topology, data store or member, or contains files that Holdfast did not create. Holdfast changed nothing in it.",
+      "The data directory belongs to another topology, data store or member, or contains files that Holdfast did not create. Holdfast changed nothing in it.",
     retryable: false,
     advice:
-      'Set the member\'s dataDir to an empty or new folder. To take over a PostgreSQL cluster that runs there, before the data store has a primary, run "holdfast adopt DATA-STORE". If you do not need the files, move them away by hand.',
+      'Set the member\'s dataDir to an empty or new directory. To take over a PostgreSQL cluster that runs there, before the data store has a primary, run "holdfast adopt DATA-STORE". If you do not need the files, move them away by hand.',
   },
   HOLDFAST_PG_NOT_FOUND: {
     means: "No supported version of PostgreSQL is installed.",
     retryable: false,
-    advice: "Install PostgreSQL, or set HOLDFAST_PG_BIN to the folder of its programs.",
+    advice: "Install PostgreSQL, or set HOLDFAST_PG_BIN to the directory of its programs.",
   },
   HOLDFAST_PG_SEED: {
     means: "The copy of the primary is incomplete.",
@@ -351,7 +353,7 @@ export const errorCodes = {
     means: "The member is not in the right state for this operation.",
     retryable: true,
     advice:
-      "After a command, do what the message says. In the log of an agent, nothing: it inspects the member again and chooses the next step.",
+      "After a command, do what the message says. In an agent's log, no action is needed: the agent inspects the member again and chooses the next step.",
   },
   HOLDFAST_PG_TOOL: {
     means: "A PostgreSQL program failed or is missing.",
@@ -359,7 +361,7 @@ export const errorCodes = {
     advice: "Read its output in the message. Without pg_rewind a member needs a full copy of the primary.",
   },
   HOLDFAST_PG_UPSTREAM: {
-    means: "The standby cannot reach its primary, or a different server answers at that address.",
+    means: "The standby cannot reach its primary, or a different server responds at that address.",
     retryable: true,
     advice: "Check the link between the members; standbys connect directly, not through the gate.",
   },
@@ -369,7 +371,7 @@ export const errorCodes = {
     advice: "Start the agent as a user other than root, or set --pg-user to a user that it can switch to.",
   },
   HOLDFAST_PROCESS_NOT_STARTED: {
-    means: "A child process ended, or was not ready in time. None of its processes is left running.",
+    means: "A child process exited, or was not ready in time. None of its processes is left running.",
     retryable: true,
     advice: "Read the end of its log, which the message quotes.",
   },
@@ -379,10 +381,10 @@ export const errorCodes = {
     advice: "Send the request again after Retry-After. Reads still work.",
   },
   HOLDFAST_REQUEST_CONFLICT: {
-    means: "A rule, another request or a change since then forbids it. Nothing was changed.",
+    means: "A rule, another request or a concurrent change prevents this request. Nothing was changed.",
     retryable: false,
     advice:
-      'Check "holdfast status". If it is still what you want, mend what the message names, and try again.',
+      'Check "holdfast status". If it is still what you want, fix what the message names, and try again.',
   },
   HOLDFAST_REQUEST_FAILED: {
     means: "The agent failed while it handled the request, so the outcome is unknown.",
@@ -392,7 +394,7 @@ export const errorCodes = {
   HOLDFAST_REQUEST_FORBIDDEN: {
     means: "A rule does not allow this user to do this. The detail names the rule.",
     retryable: false,
-    advice: 'Ask a user who may. "holdfast people list" shows who has which role.',
+    advice: 'Ask a user who has the permission. "holdfast people list" shows who has which role.',
   },
   HOLDFAST_REQUEST_INVALID: {
     means: "The API does not accept this request.",
@@ -400,10 +402,10 @@ export const errorCodes = {
     advice: "Correct what the detail names. GET /v1/openapi.json describes all requests.",
   },
   HOLDFAST_REQUEST_NEEDS_SECOND: {
-    means: "This needs two users. Nothing was changed yet.",
+    means: "This action needs two users. Nothing was changed yet.",
     retryable: false,
     advice:
-      'Ask a second user to run the "holdfast confirm" of the detail. "holdfast status" shows what waits.',
+      'Ask a second user to run the "holdfast confirm" command in the detail. "holdfast status" shows pending actions.',
   },
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: {
     means: "The control store did not confirm the request, so agents may or may not carry it out.",
@@ -412,10 +414,10 @@ export const errorCodes = {
       'Check "holdfast status" before you send it again. With the same `Idempotency-Key`, agents carry a request out only once.',
   },
   HOLDFAST_REQUEST_PROCESS: {
-    means: "The process that asks has no certificate that counts here.",
+    means: "The calling process has no certificate that this agent trusts.",
     retryable: false,
     advice:
-      'Run the command on a host that has the secrets folder, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that folder to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast trust" shows the certificates.',
+      'Run the command on a host that has the secrets directory, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that directory to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast trust" shows the certificates.',
   },
   HOLDFAST_REQUEST_TOO_LARGE: {
     means: "The request body is too large for this API.",
@@ -426,7 +428,7 @@ export const errorCodes = {
     means: "The request has no valid token.",
     retryable: false,
     advice:
-      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets folder; if no admin is left, "holdfast break-glass" there. "holdfast logout" forgets a saved login that counts no more.',
+      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets directory; if no admin is left, "holdfast break-glass" there. "holdfast logout" removes a saved login that is no longer valid.',
   },
   HOLDFAST_REQUEST_UNAVAILABLE: {
     means: "The agent cannot do this now.",
@@ -441,15 +443,16 @@ export const errorCodes = {
   HOLDFAST_RESTORE_FAILED: {
     means: "PostgreSQL could not recover the data of an archive.",
     retryable: false,
-    advice: "The message has PostgreSQL's own reason. Restore from another place, or to another moment.",
+    advice:
+      "The message has PostgreSQL's own reason. Restore from another archive destination, or to another point in time.",
   },
   HOLDFAST_RESTORE_IMPOSSIBLE: {
-    means: "The data cannot be restored to that moment, or not into that folder.",
+    means: "The data cannot be restored to that point in time, or not into that directory.",
     retryable: false,
-    advice: 'The data store was not changed. "holdfast status" shows from when to when it can be restored.',
+    advice: 'The data store was not changed. "holdfast status" shows the restorable time range.',
   },
   HOLDFAST_SECRET_INVALID: {
-    means: "A file in the secrets folder has the wrong content, which messages never show.",
+    means: "A file in the secrets directory has invalid content. Error messages never show that content.",
     retryable: false,
     advice: "Correct the file where the message says. It must be the same in all regions.",
   },
@@ -467,7 +470,7 @@ export const errorCodes = {
   HOLDFAST_STORE_CLOSED: {
     means: "This process has closed the control store.",
     retryable: false,
-    advice: "Nothing: the agent is stopping.",
+    advice: "No action is needed: the agent is stopping.",
   },
   HOLDFAST_STORE_CORRUPT: {
     means: "The control store's file is damaged.",
@@ -479,7 +482,7 @@ export const errorCodes = {
     means: "This process has no permission to open the control store.",
     retryable: false,
     advice:
-      "Correct what the message names: certificates or login of etcd, or owner and mode of the embedded store's file and its folder.",
+      "Correct what the message names: certificates or login of etcd, or owner and mode of the embedded store's file and its directory.",
   },
   HOLDFAST_STORE_FAILED: {
     means: "The control store failed with an unexpected error.",
@@ -507,7 +510,7 @@ export const errorCodes = {
   HOLDFAST_STORE_MOVE_UNKNOWN: {
     means: "A move to another control store stopped at a write with an unknown outcome. Nothing is lost.",
     retryable: true,
-    advice: 'Run "holdfast store migrate" again when both stores answer; it continues where it stopped.',
+    advice: 'Run "holdfast store migrate" again when both stores respond; it continues where it stopped.',
   },
   HOLDFAST_STORE_OTHER_SCHEMA: {
     means: "The control store was written by another version, or the file is not a control store.",
@@ -522,7 +525,7 @@ export const errorCodes = {
   HOLDFAST_STORE_OVERLOADED: {
     means: "Too many calls to the control store are waiting.",
     retryable: true,
-    advice: "Nothing, if it passes. If it lasts, find out why the store answers slowly.",
+    advice: "No action is needed if this is brief. If it persists, find out why the store responds slowly.",
   },
   HOLDFAST_STORE_READ_ONLY: {
     means: "The control store can be read but not written.",
@@ -535,7 +538,7 @@ export const errorCodes = {
     advice: "This is a bug: report it with the message.",
   },
   HOLDFAST_STORE_TIMEOUT: {
-    means: "The control store did not answer in time, so a write may or may not have happened.",
+    means: "The control store did not respond in time, so a write may or may not have happened.",
     retryable: true,
     advice:
       "Check the store and the link to it. While it has no quorum, no failover is possible, and primaries may stop accepting writes.",
@@ -543,7 +546,7 @@ export const errorCodes = {
   HOLDFAST_STORE_UNREACHABLE: {
     means: "The control store cannot be reached.",
     retryable: true,
-    advice: "Check its endpoints, or the folder of its file. Edges keep routing traffic as before.",
+    advice: "Check its endpoints, or the directory of its file. Edges keep routing traffic as before.",
   },
   HOLDFAST_TRANSACTION_CONFLICT: {
     means: "PostgreSQL rolled the request's transaction back because of a deadlock or serialization failure.",

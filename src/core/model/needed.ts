@@ -55,7 +55,7 @@ function votesNeeded(
   if (others.length === hosts.length || needed <= votes) return [];
   const plural = votes === 1 ? "" : "s";
   const left = voters.length < hosts.length ? `region${plural} would vote` : `agent${plural} would be alive`;
-  const because = `${votes} ${left}${meanwhile}, and no member takes over without ${needed}`;
+  const because = `${votes} ${left}${meanwhile}, and no member can take over without ${needed}`;
   return [{ because, isLasting: count(others) < needed }];
 }
 

@@ -97,7 +97,7 @@ export function accountOf(view: StatusView, outlook: () => OutlookView): Account
   for (const { name, primary } of foreseen)
     now.push({
       ...{ key: stopped + name, urgency: "page", advice: `holdfast approve ${name}` },
-      text: `unless ${primary?.region} is heard again, writes to ${name} will wait for your approval`,
+      text: `unless ${primary?.region} responds again, writes to ${name} will wait for your approval`,
     });
   // What one more loss would leave depends on whether the primary still leads.
   const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
@@ -184,10 +184,10 @@ function decision(
     return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
   const order = `holdfast failover ${name} --allow-data-loss`;
   return awaits.length === 0
-    ? { ...about, text: `writes to ${name} go on only if you accept that some are lost`, advice: order }
+    ? { ...about, text: `writes to ${name} resume only if you accept that some are lost`, advice: order }
     : {
         ...about,
-        text: `writes to ${name} wait for ${describeNames(awaits)}, which may have the latest`,
+        text: `writes to ${name} wait for ${describeNames(awaits)}, which may have the latest commits`,
         advice: `bring back ${missingOf(awaits, view)}, and nothing is lost; if that is impossible: ${order}`,
       };
 }
@@ -198,13 +198,13 @@ function missingOf(awaits: readonly RegionName[], { regions }: StatusView): stri
   if (!awaits.some((name) => heard.includes(name)))
     return awaits.length === 1 ? "its host" : "one of their hosts";
   return awaits
-    .map((name) => (heard.includes(name) ? `the copy in ${name}` : `the host of ${name}`))
+    .map((name) => (heard.includes(name) ? `the standby in ${name}` : `the host of ${name}`))
     .join(" or ");
 }
 
 function byItself(view: StatusView): readonly string[] {
   const { dataStores, regions, isStoreLost, region: self } = view;
-  if (isStoreLost) return [`${self} knows more once the control store answers it`];
+  if (isStoreLost) return [`${self} will have more information once it reaches the control store`];
   const silent = ledInSilence(view);
   const leaving = handingOver(view);
   return [
@@ -218,23 +218,23 @@ function byItself(view: StatusView): readonly string[] {
       if (silent.includes(store))
         return takeover?.needs === "nothing"
           ? [
-              `${takeover.member ?? takeover.region} takes writes to ${name} over if ${primary && hostOf(primary)} stays silent`,
+              `${takeover.member ?? takeover.region} takes over writes to ${name} if ${primary && hostOf(primary)} stays silent`,
             ]
           : [];
       if (leaving.includes(store))
-        return [`${takeover?.member ?? takeover?.region} takes writes to ${name} over: ${store.stalled}`];
+        return [`${takeover?.member ?? takeover?.region} takes over writes to ${name}: ${store.stalled}`];
       // With a primary it is what a planned return waits for.
       if (primary !== null) return holding.includes(failbackWaitText) ? [holding] : [];
       const isFirst = phase === "claimed" && store.epoch === 1;
       if (isFirst || !isOnItsWay(store, view)) return [];
       const asking = view.mode === "auto" ? "" : " and an operator approves";
       return [
-        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes writes to ${name} over if it can${asking}${holding && `: ${holding}`}`,
+        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes over writes to ${name} if it can${asking}${holding && `: ${holding}`}`,
       ];
     }),
     ...regions
       .filter((region) => livenessOf(region) === "silent")
-      .map(({ name }) => `${name} takes part again once its agent runs and is reached`),
+      .map(({ name }) => `${name} rejoins once its agent runs and is reachable`),
     ...dataStores.flatMap((store) => {
       const isOpen = store.takeover?.needs === "repair" && mendingKeys(store, view).length > 0;
       const meanwhile = isOpen ? `; meanwhile ${store.name} is not protected` : "";
@@ -244,7 +244,7 @@ function byItself(view: StatusView): readonly string[] {
     }),
     ...(view.archives ?? [])
       .filter(({ problem }) => problem !== "")
-      .map(({ place }) => `the agents go on trying the archive ${place}, which stands still`),
+      .map(({ place }) => `the agents keep retrying the stalled archive ${place}`),
   ];
 }
 
@@ -284,6 +284,6 @@ function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): s
   const worst =
     left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");
   const too = regions.some((one) => livenessOf(one) === "silent") ? " too" : "";
-  const [effect = "something would be given up"] = worst?.effects ?? [];
+  const [effect = "service would be degraded"] = worst?.effects ?? [];
   return worst === undefined ? "" : `if ${worst.region} failed${too}, ${effect}`;
 }

@@ -112,7 +112,10 @@ function lineOf({ effects: [first, ...others], ...cause }: Cause): string {
   const line = withAdvice(cause);
   if (first === undefined) return line;
   if (cause.code === "region-hurt") return `${line}: ${first.text}, and ${others.length} more`;
-  const rest = others.length === 0 ? "1 more thing follows" : `${1 + others.length} more things follow`;
+  const rest =
+    others.length === 0
+      ? "1 more problem results from it"
+      : `${1 + others.length} more problems result from it`;
   return `${line} (${rest} from it)`;
 }
 
@@ -159,7 +162,7 @@ export function headlineOf(alarm: Pick<AlarmRecord, "conditions" | "openedAt">):
     .toSorted((a, b) => a.since - b.since);
   const told = head === undefined ? [] : silences.includes(head) ? silences : [head];
   const text = told.map((one) => one.text).join("; then ") || "alarm";
-  return alarm.openedAt + togetherMs < (told[0]?.since ?? 0) ? `after other troubles: ${text}` : text;
+  return alarm.openedAt + togetherMs < (told[0]?.since ?? 0) ? `after other problems: ${text}` : text;
 }
 
 /**

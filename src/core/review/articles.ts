@@ -14,19 +14,19 @@ const tests = ["drill", "switchover", "plan"] as const;
 export const articles: readonly Article[] = [
   {
     of: "DORA, Regulation (EU) 2022/2554, article 11(6)",
-    asks: "continuity and recovery plans are tested at least yearly, and after great changes",
+    asks: "continuity and recovery plans are tested at least yearly, and after major changes",
     kinds: tests,
     see: "dates, versions",
   },
   {
     of: "DORA, article 12",
-    asks: "backups are restored on trial, regularly",
+    asks: "backups are tested regularly by restoring them",
     kinds: ["restore"],
     see: "what was restored, and what was found",
   },
   {
     of: "DORA, article 13(2)",
-    asks: "a review after each great disruption: causes, promptness, improvements",
+    asks: "a review after each major disruption: causes, promptness, improvements",
     kinds: ["incident"],
     see: "steps, findings",
   },
@@ -34,11 +34,11 @@ export const articles: readonly Article[] = [
     of: "DORA, article 17(2)",
     asks: "every incident is recorded and followed up",
     kinds: ["incident"],
-    see: "reason, findings with their closing",
+    see: "reason, findings and their resolution",
   },
   {
     of: "Delegated Regulation (EU) 2024/1774, articles 25 and 26",
-    asks: "tests play severe but plausible scenarios, and switch over to the redundant capacity; results are written down, and shortcomings dealt with",
+    asks: "tests cover severe but plausible scenarios, and switch over to the redundant capacity; results are documented, and shortcomings addressed",
     kinds: tests,
     see: "scenario, measured times, findings",
   },
@@ -46,11 +46,11 @@ export const articles: readonly Article[] = [
     of: "SOC 2, CC7.4 and CC7.5",
     asks: "operators respond to incidents by a procedure, and recover from them",
     kinds: ["incident", "plan"],
-    see: "people, steps, outcome",
+    see: "participants, steps, outcome",
   },
   {
     of: "SOC 2, A1.3",
-    asks: "recovery is tested by likely scenarios, and backups for being whole",
+    asks: "recovery is tested by likely scenarios, and backups for integrity",
     kinds: [...tests, "restore"],
     see: "objectives and what was measured",
   },
@@ -64,6 +64,6 @@ export const articles: readonly Article[] = [
     of: "ISO 22301:2019, 10.1",
     asks: "what did not work is corrected, and the correction is checked",
     kinds: ["incident", "drill"],
-    see: "findings with owner and closing",
+    see: "findings with owner and resolution",
   },
 ];

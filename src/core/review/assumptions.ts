@@ -38,8 +38,8 @@ const span = (ms: SpanMs) => describeSpan(Math.round(ms));
 
 function recoveries({ computed, incidents, topology }: AssumedFacts): readonly Assumption[] {
   const kinds = [
-    ["writes are back after the loss of a region", computed.silenceMs, silencesIn(incidents, topology)],
-    ["writes are back after a crash of PostgreSQL", computed.crashMs, crashesIn(incidents, topology)],
+    ["writes resume after the loss of a region", computed.silenceMs, silencesIn(incidents, topology)],
+    ["writes resume after a crash of PostgreSQL", computed.crashMs, crashesIn(incidents, topology)],
   ] as const;
   return kinds.flatMap(([what, worstMs, incidents]) => {
     const spans = incidents
@@ -65,9 +65,9 @@ function links({ view, topology, computed: { roundTripMs } }: AssumedFacts): rea
   const is = 2 * Math.max(...known);
   return [
     {
-      what: "a write to the control store is seen elsewhere",
+      what: "a write to the control store is visible in other regions",
       says: `after ${span(roundTripMs)}`,
-      is: `after some ${span(is)} over the longest link`,
+      is: `after about ${span(is)} over the longest link`,
       holds: is <= roundTripMs,
       advice: `holdfast check --round-trip ${Math.ceil(is)}ms`,
     },
@@ -116,7 +116,7 @@ function growth({ topology, view, demand, extents, now }: AssumedFacts): readonl
             is: `${span(restoreMs * bytes.ratio)}, ${bytes.text}`,
           },
           holds: restoreMs * bytes.ratio <= restoreWithinMs,
-          advice: "give the archive a faster place, or allow restores more time",
+          advice: "give the archive a faster destination, or allow restores more time",
         },
   );
   return [
@@ -144,11 +144,11 @@ function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
     if (last === undefined || last.failed > 0) return [];
     return [
       {
-        what: `${name}, which ${service} needs, answers`,
+        what: `${name}, a dependency of ${service}, responds`,
         says: `within ${span(timeoutMs)}`,
         is: `after ${span(last.tookMs)}`,
         holds: 2 * last.tookMs <= timeoutMs,
-        advice: "allow it more time, or ask who runs it",
+        advice: "raise its timeout, or contact its operator",
       },
     ];
   });
@@ -158,7 +158,7 @@ function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
       ? []
       : [
           {
-            what: "services that end together",
+            what: "services that fail together",
             says: `they need ${host}`,
             is: describeNames(services),
             holds: true,

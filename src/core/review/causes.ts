@@ -26,7 +26,7 @@ export function causesOf(conditions: readonly Diagnostic[]): readonly Cause[] {
     if (conditions.some(({ code, subject }) => code === "region-silent" && subject === region)) return [];
     const effects = region === undefined ? [] : effectsIn(region);
     if (region === undefined || effects.length < sharedMin) return { ...one, effects: [] };
-    const shared = `${effects.length} things do not work in ${region}, and its agent is alive`;
+    const shared = `${effects.length} problems in ${region}, although its agent is alive`;
     return one === effects[0] ? { ...diagnostic("region-hurt", region, one.severity, shared), effects } : [];
   });
 }

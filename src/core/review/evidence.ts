@@ -258,9 +258,9 @@ function restored(kept: Kept<ArchiveProof>): EvidenceItem {
   return {
     ...{ id: `restore-${dataStore}-${place}-${at}`, kind: "restore", at, lastedMs: null },
     ...{ scope: [dataStore, place], people: [], findings: [] },
-    steps: [{ at: to, text: "the moment whose data was restored" }],
+    steps: [{ at: to, text: "the point in time that was restored" }],
     scenario: `trial restore of ${dataStore} from ${place}`,
-    reason: "each archive is restored regularly, to a moment chosen by chance",
+    reason: "each archive is restored regularly, to a random point in time",
     outcome: problem === "" ? `${tables} tables with ${rows} rows were read` : problem,
     objectives: [objective("Problems found", "count", 0, problem === "" ? 0 : 1)],
     ...sourceOf([kept]),
@@ -272,8 +272,8 @@ function restoredInPlace(kept: Kept<RequestRecord>): EvidenceItem {
   return {
     ...{ id, kind: "restore", at, lastedMs: Math.max(0, kept.entry.at - at), reason: why },
     ...{ scenario: `restore of ${dataStore} in place`, scope: [dataStore ?? ""], findings: [] },
-    ...{ outcome: `${status}: ${detail}`, people: [`${by}: asked for it`] },
-    steps: restore?.to ? [{ at: restore.to, text: "the moment whose data was restored" }] : [],
+    ...{ outcome: `${status}: ${detail}`, people: [`${by}: requested it`] },
+    steps: restore?.to ? [{ at: restore.to, text: "the point in time that was restored" }] : [],
     objectives: [objective("Problems found", "count", 0, status === "succeeded" ? 0 : 1)],
     ...sourceOf([kept]),
   };

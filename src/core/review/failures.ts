@@ -99,7 +99,7 @@ export const failureKinds: readonly FailureKind[] = [
   },
   {
     name: "control-store",
-    title: "The control store is silent",
+    title: "The control store does not respond",
     faults: ["store-loss"],
     scenarios: [
       "etcd-down",
@@ -112,7 +112,7 @@ export const failureKinds: readonly FailureKind[] = [
   },
   {
     name: "surroundings",
-    title: "Names, clocks or the topology are wrong",
+    title: "DNS records, clocks or the topology are wrong",
     faults: [],
     scenarios: [
       "names-lost",
@@ -126,13 +126,13 @@ export const failureKinds: readonly FailureKind[] = [
   },
   {
     name: "backup",
-    title: "Data comes back from a backup",
+    title: "Data is restored from a backup",
     faults: ["drop-table"],
     scenarios: ["backup-corrupted"],
   },
   {
     name: "planned",
-    title: "A region is left on purpose",
+    title: "A region is evacuated as planned",
     realDrill: "holdfast plan run rehearse",
     faults: ["switchover"],
     scenarios: ["failback"],

@@ -55,7 +55,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const pauseMs = Math.max(0, ...pauses.map(({ medianMs }) => medianMs));
   const count = led.length === 0 ? 0 : Math.min(...pauses.map(({ of }) => of));
   const { loadRps, load } = loadWithout(facts, lost);
-  const percent = `${Math.round((load ?? 0) * 100)} % of what they have carried`;
+  const percent = `${Math.round((load ?? 0) * 100)} % of the highest load that they have served`;
   const rehearsed = rehearsal(facts, "region", silences);
   const drill = rehearsed.drill && { drill: rehearsed.drill };
   const proofs = [rehearsed, ...led.map((store) => departure(facts, store.name, lost))];
@@ -63,7 +63,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const wasLost = copies.members.some(
     (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
   );
-  const byAny = provenAt > 0 && !wasLost ? " (by the loss of another region than this one)" : "";
+  const byAny = provenAt > 0 && !wasLost ? " (based on the loss of a different region)" : "";
   const isLoadUntested = load !== null && loadMax < load;
   // Such a line has the grade `unproven` however recent its proof is, so it must not say "proven".
   const lead = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
@@ -73,7 +73,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const lacks = (code: string, severity: Severity, text: string, advice: string) =>
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
   const mend = led.some(({ takeover }) => takeover?.needs === "approval")
-    ? 'once you trust it, set "mode: auto" in the topology, and run "holdfast apply"'
+    ? 'once you trust automatic failover, set "mode: auto" in the topology, and run "holdfast apply"'
     : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
@@ -82,7 +82,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     lacks(
       "names",
       "error",
-      `no name server answers for ${domain}`,
+      `no DNS server answers for ${domain}`,
       "add an edge of another region to its servers",
     );
   if (!isStop && rtoMs < pauseMs)
@@ -91,7 +91,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
     lacks(
       "load",
       "notice",
-      `the others get ${Math.round(loadRps ?? 0)} requests a second, ${percent}; a drain at the busiest hour shows whether they can`,
+      `the other regions get ${Math.round(loadRps ?? 0)} requests a second, ${percent}; a drain at the busiest hour shows whether they can handle that`,
       lost.map((region) => `holdfast drain ${region} --for 10m --reason rehearsal`).join("; "),
     );
   return {
@@ -101,10 +101,10 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
       severity === "gone"
         ? `${name} ${lostAlready}`
         : `${name} lost now: ${[
-            isStop ? effects[0] : led.length === 0 ? "writes go on" : pauseText(pauseMs, count),
+            isStop ? effects[0] : led.length === 0 ? "writes continue" : pauseText(pauseMs, count),
             ...(isStop || led.length === 0 ? [] : [lossText(facts.topology, led)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
-            ...(load === null ? [] : [`the others at ${percent}`]),
+            ...(load === null ? [] : [`load of the other regions at ${percent}`]),
             // What was survived earlier proves nothing of a loss that would stop writes now.
             ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, lead) + byAny]),
           ].join(", ")}`,
@@ -181,11 +181,11 @@ export function grayFailures(facts: ForecastFacts): readonly Judged[] {
 /** What regions share with one another, and need only for some things. */
 export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
-    ? "writes go on"
-    : "writes that have stopped stay so";
+    ? "writes continue"
+    : "writes that have stopped do not resume";
   const store = `the control store alone lost now: ${writes}, and no region takes over until it is back`;
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
-  const names = `name servers lost now: hosts go on with the addresses that they know${domains && `, customers find ${domains} only until its TTL ends`}`;
+  const names = `DNS servers lost now: hosts keep using cached addresses${domains && `, customers find ${domains} only until its TTL expires`}`;
   return [
     judgedBy(facts, "control-store", rehearsal(facts, "control-store", []), store),
     ...(usesNames(facts.topology)
@@ -212,7 +212,7 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): Judged {
   );
   return {
     ...{ ...unmeasured, key: "identity-provider", provenAt: null },
-    text: `the identity provider lost now: sessions go on until they end, and ${who} a token of their own`,
+    text: `the identity provider lost now: sessions continue until they expire, and ${who} a token of their own`,
     findings: able.length === 0 ? [lack] : [],
   };
 }

@@ -151,7 +151,7 @@ const stepTexts: Readonly<Record<string, string>> = {
   writable: "writes were accepted again",
   route: "every running edge had confirmed the new epoch",
   validate: "test requests passed",
-  declare: "the change was over",
+  declare: "the change was complete",
 };
 
 /** What readers of a review need: what moved on, and what went wrong. */

@@ -68,7 +68,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     ...standbys.flatMap(({ findings }) => findings),
     ...unfencedRoles(facts),
     ...failing.map(({ what, says, is, advice }) => {
-      const text = `${what}: ${says} by the topology, and ${is} as measured`;
+      const text = `${what}: the topology assumes ${says}, but the measurement is ${is}`;
       return diagnostic("assumption", what, "notice", text, advice);
     }),
   ];
@@ -142,7 +142,7 @@ function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Di
     ),
     ...all.filter(({ code, severity }) => code === "host-lacks" && severity === "notice"),
     ...late.map(({ process, endsAt }) => {
-      const text = `the certificate of ${process} ends in ${describeSpan(endsAt - now)}, and was not renewed`;
+      const text = `the certificate of ${process} expires in ${describeSpan(endsAt - now)}, and was not renewed`;
       return diagnostic("certificate-late", process, "warning", text, "holdfast trust");
     }),
   ];

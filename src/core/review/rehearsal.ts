@@ -33,14 +33,14 @@ export function whyNoRehearsal(
   if (view.mode !== "auto") return `the mode is ${view.mode}`;
   if (customers.tone !== "good") return customers.text;
   if (view.dataStores.length === 0) return "the topology has no data store";
-  if (view.dataStores.every(({ partOf }) => partOf !== undefined)) return "every region writes all data";
+  if (view.dataStores.every(({ partOf }) => partOf !== undefined)) return "all data stores are active-active";
   const drained = view.regions.find(({ drains = [] }) => drains.length > 0);
   const missed = regions.find(({ severity }) => severity === "down" || severity === "gone");
   return (
     [...now, ...byMorning].map(({ text }) => text)[0] ??
     view.alarm?.text ??
-    view.runs?.map(({ plan }) => `the plan ${plan} is under way`)[0] ??
-    view.requests.map(({ kind, dataStore }) => `a ${kind} of ${dataStore} is under way`)[0] ??
+    view.runs?.map(({ plan }) => `the plan ${plan} is in progress`)[0] ??
+    view.requests.map(({ kind, dataStore }) => `a ${kind} of ${dataStore} is in progress`)[0] ??
     view.inForce?.onItsWay ??
     (drained && `${drained.name} is drained`) ??
     (missed && `if ${missed.region} failed, ${missed.effects[0]}`) ??

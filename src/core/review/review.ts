@@ -164,9 +164,9 @@ const orders: Readonly<Record<RequestRecord["kind"], string>> = {
   switchover: "ordered a switchover of",
   failback: "ordered a failback of",
   restart: "ordered a restart of",
-  reseed: "ordered a new copy of",
+  reseed: "ordered a reseed of",
   restore: "ordered a restore of",
-  unknown: "ordered something for",
+  unknown: "ordered an action on",
 };
 
 function askedLine({ at, by, kind, dataStore, why, status }: RequestRecord): Line {
@@ -185,7 +185,7 @@ function runLines({ plan, by, why, at, answers, ended }: Run): readonly Line[] {
         `${one.by} answered ${one.answer}${one.step && ` to ${one.step}`} of the plan ${plan}${one.why && `: ${one.why}`}`,
       ),
     ),
-    ...(ended ? [line(ended.at, `the plan ${plan} was over: ${ended.because}`)] : []),
+    ...(ended ? [line(ended.at, `the plan ${plan} finished: ${ended.because}`)] : []),
   ];
 }
 
@@ -294,12 +294,12 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     : "never";
   const facts = [
     ["Began", iso(beganAt)],
-    ["Lasted", endedAt === null ? "it is not over" : span(endedAt - beganAt)],
+    ["Lasted", endedAt === null ? "it is still open" : span(endedAt - beganAt)],
     ...(isAlarm(review) || review.acknowledgedBy ? [["Alert acknowledged", acknowledged]] : []),
     ...roles.map(({ role, person }) => [`Role: ${role}`, person]),
     ["Without writes", withoutWritesMs === null ? "never" : `about ${span(withoutWritesMs)} at the longest`],
     [
-      `HTTP answers of edges${isAlarm(review) ? " during the alarm" : ""}`,
+      `HTTP responses of edges${isAlarm(review) ? " during the alert" : ""}`,
       requests ? `${requests.answered}: ${requests.failed} errors, ${requests.held} held` : "not counted",
     ],
   ];
@@ -323,10 +323,10 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
         ({ at, text, kind, seenBy }) =>
           `- ${iso(at)} ${kind === "ended" ? "over: " : ""}${escaped(text)}${seenBy.length > 0 ? ` _(${seenBy.map(escaped).join(", ")})_` : ""}`,
       ),
-      "No region has written anything down.",
+      "No region has recorded any events.",
     ),
     ...(silent.length > 0 ? [unfiledText(silent.map(escaped)), ""] : []),
-    ...section("Cause", [], "Why did it come to this? Holdfast knows only what happened."),
+    ...section("Cause", [], "What was the root cause? Holdfast records only what happened."),
     ...section(
       "Notes",
       notes.map(({ at, by, text }) => `- ${iso(at)} ${escaped(by)}: ${escaped(text)}`),

@@ -51,5 +51,5 @@ function stillServed({ services, regions, dataStores }: StatusView, to: string):
   );
   return alive.length === 0
     ? `No member accepts writes${to}`
-    : `Writes${to} wait, and fail if it takes long. Reads are served by ${describeNames(alive.map(({ name }) => name))}`;
+    : `Writes${to} wait, and fail if the wait is too long. Reads are served by ${describeNames(alive.map(({ name }) => name))}`;
 }

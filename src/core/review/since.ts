@@ -41,7 +41,7 @@ function figuresOf({ grade, basis, forecasts, standbys }: ReadinessView): Readon
   number("data", basis.bytes, describeSize);
   for (const { key, pauseMs, load } of forecasts) {
     number(`${key}, pause of writes`, pauseMs, (ms) => describeSpan(Math.round(ms)));
-    number(`${key}, load of the others`, load, (share) => `${Math.round(share * 100)} %`);
+    number(`${key}, load of the other regions`, load, (share) => `${Math.round(share * 100)} %`);
   }
   for (const { region, mode, pricePerMonth } of standbys)
     figures.set(region, { text: pricePerMonth === null ? mode : `${mode} for ${pricePerMonth} a month` });

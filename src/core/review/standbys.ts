@@ -91,7 +91,7 @@ function findingsOf(
       return diagnostic("standby", `${region}/${name}`, "notice", text, advice);
     });
   if (withinMs === undefined || servesAfterMs === null || servesAfterMs <= withinMs) return found;
-  const text = `${region}, ${mode}: serves after ${span(servesAfterMs)}, and has to within ${span(withinMs)}`;
+  const text = `${region}, ${mode}: serves after ${span(servesAfterMs)}, but its objective is ${span(withinMs)}`;
   const advice = "shorten its plan, or choose a warmer standby.mode";
   return [diagnostic("standby-late", region, "warning", text, advice), ...found];
 }
@@ -144,8 +144,7 @@ function restore({ view: { archives = [] } }: StandbyFacts): Part {
     ...{
       name: "restore",
       tookMs: Number.isFinite(tookMs) ? tookMs : null,
-      advice:
-        'the agents restore it on trial by themselves (proveEvery); "holdfast status" says what came of it',
+      advice: 'the agents run trial restores automatically (proveEvery); "holdfast status" shows the result',
     },
     provenAt: stores.length === 0 ? 0 : Math.min(...stores.map(({ at }) => at)),
   };

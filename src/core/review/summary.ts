@@ -49,7 +49,7 @@ export function summaryOf(facts: Facts): readonly string[] {
         ]),
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap(({ isRestore, because }) =>
-      isRestore ? [`${because}; what it had before was set aside, with acknowledged writes.`] : [],
+      isRestore ? [`${because}; its previous data was set aside, including acknowledged writes.`] : [],
     ),
     ...incidents.flatMap((incident) => approvalText(incident, asked)),
     ...runs.map(planText),
@@ -74,7 +74,7 @@ function approvalText(
 }
 
 function planText({ plan, by, ended }: Run): string {
-  return `${by} started the plan ${plan}: ${ended === null ? "it is under way" : ended.because}.`;
+  return `${by} started the plan ${plan}: ${ended === null ? "it is in progress" : ended.because}.`;
 }
 
 function writesText(stops: number, longestMs: SpanMs | null, upTo: string): string {
@@ -104,7 +104,7 @@ function requestsText({ answered, failed, held, late = 0 }: RequestCounts): stri
     ...(late === 0 ? [] : [`${late} were answered late`]),
   ];
   const all = `After the alert opened, edges answered ${answered} HTTP requests, ${failed === 0 ? "none" : failed} with an error`;
-  return `${[all, ...others].join("; ")}. Those that clients gave up, or that reached no edge, are not counted.`;
+  return `${[all, ...others].join("; ")}. Requests that clients abandoned, or that reached no edge, are not counted.`;
 }
 
 function acknowledgedText(alarm: AlarmRecord, afterMs: SpanMs | null): string {

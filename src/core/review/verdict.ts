@@ -43,14 +43,14 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const failing = conditions.find(({ code }) => code === "requests-failing" || code === "requests-differ");
   if (failing) return unsure(headline([failing]));
   if (view.unpublished)
-    return unsure("Requests may go where they went before: the newest routing table is not published");
+    return unsure("Requests may follow outdated routes: the newest routing table is not published");
   const waiting = dataStores.filter(({ primary }) => primary === null);
   if (waiting.length > 0) {
     const why = waiting.map(({ name, holding }) => holding || `${name} has none yet`);
     return unsure(`Not every data store has a primary: ${why.join("; ")}`);
   }
   if (conditions.some(({ code, severity }) => code === "client-certificate" && severity === "error"))
-    return unsure(`Clients of ${region} may get a certificate that has ended`);
+    return unsure(`Clients of ${region} may get a certificate that has expired`);
   // Without requests only the health checks are known.
   const lead =
     view.traffic?.succeededMsAgo === null
@@ -60,7 +60,7 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
     params.variant === "replay-paused" ? [subject] : [],
   );
   if (paused.length > 0) {
-    const text = `${lead}, but reads from ${describeNames(paused)} get older and older`;
+    const text = `${lead}, but reads from ${describeNames(paused)} are increasingly stale`;
     return { tone: "warn", text, served: "yes" };
   }
   if (worstOf(conditions) === "error")
@@ -82,8 +82,6 @@ export function ledInSilence({ dataStores, regions }: StatusView): readonly Data
 function headline(hurt: readonly Diagnostic[]): string {
   const [first = "", ...others] = hurt.map(({ text }) => text.split(": ")[0] ?? text);
   const rest =
-    others.length > 1
-      ? `, and ${others.length} more things fail`
-      : others.map((text) => `; ${text}`).join("");
+    others.length > 1 ? `, and ${others.length} more problems` : others.map((text) => `; ${text}`).join("");
   return first.slice(0, 1).toUpperCase() + first.slice(1) + rest;
 }

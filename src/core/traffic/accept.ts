@@ -42,7 +42,7 @@ export function acceptDigested(current: RoutingTable | null, next: RoutingTable,
   if (actual !== next.digest)
     return refuse(
       "digest",
-      `the table says digest ${next.digest.slice(0, 12)}, its content ${actual.slice(0, 12)}`,
+      `the routing table declares digest ${next.digest.slice(0, 12)}, but its content has ${actual.slice(0, 12)}`,
     );
   if (current && current.digest === next.digest) return { kind: "unchanged" };
   const refusal = (current && refuseOrder(current, next)) ?? refuseContent(next);
@@ -60,7 +60,9 @@ function refuseOrder(current: RoutingTable, next: RoutingTable): Acceptance | nu
   }
   if (next.topology !== current.topology) return null;
   const gone = Object.keys(current.services).find((name) => !next.services[name]);
-  return gone === undefined ? null : refuse("empty", `service ${gone} is gone, in the same topology`);
+  return gone === undefined
+    ? null
+    : refuse("empty", `service ${gone} is missing, although the topology is unchanged`);
 }
 
 function refuseContent(next: RoutingTable): Acceptance | null {
@@ -78,7 +80,7 @@ function refuseContent(next: RoutingTable): Acceptance | null {
     if (state === "forbidden" || state === "fenced")
       return refuse(
         "writer",
-        `data store ${name} has its writer in ${store.writer?.region}, which is ${state}`,
+        `data store ${name} has its primary in ${store.writer?.region}, which is ${state}`,
       );
   }
   return null;

@@ -40,9 +40,9 @@ export function holdForWriter(table: RoutingTable, service: ServiceRoute, facts:
     const store = table.stores[name];
     // In a long pause, reads would outlast the service's own timeouts, and then the retry budget.
     if (store?.changing && (!facts.safe || store.holdMs))
-      return { kind: "hold", because: `the writer of ${name} is being changed` };
+      return { kind: "hold", because: `the primary of ${name} is changing` };
   }
   if (!facts.safe && facts.writerFailing)
-    return { kind: "hold", because: "the writer has been seen failing" };
+    return { kind: "hold", because: "the primary appears to have failed" };
   return { kind: "admit" };
 }

@@ -81,13 +81,13 @@ export function mayServe(
   staleMaxMs: SpanMs,
 ): StaleVerdict {
   if (asked.has("no-cache") || asked.has("no-store") || asked.get("max-age") === "0")
-    return { kind: "refuse", because: "the client wants nothing kept" };
+    return { kind: "refuse", because: "the client does not accept cached responses" };
   const ageMs = keeping.ageMs + now - keptAt;
   const ttlMs = keeping.freshForMs - ageMs;
   const staleMs = Math.max(0, -ttlMs);
   // The rules may have become stricter since then.
   if (Math.min(keeping.staleForMs, staleMaxMs) < staleMs)
-    return { kind: "refuse", because: `what is kept is ${Math.round(staleMs)} ms too old` };
+    return { kind: "refuse", because: `the cached response is ${Math.round(staleMs)} ms too old` };
   return { kind: "serve", ageMs, ttlMs };
 }
 

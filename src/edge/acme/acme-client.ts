@@ -247,6 +247,6 @@ function problemIn(text: string, status: number): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    return { detail: `it answered with status ${status}` };
+    return { detail: `the CA responded with status ${status}` };
   }
 }

@@ -7,12 +7,12 @@ const hints: Readonly<Record<string, string>> = {
     "route port 80 of the name to the plain listener of edges of this topology, in each region, and open it in firewalls",
   dns: "point the DNS record at your edges",
   externalAccountRequired:
-    "use another authority, or an ACME client that knows such accounts, and name its files under certificates",
-  rateLimited: "wait, and see the authority's limits",
+    "use another CA, or an ACME client that supports external account binding, and name its files under certificates",
+  rateLimited: "wait, and check the CA's rate limits",
   // `step-ca` and Caddy also return this type when another server responded to the challenge.
   rejectedIdentifier:
-    "route port 80 of the name to edges of this topology, and see for which names the authority issues certificates",
-  unsupported: "use an ACME client that confirms names by DNS, and name its files under certificates",
+    "route port 80 of the name to edges of this topology, and see for which names the CA issues certificates",
+  unsupported: "use an ACME client that validates names by DNS, and name its files under certificates",
 };
 /** Error types with the same fix: the server that responded was not an edge of this topology. */
 const equivalentTypes: Readonly<Record<string, string>> = {

@@ -168,7 +168,7 @@ export class CertificateOrders {
     const account = this.#accountKey;
     if (account === undefined)
       throw new Error(
-        "the secrets folder of this host has no acme.key: copy it from a host with an agent, and start the edge again",
+        "the secrets directory of this host has no acme.key: copy it from a host with an agent, and start the edge again",
       );
     const root =
       settings.authorityFile === undefined
@@ -190,7 +190,7 @@ export class CertificateOrders {
     const pair = pairOf(bytes, bytes);
     if (!coversNames(pair, settings) || Date.parse(pair.certificate.validTo) < Date.now())
       throw new Error(
-        `it issued one for ${pair.certificate.subjectAltName} until ${pair.certificate.validTo}`,
+        `the CA issued a certificate for ${pair.certificate.subjectAltName}, valid until ${pair.certificate.validTo}`,
       );
     await writeAtomically(dirname(file), basename(file), bytes);
     return pair;

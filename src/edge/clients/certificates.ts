@@ -150,7 +150,7 @@ export class Certificates {
           throw new Error(
             hasExpired(next)
               ? `it has expired, on ${validTo}`
-              : `it is taken when it is valid, from ${validFrom} on`,
+              : `the edge will load it when it becomes valid, at ${validFrom}`,
           );
         this.#loaded[at] = next;
         this.#exportExpiry(at);

@@ -215,7 +215,7 @@ export class ClientConnection implements Responder {
       // The deadline of a head counts from its first byte; later bytes do not extend it.
       this.deadline = Math.min(this.deadline, this.#owner.coarseNow + this.#owner.limits.headWithinMs);
       if (hasBareLineFeed(all)) this.#refuse(400, "a line that ends without a carriage return");
-      else if (headMaxBytes < all.length) this.#refuse(431, `a head of more than ${headMaxBytes} bytes`);
+      else if (headMaxBytes < all.length) this.#refuse(431, `headers of more than ${headMaxBytes} bytes`);
       return;
     }
     const text = all.toString("latin1", 0, end);
@@ -275,7 +275,7 @@ export class ClientConnection implements Responder {
     const reader = this.#body as BodyReader;
     const body = reader.read(bytes);
     if (body === null) {
-      this.#refuse(400, "a body that is not well chunked");
+      this.#refuse(400, "a body with invalid chunked encoding");
       return null;
     }
     this.#isReadToEnd = reader.isAtEnd;

@@ -56,7 +56,7 @@ export class ClientStream implements Responder {
 
   /** Resets the stream with an error, because `close` would first end the response as if it were complete. */
   destroy(): void {
-    this.#stream.destroy(new Error("not brought to its end"));
+    this.#stream.destroy(new Error("the response was not completed"));
   }
 
   expire(): void {

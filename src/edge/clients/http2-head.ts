@@ -63,7 +63,7 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
   const cookie = cookies.length === 0 ? "" : `\r\ncookie: ${cookies.join("; ")}`;
   const head = `${pseudo.get(":method")} ${pseudo.get(":path")} HTTP/1.1\r\nhost: ${authority}${text}${cookie}`;
   if (headMaxBytes < head.length)
-    return { status: 431, because: `a head of more than ${headMaxBytes} bytes` };
+    return { status: 431, because: `headers of more than ${headMaxBytes} bytes` };
   return head;
 }
 

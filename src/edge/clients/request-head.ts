@@ -102,7 +102,7 @@ export function parseRequestHead(
   const [, method, target, major, minor] = match as unknown as [string, string, string, string, string];
   if (major !== "1" || (minor !== "0" && minor !== "1"))
     return { status: 505, because: "only HTTP/1.0 and 1.1" };
-  if (!methods.has(method)) return { status: 405, because: `an edge knows no method ${method}` };
+  if (!methods.has(method)) return { status: 405, because: `the edge does not support the method ${method}` };
   const [, authority, rest = ""] = (target.startsWith("/") ? null : absoluteForm.exec(target)) ?? [];
   const path = percentEncode(authority === undefined ? target : pathOf(method, rest));
   if (!originForm.test(path) && !(path === "*" && method === "OPTIONS"))
@@ -124,7 +124,7 @@ export function parseRequestHead(
   let trace: string | null = null;
   let upgrade: string | null = null;
   for (let fields = 0; 0 <= end; fields++) {
-    if (fieldsMax <= fields) return { status: 431, because: `more than ${fieldsMax} fields` };
+    if (fieldsMax <= fields) return { status: 431, because: `more than ${fieldsMax} header fields` };
     const begin = end + 2;
     end = text.indexOf("\r\n", begin);
     const line = end < 0 ? text.slice(begin) : text.slice(begin, end);
@@ -148,7 +148,7 @@ export function parseRequestHead(
       case "coding":
         if (chunked || isHttp10) return badRequest("two transfer codings, or one in HTTP/1.0");
         if (value.toLowerCase() !== "chunked")
-          return { status: 501, because: "no transfer coding but chunked" };
+          return { status: 501, because: "a transfer coding other than chunked" };
         chunked = true;
         break;
       case "connection": {

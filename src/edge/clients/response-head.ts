@@ -57,13 +57,14 @@ export function parseResponseHead(text: string): ParsedHead | string {
     if (!fieldValuePattern.test(value)) return `control characters in the field ${name}`;
     switch (kind) {
       case "length":
-        if (contentLength !== null || !digits.test(value)) return "two lengths, or one that is no number";
+        if (contentLength !== null || !digits.test(value))
+          return "a duplicate or invalid Content-Length header";
         contentLength = Number(value);
         // 1xx and 204 must not have Content-Length (RFC 9110 section 8.6), and HTTP/2 clients reject them if they do.
         if (200 <= status && status !== 204) headers.push(name, value);
         break;
       case "coding":
-        if (chunked) return "two fields Transfer-Encoding";
+        if (chunked) return "two Transfer-Encoding headers";
         if (value.toLowerCase() !== "chunked") return `the transfer coding ${value}`;
         chunked = true;
         break;
@@ -100,7 +101,7 @@ export function parseResponseHead(text: string): ParsedHead | string {
         headers.push(name, value);
     }
   }
-  if (chunked && contentLength !== null) return "a length beside a transfer coding";
+  if (chunked && contentLength !== null) return "both Content-Length and Transfer-Encoding";
   // The declared body may follow, and would be mistaken for the next response.
   if (status === 204 && 0 < (contentLength ?? 0)) keepAlive = false;
   if (connectionOptions !== null) removeConnectionFields(headers, connectionOptions);

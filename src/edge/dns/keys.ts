@@ -60,6 +60,6 @@ function readSigningKey(file: string) {
     return { file, key, algorithm: algorithms.rsaSha256, hash: "sha256", publicKey };
   }
   throw new Error(
-    `${file} holds a key of type ${key.asymmetricKeyType}${modulusLength > 0 ? ` with ${modulusLength} bits` : ""}: \`openssl genpkey -algorithm ed25519\` makes one that fits`,
+    `${file} contains a key of type ${key.asymmetricKeyType}${modulusLength > 0 ? ` with ${modulusLength} bits` : ""}: \`openssl genpkey -algorithm ed25519\` generates a supported one`,
   );
 }

@@ -156,7 +156,7 @@ export class ServedZone {
     if (first) throw new Error(`${first.file ?? file}, line ${first.line}: ${first.message}`);
     // An empty file is typical of a failed export, or of an editor that is still writing.
     if (records.length === 0 && this.#files !== null && this.#files.records.length > 0)
-      throw new Error(`${file} has no records any more: if that is meant, restart the edge`);
+      throw new Error(`${file} has no records any more: if that is intended, restart the edge`);
     return records;
   }
 }

@@ -22,7 +22,7 @@ export const rolledBack = fatal(
   "Connect again and repeat the transaction.",
 );
 export const noSession = fatal(
-  "the primary is changing: this session was not begun",
+  "the primary is changing: this session was not started",
   "Connect again in a moment.",
 );
 /** SESSIONMOVE-4. PostgreSQL's response to a cancelled statement, with its ReadyForQuery. */
@@ -50,27 +50,27 @@ export const noSequence = fatal(
   "Connect again and repeat the transaction.",
 );
 export const noPrimary = fatal(
-  "no primary takes connections at present: this session was not begun",
-  "Connect again in a moment; holdfast status tells what is wrong.",
+  "no primary accepts connections at present: this session was not started",
+  "Connect again in a moment; holdfast status shows what is wrong.",
 );
 export const edgeStops = fatal(
   "the edge is shutting down: a statement without a response was not executed",
   "Connect again and retry it.",
 );
 export const tooMany = fatal(
-  "this edge has as many connections as it takes",
-  "Close some, or connect through another edge.",
+  "this edge has reached its connection limit",
+  "Close some connections, or connect through another edge.",
   "53300",
 );
 /** STATEQUERY-2. */
 export const noPosition = fatal(
-  "holdfast.after is not a position in the WAL: what this session may read is not known",
+  "holdfast.after is not a valid WAL position, so the edge cannot choose a member for this session",
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
   "22023",
 );
 /** With PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
 export const plainRefused = fatal(
-  "this edge takes SQL clients over TLS only",
+  "this edge accepts SQL clients over TLS only",
   "Connect with sslmode=require or stricter.",
   "28000",
 );

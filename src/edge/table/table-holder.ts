@@ -124,7 +124,7 @@ export class TableHolder {
   async evacuate(region: string): Promise<ApplyOutcome> {
     const bytes = await readIfExists(join(this.#evacuationsDir, `${encodeURIComponent(region)}.json`));
     if (bytes === null)
-      return this.#refuse("evacuation", `no table that evacuates ${region} lies ready here`);
+      return this.#refuse("evacuation", `this edge has no prepared routing table that evacuates ${region}`);
     return this.apply(bytes);
   }
 

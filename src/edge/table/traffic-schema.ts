@@ -15,7 +15,7 @@ const matcher = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("path"), prefix: z.string().startsWith("/") }),
   z.object({
     kind: z.literal("network"),
-    cidr: z.string().refine((cidr) => parseNetwork(cidr) !== null, "no network such as 10.0.0.0/8"),
+    cidr: z.string().refine((cidr) => parseNetwork(cidr) !== null, "not a network such as 10.0.0.0/8"),
   }),
 ]);
 

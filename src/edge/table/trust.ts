@@ -132,7 +132,7 @@ export class Trust {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       await writeAtomically(this.#directory, file, Buffer.from(JSON.stringify(stored)));
     } catch (error) {
-      return `it is in effect, and not on disk yet: ${(error as Error).message}`;
+      return `the change is in effect, but not saved to disk yet: ${(error as Error).message}`;
     }
     this.#saved = update;
     return "";

@@ -31,7 +31,7 @@ export const connectWithinMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
 const defaultSafeIdleMs = 1000;
 const headEnd = Buffer.from("\r\n\r\n");
-const tooLong = `a head of more than ${headMaxBytes} bytes`;
+const tooLong = `headers of more than ${headMaxBytes} bytes`;
 
 export interface UpstreamRequest {
   readonly method: string;
@@ -359,7 +359,7 @@ export class UpstreamConnection implements UpstreamChannel {
     if (this.#chunked !== null) {
       const outcome = this.#chunked.read(bytes, (body) => this.#emitChunk(body));
       if (this.#isClosed || outcome === "more") return;
-      if (outcome === "error") this.destroy("a body that is not well chunked");
+      if (outcome === "error") this.destroy("a body with invalid chunked encoding");
       else this.#finish(this.#chunked.leftover);
       return;
     }

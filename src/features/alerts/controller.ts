@@ -91,7 +91,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     if (record === null)
       return log(
         "warning",
-        "the record of who was told of a fault cannot be read: the next message replaces it",
+        "the record of sent notifications cannot be read: the next notification replaces it",
       );
     if (last && !last.isWritten && last.record.closedAt === null && last.record.id !== record.id)
       replaced = last.record;

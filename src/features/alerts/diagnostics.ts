@@ -13,7 +13,7 @@ export function alertStatus(notifying: Notifying, topology: Topology) {
       },
     }),
     ...(unsent.size > 0 && {
-      unsent: [...unsent].map(([name, because]) => `messages to ${name} do not arrive: ${because}`),
+      unsent: [...unsent].map(([name, because]) => `notifications to ${name} are not delivered: ${because}`),
       unsentTo: [...unsent.keys()],
       isMute: unsent.size === topology.notifiers?.length,
     }),

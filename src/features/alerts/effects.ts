@@ -57,11 +57,11 @@ export function createDelivery(
       ) {
         const outcome = await channel.messenger.send(notice, signal);
         if (outcome.kind === "sent") {
-          if (broken.delete(notifier.name)) log("info", `messages reach ${notifier.name} again`);
+          if (broken.delete(notifier.name)) log("info", `notifications reach ${notifier.name} again`);
           return void (await sent());
         }
         if (broken.get(notifier.name) === undefined)
-          log("alarm", `a message to ${notifier.name} was not delivered`, { because: outcome.because });
+          log("alarm", `a notification to ${notifier.name} was not delivered`, { because: outcome.because });
         broken.set(notifier.name, outcome.because);
         if (outcome.isPartly) {
           giveUpAt = startedAt + restWithinMs;

@@ -79,7 +79,7 @@ export function createAlarmPage({ clock, links, notifying, topology, channels, v
     // While the control store is away, only the region knows of an alarm that has sent the message.
     if (alarm?.id !== linked.alarm)
       return page(410, "No such alert is open here", [
-        "It is over, or this region has not heard of it: open the link of another region.",
+        "The alert is closed, or has not reached this region: open the link of another region.",
       ]);
     if (alarm.closedAt !== null)
       return page(410, "This alert is closed", ["There is nothing left to acknowledge."]);
@@ -91,7 +91,7 @@ export function createAlarmPage({ clock, links, notifying, topology, channels, v
     }
     const by = notifying().last()?.acknowledged?.by;
     if (by !== undefined) return page(200, `Acknowledged by ${by}`, linesOf(alarm));
-    return page(200, "Do you take care of it?", linesOf(alarm), true);
+    return page(200, "Will you handle this alert?", linesOf(alarm), true);
   };
 }
 

@@ -21,13 +21,13 @@ export const alertRoutes = {
     ...acts,
     path: "/v1/notifiers/:id/try",
     gives: null,
-    summary: "Send a message to a notifier, to see that it arrives",
+    summary: "Send a test notification to a notifier",
     needs: ["acknowledge"],
     takes: actorBodySchema,
     answers: {
-      204: "the receiver has taken it",
+      204: "the receiver accepted the notification",
       404: "no such notifier",
-      409: "it was not delivered, and why",
+      409: "the notification was not delivered; the response gives the reason",
     },
   },
 } as const;

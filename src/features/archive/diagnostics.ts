@@ -29,7 +29,7 @@ export function viewArchive(
   const standsMs = behindMs ?? facts.uptimeMs;
   const isReached = to.kind !== "folder" || facts.isHeard(hostOf(to));
   const because = !facts.isSupported
-    ? "it begins when the agents of all regions have a version that knows archives"
+    ? "archiving starts when the agents of all regions have a version that supports archives"
     : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
   const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
   const from = restorableFrom(record ?? null);
@@ -58,7 +58,7 @@ export function describeKeyless(keys: ArchiveRecord["keys"]): string {
   const until = `${new Date(keylessUntil(keys)).toISOString().slice(0, 19)}Z`;
   const names = missingKeys(keys).map(({ recipients }) => recipients[0]);
   const which = names.length === 0 ? "the earlier secret key" : `the secret key for ${names.join(" and ")}`;
-  return `no key in keyFile opens what was archived before ${until}: add ${which} to that file on every host`;
+  return `no key in keyFile can decrypt what was archived before ${until}: add ${which} to that file on every host`;
 }
 
 /** A change of primary is over by then. */
@@ -66,8 +66,8 @@ const stillMs: SpanMs = 30_000;
 
 function whyUnwritten(to: ArchivePlace["to"]): string {
   return to.kind === "folder"
-    ? `it is written only while the agent of ${hostOf(to)} runs, and its member is primary or streaming`
-    : "it is written only while an agent runs whose member is primary or streaming";
+    ? `the archive is written only while the agent of ${hostOf(to)} runs, and its member is primary or streaming`
+    : "the archive is written only while an agent runs whose member is primary or streaming";
 }
 
 function tellStill(because: string, behindMs: SpanMs | null, keptBytes: number): string {

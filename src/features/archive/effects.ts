@@ -57,9 +57,9 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     const shipped = await wal.ship({ place: objects, upTo: before.upTo, end, timeline, writer }, within);
     failingSince = null;
     replaces ??= (await objects.replaces?.(within)) ?? false;
-    if (logged !== "") log("info", `${title} goes on`);
+    if (logged !== "") log("info", `${title} has resumed`);
     logged = "";
-    if (shipped.gap) log("alarm", `${title} has a gap: WAL was removed first`);
+    if (shipped.gap) log("alarm", `${title} has a gap: WAL was removed before it was archived`);
     const until = shipped.isComplete ? completeUntil(shipped.upTo.position, source.known, awaited) : null;
     if (until !== null) awaited = null;
     const keys = await keysNow(before, within);
@@ -142,8 +142,11 @@ export function createUpkeep(
         const { proof } = await run({ ...order, ...task, folder }, signal).finally(() => {
           restoreTest.isRunning = false;
         });
-        const text = `${objects.title} was restored on trial to ${new Date(task.to).toISOString()}`;
-        log(proof?.problem ? "alarm" : "info", `${text}: ${proof?.problem || "everything was there"}`);
+        const text = `${objects.title} had a trial restore to ${new Date(task.to).toISOString()}`;
+        log(
+          proof?.problem ? "alarm" : "info",
+          `${text}: ${proof?.problem || "the restored data was complete"}`,
+        );
         return await update(() => ({ proof, undone: undefined }));
       }
       default:
@@ -155,8 +158,9 @@ export function createUpkeep(
     if (signal.aborted) return;
     const isFirst = !retryAt.has(kind);
     retryAt.set(kind, clock.now() + (isFirst ? taskSoonMs : taskAgainMs));
-    if (isFirst) return log("info", `work on ${objects.title} was cut short, and is repeated: ${because}`);
-    const text = `the last try of a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and is repeated later; it ended with: ${because}`;
+    if (isFirst)
+      return log("info", `work on ${objects.title} was interrupted, and will be retried: ${because}`);
+    const text = `the last attempt at a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and will be retried; the error was: ${because}`;
     if (text !== before?.text) log("warning", text);
     await update(() => ({ undone: { kind: kind === "back-up" ? kind : "prove", text } }));
   };

@@ -55,7 +55,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
       if (isClosing && (now === null || !everyAgentReads(now, "people")))
         return problem(
           "HOLDFAST_REQUEST_CONFLICT",
-          'an agent was never heard of, or is of a version that has no user accounts: "holdfast status" shows which',
+          'an agent has never reported, or its version does not support user accounts: "holdfast status" shows which',
         );
       const outcome = await people.change(change, by, clock.timeout(writeMs));
       if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };
@@ -100,7 +100,10 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
     async signEvidence(sums, { n, hash }) {
       const [line = ""] = await audit.read(n - 1, 1);
       if (entryIn(line)?.hash !== hash)
-        return problem("HOLDFAST_REQUEST_CONFLICT", `entry ${n} of the audit of ${region} is another one`);
+        return problem(
+          "HOLDFAST_REQUEST_CONFLICT",
+          `entry ${n} of the audit log of ${region} does not match`,
+        );
       const { publicKey, sign } = parts.signingKey();
       return { publicKey, signature: sign(sums) };
     },

@@ -121,10 +121,13 @@ export class Audit {
     const { who, act, on, outcome, why } = draft;
     log("info", `audit: ${outcome}: ${who}: ${act}${on && ` (${on})`}`, { why });
     if (waitingMax <= this.#waiting.length)
-      return log("alarm", `${waitingMax} acts wait for the control store: this one is in the log alone`);
+      return log(
+        "alarm",
+        `${waitingMax} audit entries are waiting for the control store: this one is written only to the agent's log`,
+      );
     this.#waiting = [...this.#waiting, draft];
     await this.#keepWaiting().catch((error: Error) =>
-      log("alarm", `an act is not on disk yet: ${error.message}`),
+      log("alarm", `an audit entry is not on disk yet: ${error.message}`),
     );
     this.#work(() => this.#bring());
   }
@@ -222,7 +225,7 @@ export class Audit {
     if (this.#missedFor === roundsUntilAsked)
       this.#parts.log(
         "alarm",
-        `audit entries ${this.#kept.n + 1} to ${first - 1} are in no region that answers`,
+        `audit entries ${this.#kept.n + 1} to ${first - 1} are missing from every reachable region`,
       );
     if (this.#missedFor < pageLines) return;
     this.#kept = { n: first - 1, hash: "" };
@@ -296,7 +299,7 @@ export class Audit {
     this.#glass.set(access, { id: access, by: who, why, until });
     if (until <= this.#parts.clock.wall()) return;
     const end = new Date(until).toISOString();
-    this.#parts.log("alarm", `${who} may do everything until ${end}: ${why}`, { access });
+    this.#parts.log("alarm", `${who} has emergency admin access until ${end}: ${why}`, { access });
   }
 
   #alarm(n: number): void {
@@ -304,7 +307,7 @@ export class Audit {
     this.#isDiffering = true;
     this.#parts.log(
       "alarm",
-      `this region's copy of the audit differs from the control store at entry ${n}: run "holdfast audit verify"`,
+      `this region's copy of the audit log differs from the control store at entry ${n}: run "holdfast audit verify"`,
     );
   }
 }

@@ -80,7 +80,7 @@ function actsOn(self: string, then: DataStoreState | undefined, now: DataStoreSt
     note(
       "fence",
       local.firedEpoch,
-      "no keepalive came before the deadline, so the fencer ended what ran of the member",
+      "no keepalive came before the deadline, so the fencer killed the member's processes",
       { member },
       // After an orderly end there are no keepalives either.
       { unless: idOf("give-up", local.firedEpoch) },

@@ -93,7 +93,8 @@ export async function endLogin(
       expectedState: state,
       expectedNonce: nonce,
     });
-    if (tokens.id_token === undefined) throw new Error(`it gave no identity token for ${provider.clientId}`);
+    if (tokens.id_token === undefined)
+      throw new Error(`the provider returned no identity token for ${provider.clientId}`);
     return { idToken: tokens.id_token, accessToken: tokens.access_token };
   });
 }
@@ -120,7 +121,8 @@ export function whyLoginFailed(failure: unknown): string {
     readonly attribute?: string;
     readonly body?: { readonly issuer?: string };
   };
-  if (attribute === "issuer") return `it calls itself ${body?.issuer}: use exactly that as the issuer`;
+  if (attribute === "issuer")
+    return `the provider identifies itself as ${body?.issuer}: use exactly that as the issuer`;
   // Of undici, so not Node's own `Response`.
   const answer = (cause ?? {}) as Partial<Response>;
   if (told === undefined && answer.url !== undefined && answer.status !== 401)
@@ -128,6 +130,6 @@ export function whyLoginFailed(failure: unknown): string {
   const why = told ?? (cause instanceof Error ? `${message}: ${cause.message}` : message);
   // A provider that wants the secret in a header refuses with a header.
   return error === "invalid_client" || status === 401
-    ? `${why}; check the client id, and whether the provider wants a secret, which belongs into login-client-secret in the secrets folder of each agent's host`
+    ? `${why}; check the client id, and whether the provider requires a secret, which belongs in login-client-secret in the secrets directory of each agent's host`
     : why;
 }

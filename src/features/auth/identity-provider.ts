@@ -77,7 +77,7 @@ export async function claimsOf(
   const name = claims[claim];
   if (typeof name !== "string" || name === "")
     throw new Error(
-      `${issuer} does not tell the claim "${claim}"; it tells ${Object.keys(claims).join(", ")}: to choose one, repeat "holdfast people provider" with --claim`,
+      `${issuer} does not send the claim "${claim}"; it sends ${Object.keys(claims).join(", ")}: to choose one, repeat "holdfast people provider" with --claim`,
     );
   if (claim === "email" && String(claims.email_verified) !== "true")
     throw new Error(
@@ -99,7 +99,7 @@ async function describe(clock: Timeouts, issuer: string): Promise<z.infer<typeof
     JSON.parse(await getText(clock, `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`)),
   );
   if (found.issuer === issuer) return found;
-  throw new Error(`${issuer} calls itself ${found.issuer}: use exactly that as the issuer`);
+  throw new Error(`${issuer} identifies itself as ${found.issuer}: use exactly that as the issuer`);
 }
 
 /** `verify`: for providers that sign their answer. */

@@ -124,7 +124,7 @@ export class People {
     this.#stored = { revision: outcome.revision, number };
     this.#parts.log(
       "warning",
-      "the control store had an older record of users, or none: it has this region's now",
+      "the control store had an older record of users, or none: it was replaced with this region's record",
       {
         number,
       },
@@ -139,22 +139,23 @@ export class People {
       for (const { hash: known, id, until } of account.tokens)
         if (known === hash)
           return until <= now
-            ? unknown(`token ${id} of ${account.name} ended at ${timeOf(until)}`)
+            ? unknown(`token ${id} of ${account.name} expired at ${timeOf(until)}`)
             : { kind: "known", actor: actorOf(account.name, "token", account), until };
     return unknown(
       token.startsWith(tokenPrefix)
-        ? "the token was revoked, its account removed, or this agent has not heard of it yet"
-        : "the bearer token is not the agent's",
+        ? "the token was revoked, its account removed, or this agent has not received it yet"
+        : "the bearer token does not match the agent's token",
     );
   }
 
   #ofSession(token: string, now: number): Identified {
     const session = sessionIn(token, this.#parts.seal);
-    if (session === null) return unknown("no region of this topology has made this session");
+    if (session === null) return unknown("no region of this topology has issued this session");
     const { name, how, id, at, until, ofAccount } = session;
     const what = how === "session" ? `the session of ${name}` : `the access of ${name}`;
-    if (until <= now) return unknown(`${what} ended at ${timeOf(until)}`);
-    if (at < this.#record.sessionsSince || this.#parts.glass.isEnded(id)) return unknown(`${what} was ended`);
+    if (until <= now) return unknown(`${what} expired at ${timeOf(until)}`);
+    if (at < this.#record.sessionsSince || this.#parts.glass.isEnded(id))
+      return unknown(`${what} was revoked`);
     if (how === "break-glass") this.#parts.glass.saw(session);
     const account = how === "session" ? this.#accountOf(name) : undefined;
     if (ofAccount && !account) return unknown(`${name} has no account any more`);
@@ -267,7 +268,7 @@ export class People {
     let taken: Proposal | undefined;
     const outcome = await this.#swap((record) => {
       taken = record.proposals.find((one) => one.id === id && at < one.until);
-      const because = taken ? judge(taken) : `nothing with the id ${id} waits for a second user`;
+      const because = taken ? judge(taken) : `no action with the id ${id} waits for a second user`;
       return because === ""
         ? { kind: "changed", record: withoutProposal(record, id, at), madeToken: false }
         : { kind: "refused", because };
@@ -311,7 +312,7 @@ export class People {
     try {
       return peopleRecord.parse(JSON.parse(text)) as unknown as PeopleRecord;
     } catch (error) {
-      this.#parts.log("alarm", `${what} of users cannot be read, and changes nothing`, {
+      this.#parts.log("alarm", `${what} of users cannot be read, and is ignored`, {
         because: (error as Error).message.slice(0, 300),
       });
       return null;

@@ -8,18 +8,25 @@ import { acts, looks, text } from "../../runtime/routes.ts";
 const wall = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
 const limits = {
-  services: z.array(text.max(63)).max(100).default([]).describe("acts on these alone; empty: all"),
+  services: z
+    .array(text.max(63))
+    .max(100)
+    .default([])
+    .describe("the account may act only on these services; empty: all"),
   regions: z
     .array(text.max(63))
     .max(100)
     .default([])
-    .describe("acts that name one of these alone; empty: all"),
+    .describe("the account may act only on these regions; empty: all"),
 };
 const accountName = text
   .regex(/^[\p{L}\p{N}][\p{L}\p{N}._@+-]{0,99}$/u, "letters, digits and . _ @ + -, at most 100")
-  .describe("as it stands in records; with an identity provider, the value of its claim");
+  .describe("user name in audit records; with an identity provider, the value of its claim");
 const tokenSpan = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
-const by = text.min(1).max(200).describe("who asks; counts only with the regions' shared token");
+const by = text
+  .min(1)
+  .max(200)
+  .describe("name of the requesting user; used only with the regions' shared token");
 
 const evidenceBodySchema = z.strictObject({
   // The same key signs tables, sessions and runs: nothing that begins like one of them is signed here.
@@ -27,9 +34,9 @@ const evidenceBodySchema = z.strictObject({
     .string()
     .max(2000)
     .regex(/^([0-9a-f]{64} {2}[a-z0-9.]+\n)+$/)
-    .describe("as sha256sum writes them"),
-  n: z.int().min(1).describe("number of the last entry of the audit"),
-  hash: z.string().describe("of that entry"),
+    .describe("file digests in the format of sha256sum"),
+  n: z.int().min(1).describe("number of the last entry of the audit log"),
+  hash: z.string().describe("hash of that audit entry"),
   by,
 });
 
@@ -43,7 +50,7 @@ export const peopleBodySchema = z.discriminatedUnion("act", [
     tokenForMs: z
       .union([z.literal(0), tokenSpan])
       .default(0)
-      .describe("0: makes no token"),
+      .describe("0: no token is created"),
     by,
   }),
   z.strictObject({ act: z.literal("remove"), name: text, by }),
@@ -68,8 +75,11 @@ const tokenMax = 60_000;
 const tokensSchema = z.strictObject({
   idToken: text
     .max(tokenMax)
-    .describe("of the identity provider, for the client id that `GET /v1/login` names"),
-  accessToken: text.max(tokenMax).optional().describe("for claims that only its userinfo endpoint tells"),
+    .describe("ID token from the identity provider, for the client id that `GET /v1/login` names"),
+  accessToken: text
+    .max(tokenMax)
+    .optional()
+    .describe("access token, for claims that only the provider's userinfo endpoint returns"),
 });
 
 const answer = text
@@ -82,12 +92,14 @@ export const loginBodySchema = z.union([
   z
     .strictObject({
       answer,
-      back: z.url({ protocol: /^http$/, hostname: /^127\.0\.0\.1$/ }).describe("where it sent the browser"),
+      back: z
+        .url({ protocol: /^http$/, hostname: /^127\.0\.0\.1$/ })
+        .describe("the redirect URI to which the provider sent the browser"),
       state: text.max(200),
       nonce: text.max(200),
       verifier: text.max(200),
     })
-    .describe("for a provider with `hasSecret`, which only agents know"),
+    .describe("for a provider with `hasSecret`, whose client secret only agents know"),
 ]);
 
 export const endLoginBodySchema = z.strictObject({ answer });
@@ -98,7 +110,12 @@ const glassForMaxMs = 4 * 3_600_000;
 export const glassBodySchema = z.strictObject({
   by,
   why: text.min(1).max(1000),
-  forMs: z.number().min(0).max(glassForMaxMs).default(3_600_000).describe("0: ends those that are open"),
+  forMs: z
+    .number()
+    .min(0)
+    .max(glassForMaxMs)
+    .default(3_600_000)
+    .describe("0: revokes all open emergency access"),
 });
 
 const grant = { role: text, services: z.array(text), regions: z.array(text) };
@@ -118,7 +135,7 @@ export const accessAnswer = {
     .array(z.looseObject({ id: text, by: text, why: text, until: wall }))
     .optional()
     .describe("emergency accesses that are open"),
-  proposals: z.array(proposal).optional().describe("acts that wait for a second user"),
+  proposals: z.array(proposal).optional().describe("actions that wait for a second user"),
 };
 
 const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
@@ -127,14 +144,14 @@ export const peopleRoutes = {
   me: {
     ...looks,
     path: "/v1/me",
-    summary: "Who asks, as the agent sees it, and what they may do",
+    summary: "The authenticated user and that user's permissions",
     gives: z.looseObject({ name: text, how: text, ...grant, until: wall.nullable(), may: z.array(text) }),
     answers: { 200: "the sender" },
   },
   people: {
     ...looks,
     path: "/v1/people",
-    summary: "Who may do what; no token is in it",
+    summary: "Accounts and their roles, without token values",
     gives: z.looseObject({
       number: z.int(),
       accounts: z.array(
@@ -163,15 +180,15 @@ export const peopleRoutes = {
     answers: {
       200: "done",
       409: "no such account or token, or an agent of a version that has no user accounts",
-      422: "not a change",
+      422: "the body is not a valid change",
       503: "the acknowledgement could not be saved to the control store",
-      504: "the control store has not said whether it took it",
+      504: "the control store has not confirmed the order",
     },
   },
   provider: {
     ...looks,
     path: "/v1/login",
-    summary: "Where users log in",
+    summary: "The identity provider at which users log in",
     needs: [],
     gives: z.looseObject({
       provider: z.looseObject({ issuer: text, clientId: text, hasSecret: z.boolean() }).nullable(),
@@ -185,7 +202,11 @@ export const peopleRoutes = {
     needs: [],
     takes: loginBodySchema,
     gives: sessionAnswer,
-    answers: { 200: "a session", 401: "the token is not accepted, or gives no role", 422: "not a login" },
+    answers: {
+      200: "a session",
+      401: "the token is not accepted, or gives no role",
+      422: "the body is not a valid login request",
+    },
   },
   beginLogin: {
     ...acts,
@@ -193,10 +214,12 @@ export const peopleRoutes = {
     summary: "Begin a login in a browser, for the console of this agent",
     needs: [],
     takes: null,
-    gives: z.looseObject({ url: text.describe("of the identity provider: where the browser goes next") }),
+    gives: z.looseObject({
+      url: text.describe("URL of the identity provider to which the browser is redirected"),
+    }),
     answers: {
-      200: "where to go; a cookie knows this browser again",
-      403: "it does not come from the console",
+      200: "the redirect URL; a cookie identifies this browser when it returns",
+      403: "the request does not come from the console",
       409: "there is no identity provider",
       503: "the identity provider does not answer",
     },
@@ -204,22 +227,22 @@ export const peopleRoutes = {
   endLogin: {
     ...acts,
     path: "/v1/login/end",
-    summary: "End a login in a browser: the session comes as a cookie that no script can read",
+    summary: "Complete a browser login: the session is returned in an HttpOnly cookie",
     needs: [],
     takes: endLoginBodySchema,
     gives: z.looseObject({ name: text, ...grant, until: wall }),
     answers: {
-      200: "who it is",
+      200: "the authenticated user",
       401: "the identity provider refuses, or gives no role",
-      403: "it does not come from the console",
+      403: "the request does not come from the console",
       409: "there is no identity provider",
-      422: "not an answer",
+      422: "the body is not a valid response of the identity provider",
     },
   },
   logout: {
     ...acts,
     path: "/v1/logout",
-    summary: "Let a browser forget its session",
+    summary: "Log a browser out",
     needs: [],
     takes: null,
     gives: null,
@@ -234,8 +257,8 @@ export const peopleRoutes = {
     gives: null,
     answers: {
       200: "the response of the action",
-      403: "another user has to",
-      404: "nothing with this id waits",
+      403: "a different user must confirm the action",
+      404: "no pending action has this id",
     },
   },
   breakGlass: {
@@ -246,14 +269,14 @@ export const peopleRoutes = {
     takes: glassBodySchema,
     gives: sessionAnswer.partial(),
     answers: {
-      200: "a session, or nothing if those that were open ended",
-      422: "no reason, or for too long",
+      200: "a session, or nothing if emergency access was revoked",
+      422: "the reason is missing, or the duration is too long",
     },
   },
   signEvidence: {
     ...acts,
     path: "/v1/evidence",
-    summary: "Sign the digests of the files for an auditor, if the audit among them is that of this region",
+    summary: "Sign the digests of the files for an auditor, if the included audit log matches this region's",
     needs: ["review"],
     takes: evidenceBodySchema,
     gives: z.looseObject({ publicKey: text.describe("PEM"), signature: text.describe("Ed25519, base64") }),
@@ -262,12 +285,12 @@ export const peopleRoutes = {
   audit: {
     ...looks,
     path: "/v1/audit",
-    summary: "This region's copy of the audit",
+    summary: "This region's copy of the audit log",
     reads: [
       {
         in: "query",
         name: "after",
-        description: "number of an entry; without: the newest",
+        description: "number of an entry; absent: the newest entries",
         schema: { type: "integer", minimum: 0 },
       },
       {
@@ -280,7 +303,7 @@ export const peopleRoutes = {
     gives: z.looseObject({
       region: text,
       end: z.int().describe("number of the newest entry that the agent has written to its file").optional(),
-      lines: z.array(text).describe("JSON, as they are in its file"),
+      lines: z.array(text).describe("audit entries as JSON, exactly as stored in the agent's file"),
     }),
     answers: { 200: "entries, the oldest first" },
   },

@@ -22,10 +22,13 @@ const keptMax = 100;
 export const drillRecord = z.looseObject({
   schema: z.literal(1),
   id: text,
-  by: text.describe("who filed it"),
-  at: millis.describe("when it began, since 1970"),
+  by: text.describe("the user who recorded the drill"),
+  at: millis.describe("start time, as Unix time"),
   failure: text,
-  isSimulated: z.boolean().optional().describe("true: it ran in a demo or lab, and not on this installation"),
+  isSimulated: z
+    .boolean()
+    .optional()
+    .describe("true: the drill ran in a demo or lab, and not on this installation"),
   text,
   outcome: word("met", "missed", "done", "unproven"),
   problems: z.array(text),
@@ -42,7 +45,7 @@ export const drillRecord = z.looseObject({
   recoveredMs: millis.nullable(),
   events: z.array(z.looseObject({ atMs: millis, who: text, what: text })),
   version: text,
-  report: text.describe("address of the whole report; empty: none"),
+  report: text.describe("URL of the full report; empty: none"),
 });
 
 export function createRehearsals(ports: StorePorts): Rehearsals {

@@ -11,7 +11,7 @@ const faultBodySchema = z.strictObject({
     z.strictObject({
       kind: z.literal("primary-crash"),
       dataStore: name,
-      epoch: z.int().min(1).describe("of the primary that is to be killed; refused in any other epoch"),
+      epoch: z.int().min(1).describe("epoch of the primary that is to be killed; refused in any other epoch"),
     }),
     z.strictObject({
       kind: z.enum(["region-errors", "region-slow"]),
@@ -20,7 +20,7 @@ const faultBodySchema = z.strictObject({
       delayMs: z.int().min(1).max(10_000).default(500).describe("of region-slow"),
     }),
   ]),
-  region: name.describe("of the primary, or of the edges"),
+  region: name.describe("region of the primary, or of the affected edges"),
   forMs: z.number().min(1000).max(3_600_000).describe("the time limit"),
   by,
   why: z.string().min(1).max(250),
@@ -44,7 +44,7 @@ export const faultAnswer = z.looseObject({
   forMs: z.number(),
   by: z.string(),
   why: z.string(),
-  at: z.number().describe("when it was ordered, since 1970"),
+  at: z.number().describe("time of the order, as Unix time"),
   injectedAt: z.number().nullable(),
   ended: z.looseObject({ at: z.number(), because: z.string() }).nullable(),
   result: z

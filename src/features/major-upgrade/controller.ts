@@ -97,7 +97,7 @@ export function startMajorUpgrades(
       const onProgress = (detail: string) => report({ status: "running", detail });
       const startedAt = clock.now();
       try {
-        if (!port) throw new Error("its agent could not open it");
+        if (!port) throw new Error("the agent could not open the member");
         report({
           ...(await runStep(port, effect, read, { signal, onProgress, accepted: effect.record.accept })),
           status: "succeeded",

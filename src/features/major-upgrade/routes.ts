@@ -20,7 +20,7 @@ export const majorUpgradeRoutes = {
       "Check, rehearse, start, cancel or roll back a major upgrade of PostgreSQL, or drop the old data",
     needs: ["upgrade-postgres", "try-upgrade", "roll-back-upgrade"],
     takes: z.strictObject({
-      id: text.min(1).max(100).describe("the same id starts one run"),
+      id: text.min(1).max(100).describe("requests with the same id start only one run"),
       dataStore: text,
       action: z.enum([...upgradeActions, "cancel"]),
       to: z.int().min(0).default(0).describe("the major version"),

@@ -51,7 +51,10 @@ export function decideUpdateRestart(facts: UpdateFacts): UpdateDecision {
       isUpdateRestart(record) && ageMs < (record.status === "succeeded" ? afterSuccessMs : afterFailureMs),
   );
   if (recent)
-    return wait("backoff", `the last one was too recent (${recent.record.status}: ${recent.record.detail})`);
+    return wait(
+      "backoff",
+      `the last automatic restart was too recent (${recent.record.status}: ${recent.record.detail})`,
+    );
   return {
     kind: "restart",
     because: `a package update replaced files of ${updated.map(([name]) => name).join(", ")}`,

@@ -91,7 +91,7 @@ export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueO
       const outcome = await start(loss, body, clock.timeout(storeTimeoutMs));
       if (outcome.kind !== "taken") continue;
       settled.add(loss);
-      log("info", `the plan ${plan} has begun by itself`, { run: outcome.view.id, incident });
+      log("info", `the plan ${plan} started automatically`, { run: outcome.view.id, incident });
     }
   };
 }

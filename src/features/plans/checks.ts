@@ -43,11 +43,11 @@ export async function checkPlans(options: Options): Promise<readonly PlanCheck[]
       const told = { plan, step: id };
       if (act.kind === "command") {
         const isMeant = act.region === null ? (act.about ?? about) !== region : act.region === region;
-        const because = commands?.whyNot(act.run) ?? "this agent carries no plans out";
+        const because = commands?.whyNot(act.run) ?? "this agent does not run plans";
         return {
           ...told,
           by: act.region ?? "any",
-          because: isMeant ? because : `${region} is not asked to run it`,
+          because: isMeant ? because : `${region} is not selected to run the command`,
         };
       }
       if (act.kind === "request")

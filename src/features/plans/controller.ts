@@ -71,7 +71,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
     async write(_key, expect, { run }) {
       const outcome = await records.write(run, expect);
       if (outcome.kind === "succeeded" && run.ended)
-        log("info", `the plan ${run.plan} is over: ${run.ended.because}`, { run: run.id });
+        log("info", `the plan ${run.plan} has finished: ${run.ended.because}`, { run: run.id });
       return outcome;
     },
     async *observe(tasks) {

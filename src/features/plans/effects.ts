@@ -58,9 +58,9 @@ export function whyNotHere({ region: host, state, commands }: EffectParts, run: 
   if (act.kind !== "command") return "";
   const region = regionOfHost(state().topology, host);
   if (act.region !== null && act.region !== region)
-    return `the agent of ${act.region} does not take up ${act.run}`;
+    return `the agent of ${act.region} has not started ${act.run}`;
   if (act.region === null && (act.about ?? run.region) === region)
-    return `no agent outside of ${region} takes up ${act.run}`;
+    return `no agent outside of ${region} has started ${act.run}`;
   return commands.whyNot(act.run);
 }
 
@@ -75,7 +75,10 @@ export function performTask(
   const audited = async (): Promise<Effect> => {
     const effect: Effect =
       isPaused || beginWithinMs < parts.clock.now() - decidedAt
-        ? { kind: "not-begun", because: `the agent of ${parts.region} was held up before it began` }
+        ? {
+            kind: "not-begun",
+            because: `the agent of ${parts.region} was delayed before it started the step`,
+          }
         : await perform(parts, run, step, key);
     const { kind, because } = effect;
     const noted = parts.note({
@@ -153,7 +156,7 @@ async function persist(
     because = result;
     return undefined;
   });
-  return effect ?? { kind: "failed", because: because || "it took too long" };
+  return effect ?? { kind: "failed", because: because || "the step timed out" };
 }
 
 /** Tries again while the control store is silent: an order that arrives twice is the same order. */
@@ -193,7 +196,7 @@ function change(
       const record = state().requests[id]?.record;
       return record?.status === "pending" || record?.status === "running" ? undefined : record;
     });
-    if (!finished) return "no agent took the request in time";
+    if (!finished) return "no agent accepted the request in time";
     const { status, detail: because } = finished;
     // What came of it is measured next.
     if (status === "succeeded" || status === "unknown") return { kind: "done", because };

@@ -90,7 +90,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       if (!isReadOnlyCheck(journey) && sinceAt <= (passedAt.get(key) ?? Number.NEGATIVE_INFINITY)) continue;
       const { ok, problem } = await prober.journey(entrance.url, journey.steps, journey.timeoutMs);
       if (!ok)
-        return `the journey ${journey.name} of ${service.name} fails through ${entrance.edge.name}: ${problem}`;
+        return `the synthetic check ${journey.name} of ${service.name} fails through ${entrance.edge.name}: ${problem}`;
       passedAt.set(key, clock.now());
     }
     return "";
@@ -121,7 +121,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
     compared.set(key, { ...since, lookedAt: clock.now(), isWorse: found.kind === "worse" });
     if (found.kind !== "as-good")
       return found.kind === "undecided" ? `undecided: ${found.because}` : found.because;
-    return clock.now() - since.at < forMs ? "it is as good as elsewhere, and compared for longer" : "";
+    return clock.now() - since.at < forMs ? "no difference so far; the comparison continues" : "";
   };
 
   /** Requests of real clients, at the edges of this region. */
@@ -142,7 +142,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
     if (failed > 0 && failed > all * (1 - availability))
       return `${failed} of ${all} requests failed at the edges of ${region}`;
     return late > 0 && late > all * lateShareMax
-      ? `${late} of ${all} answers were later than their target`
+      ? `${late} of ${all} responses exceeded their latency target`
       : "";
   };
 
@@ -154,7 +154,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       .flatMap((store) => store.members)
       .find(({ name }) => members.has(name));
     const database = member && members.get(member.name)?.database;
-    if (!database) throw new Error(`${region} has no copy of ${question.dataStore}`);
+    if (!database) throw new Error(`${region} has no member of ${question.dataStore}`);
     return await database.answer(question, askWithinMs);
   };
 
@@ -187,7 +187,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
         const value = await ask(condition);
         return value === condition.expect
           ? ""
-          : `"${condition.query}" gives ${value || "nothing"}, not ${condition.expect}`;
+          : `"${condition.query}" returns ${value || "nothing"}, not ${condition.expect}`;
       }
       default:
         return "";
@@ -333,11 +333,11 @@ async function askPrometheus(
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
   if (data.resultType !== "scalar" && data.resultType !== "vector")
     throw new Error(
-      `${query} gives a ${data.resultType} at ${withoutLogin(url)}: make one number of it, such as with max_over_time()`,
+      `${query} returns a ${data.resultType} at ${withoutLogin(url)}: reduce it to one number, such as with max_over_time()`,
     );
   if (data.resultType === "vector" && data.result.length > 1)
     throw new Error(
-      `${query} has ${data.result.length} values at ${withoutLogin(url)}: make one of them, such as with min()`,
+      `${query} has ${data.result.length} values at ${withoutLogin(url)}: aggregate them, such as with min()`,
     );
   const value = data.resultType === "scalar" ? data.result[1] : data.result[0]?.value?.[1];
   if (value === undefined) throw new Error(`${query} has no value at ${withoutLogin(url)}`);

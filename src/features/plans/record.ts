@@ -150,7 +150,7 @@ export function readRun(text: string, seal: Seal): ReadRun {
     const { steps, keyId, signature, ...rest } = record.parse(found);
     const { keyId: _keyId, signature: _signature, ...told } = found as Record<string, unknown>;
     if (!seal.verify(signed(told), keyId, signature))
-      return { kind: "unreadable", because: "its signature is of no key that this region accepts" };
+      return { kind: "unreadable", because: "it is not signed by a key that this region accepts" };
     const run = { ...rest, steps: JSON.parse(steps) } as unknown as Run;
     const isKnown =
       Object.values(run.progress).every(({ state }) => state !== "unknown") &&

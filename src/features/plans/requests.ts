@@ -90,7 +90,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
         .find((run) => run.ended === null && (run.plan === plan || found.excludes?.includes(run.plan)));
       return open === undefined
         ? ""
-        : `${open.plan}${open.plan === plan ? "" : `, which shares steps with ${plan},`} is under way since ${new Date(open.at).toISOString()}: see "holdfast plan runs ${open.id}"`;
+        : `${open.plan}${open.plan === plan ? "" : `, which shares steps with ${plan},`} is in progress since ${new Date(open.at).toISOString()}: see "holdfast plan runs ${open.id}"`;
     };
     if (whyNot() !== "") return refuse("HOLDFAST_REQUEST_CONFLICT", whyNot());
     const now: PlanCase = wanted ?? caseOf(view(), found.region);
@@ -122,7 +122,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
         if (!isKnown)
           return refuse(
             "HOLDFAST_REQUEST_CONFLICT",
-            "a newer version of Holdfast carries it: ask an agent of that version",
+            "a newer version of Holdfast is running this plan: ask an agent of that version",
           );
         const asking = run.steps.filter((one) => answersTo(run, one.id).length > 0).map((one) => one.id);
         const meant = step ?? (asking.length === 1 ? asking[0] : "") ?? "";
@@ -130,8 +130,8 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
           return refuse(
             "HOLDFAST_REQUEST_INVALID",
             asking.length === 0
-              ? "no step of it asks; to skip one that waits, name it"
-              : `name one of the steps that ask: ${asking.join(", ")}`,
+              ? "no step is waiting for an operator; to skip a step that is still running, name it"
+              : `name one of the steps that wait for an operator: ${asking.join(", ")}`,
           );
         // To pass it over is to give it. A failover may be approved by everybody who may run "holdfast approve".
         const isApproval = run.steps.some(({ id: one, act }) => one === meant && act.kind === "approval");
@@ -142,7 +142,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
         const outcome = outcomeOf(await records.write(next, found.revision, signal), next);
         if (outcome) return outcome;
       }
-      return refuse("HOLDFAST_REQUEST_CONFLICT", "it changes at the same time: try again");
+      return refuse("HOLDFAST_REQUEST_CONFLICT", "the run was changed concurrently: try again");
     },
   };
 }

@@ -15,7 +15,7 @@ export const runBodySchema = z.strictObject({
   now: z
     .enum(["planned", "unplanned"])
     .optional()
-    .describe("whether the region answers; absent: as it is now"),
+    .describe("whether the region is reachable; absent: its current state"),
   maintenance: z
     .strictObject({ alone: z.boolean().optional(), keepPrimaries: z.boolean().optional() })
     .optional()
@@ -30,14 +30,14 @@ export const answerBodySchema = z
       .string()
       .max(500)
       .optional()
-      .describe("absent: the only one that asks; undo and stop are about all"),
+      .describe("absent: the only step that waits for an operator; undo and stop apply to all steps"),
     answer: z.enum(runAnswers),
     by: by.describe("who answers"),
     why,
   })
   .superRefine(({ answer, why }, context) => {
     if (answer === "skip" && why === "")
-      context.addIssue({ code: "custom", path: ["why"], message: "say why the step is skipped" });
+      context.addIssue({ code: "custom", path: ["why"], message: "give a reason for skipping the step" });
   })
   .meta({
     anyOf: [
@@ -48,44 +48,49 @@ export const answerBodySchema = z
 
 const step = z.looseObject({
   id: text.describe("unique in its plan"),
-  after: z.array(text).describe("steps that are over before"),
-  only: word("planned", "unplanned").optional().describe("absent: in both cases"),
+  after: z.array(text).describe("steps that must finish before this one"),
+  only: word("planned", "unplanned")
+    .optional()
+    .describe("absent: the step applies to both planned and unplanned runs"),
   text,
-  command: text.describe("the same by hand; empty: the text says it"),
-  until: text.describe("what is true when it is done"),
-  undo: text.nullable().describe("the command that rolls it back; null: there is nothing to roll back"),
+  command: text.describe("the equivalent manual command; empty: it is part of the text"),
+  until: text.describe("the condition that holds when the step is done"),
+  undo: text.nullable().describe("the command that rolls the step back; null: there is nothing to roll back"),
   who: z.array(text).describe("roles"),
-  took: z.looseObject({ medianMs: millis, of: whole }).nullable().describe("null: it was not timed yet"),
-  problem: text.describe("why it would fail now; empty: it would not, or it is done"),
-  isDone: z.boolean().describe("it is so already"),
+  took: z
+    .looseObject({ medianMs: millis, of: whole })
+    .nullable()
+    .describe("null: the step was not timed yet"),
+  problem: text.describe("why the step would fail now; empty: it would not, or it is done"),
+  isDone: z.boolean().describe("the step's condition is already met"),
 });
 
 const plansAnswer = z.looseObject({
-  region: text.describe("whose agent says this"),
+  region: text.describe("region of the responding agent"),
   at: millis.describe("since 1970"),
   topology: text,
   plans: z.array(
     z.looseObject({
       name: text.describe("such as: leave eu-west"),
-      now: word("planned", "unplanned").describe("whether the region answers"),
+      now: word("planned", "unplanned").describe("whether the region is reachable"),
       effects: z.array(text).describe("what changes for customers and data"),
-      steps: z.array(step).describe("in their order"),
+      steps: z.array(step).describe("in order"),
     }),
   ),
   places: z.array(z.looseObject({ region: text, hasVote: z.boolean(), parts: z.array(text) })),
-  majority: whole.describe("so many agents decide on a failover"),
-  stuck: text.optional().describe("why the steps may fail now; absent: nothing is known against them"),
+  majority: whole.describe("number of agents that must agree on a failover"),
+  stuck: text.optional().describe("why the steps may fail now; absent: no problem is known"),
 });
 
 const runAnswer = z.looseObject({
   kind: z.literal("run"),
   id: text,
   plan: text.describe("such as: leave eu-west"),
-  region: text.nullable().describe("that it is about; null: none"),
+  region: text.nullable().describe("region that the plan applies to; null: none"),
   now: word("planned", "unplanned"),
   by: text,
   why: text,
-  at: millis.describe("when it began, since 1970"),
+  at: millis.describe("start time, as Unix time"),
   isBack: z.boolean().describe("its steps are being rolled back"),
   ended: z
     .looseObject({ how: word("done", "with-exceptions", "taken-back", "stopped"), at: millis, because: text })
@@ -96,16 +101,16 @@ const runAnswer = z.looseObject({
   steps: z.array(
     z.looseObject({
       id: text,
-      after: z.array(text).describe("steps that are over before"),
+      after: z.array(text).describe("steps that must finish before this one"),
       text,
-      command: text.describe("the same by hand; empty: the text says it"),
-      until: text.describe("what is true when it is done"),
+      command: text.describe("the equivalent manual command; empty: it is part of the text"),
+      until: text.describe("the condition that holds when the step is done"),
       state: word("open", "ready", "begun", "ordered", "asks", "done", "skipped"),
-      region: text.describe("whose agent did it; empty: none has"),
+      region: text.describe("region whose agent ran the step; empty: none yet"),
       tries: whole,
       at: millis.nullable(),
       endedAt: millis.nullable(),
-      because: text.describe("what came of it, or what is asked"),
+      because: text.describe("the result of the step, or the decision that it waits for"),
       answers: z.array(word(...runAnswers)).describe("the decisions that an operator may give now"),
     }),
   ),
@@ -116,7 +121,7 @@ export const planRoutes = {
     ...looks,
     path: "/v1/plans",
     gives: plansAnswer,
-    summary: "How to leave each region and to return to it, step by step, as it stands now",
+    summary: "The current step-by-step plans for leaving each region and returning to it",
     answers: { 200: "a PlansView" },
   },
   checkPlans: {
@@ -128,41 +133,41 @@ export const planRoutes = {
         z.looseObject({
           plan: text,
           step: text,
-          by: text.describe("whose word counts: all, any, or a region"),
-          because: text.describe("why it would fail; empty: it would not"),
+          by: text.describe("which agents' results apply: all, any, or those of one region"),
+          because: text.describe("why the step would fail; empty: it would not"),
         }),
       ),
     }),
-    summary: "Tries what the steps of all plans need of this host, and changes nothing",
+    summary: "Check the prerequisites of all plan steps on this host, without changing anything",
     answers: { 200: "a PlanChecksView" },
   },
   runs: {
     ...looks,
     path: "/v1/runs",
     gives: z.array(runAnswer),
-    summary: "Plans that are carried out, or were, the newest first",
+    summary: "Current and past runs of plans, the newest first",
     answers: { 200: "an array of RunViews" },
   },
   run: {
     ...looks,
     path: "/v1/runs/:id",
     gives: runAnswer,
-    summary: "How far a plan is, and what it asks",
-    answers: { 200: "a RunView", 404: "none with this id" },
+    summary: "The progress of a run, and the decisions that it waits for",
+    answers: { 200: "a RunView", 404: "no record has this id" },
   },
   startRun: {
     ...acts,
     path: "/v1/runs",
     gives: runAnswer,
-    summary: "Start a plan, which the agents of all regions carry on",
+    summary: "Start a plan, which the agents of all regions then run",
     needs: ["run-plan", "drain"],
     takes: runBodySchema,
     reads: [idempotencyKey("the plan is started")],
     answers: {
       200: "a RunView",
-      409: "the same plan is under way, or maintenance is refused",
+      409: "the same plan is in progress, or maintenance is refused",
       422: "there is no such plan",
-      504: "the control store has not said whether it took it: send it again with the same Idempotency-Key",
+      504: "the control store has not confirmed the request: send it again with the same Idempotency-Key",
     },
   },
   answerRun: {
@@ -174,10 +179,10 @@ export const planRoutes = {
     takes: answerBodySchema,
     answers: {
       200: "a RunView",
-      404: "none with this id",
-      409: "the step does not ask that",
-      422: "no answer, or several steps ask",
-      504: "the control store has not said whether it took it",
+      404: "no record has this id",
+      409: "the step does not accept this decision",
+      422: "the decision is invalid, or several steps are waiting",
+      504: "the control store has not confirmed the order",
     },
   },
 } as const;

@@ -36,7 +36,7 @@ export function startRestoring(
       const failures: string[] = [];
       for (const place of to === null ? places.slice(0, 1) : places) {
         if (!request) return void (await run({ ...order, kind: "drop-restored", place }, signal));
-        say(to === null ? "preparing what was set aside" : `restoring from ${place.name}`);
+        say(to === null ? "preparing the data that was set aside" : `restoring from ${place.name}`);
         const rates = archives().find((one) => one.dataStore === name && one.place === place.name)?.rates;
         const restoredAt = lease?.record.restored?.at;
         const versionChange = {
@@ -49,7 +49,7 @@ export function startRestoring(
             signal,
             say,
           );
-          runtime.log("info", `${member} has restored data of ${name} beside its own, and begins with it`);
+          runtime.log("info", `${member} has restored data of ${name} beside its own, and switches to it`);
           return report(readyIn(member ?? ""));
         } catch (error) {
           if (signal.aborted) return;

@@ -62,12 +62,12 @@ export function decideRestore(facts: RestoreFacts): Decision<RequestRecord, Rest
   const places = placesFor(facts, request);
   // An archive is some seconds behind.
   return places.length === 0
-    ? report({ status: "running", detail: "waiting until the archive has everything up to that moment" })
+    ? report({ status: "running", detail: "waiting until the archive has all WAL up to the target time" })
     : { start: { id, effect: { dataStore, request, places } } };
 }
 
 export function readyIn(member: string): Progress {
-  return { status: "running", detail: `${member} begins with the restored data` };
+  return { status: "running", detail: `${member} is starting from the restored data` };
 }
 
 /** The restore in place that has not finished; undefined: there is none. Every agent finds the same. */
@@ -98,10 +98,10 @@ function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: Re
 
 /** Why a request for a restore is refused; empty: it is not. */
 export function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string {
-  if (shared) return `every region writes ${name}: restore a copy beside it, and copy rows back`;
+  if (shared) return `${name} is active-active: restore a copy beside it, and copy rows back`;
   if (!archive) return `${name} has no archive: add spec.archive to it`;
   if (!everyAgentReads(state, "archives"))
-    return 'an agent is silent, or of a version that knows no archives: "holdfast status" shows which';
+    return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';
   const under = openRestore(state, name)?.record;
-  return under ? `a restore of ${name} is under way (request ${under.id}): ${under.detail}` : "";
+  return under ? `a restore of ${name} is in progress (request ${under.id}): ${under.detail}` : "";
 }

@@ -85,7 +85,8 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
 
   const records = watchRecords<RolloutRecord>(runtime, key, (text, before) => {
     const record = decodeRollout(text);
-    if (record === null) log("alarm", `ignored an invalid record in the control store: ${key} does not fit`);
+    if (record === null)
+      log("alarm", `ignored an invalid record in the control store: ${key} does not match its schema`);
     else if (record.ended !== null && before?.ended === null)
       log(
         record.ended.how === "kept" ? "info" : "warning",
@@ -123,7 +124,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     if (failure?.digest === wanted.digest && clock.now() - failure.at < againAfterMs) return null;
     const next = await open(wanted);
     const [state, now, steps] = [options.state(), clock.now(), options.runningSteps?.() ?? ""];
-    const busy = whyBusy(state) || (steps && `this agent does a step of a plan: ${steps}`);
+    const busy = whyBusy(state) || (steps && `this agent is running a step of a plan: ${steps}`);
     busySince = busy === "" ? null : (busySince ?? now);
     // What was taken back may be the reason.
     const isUrgent = wanted === record.before && now - (busySince ?? now) >= busyMaxMs;
@@ -181,7 +182,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
         setTrouble("");
       } catch (error) {
         failure = { digest: next.topology.digest, at: clock.now() };
-        setTrouble(`it cannot go over to topology ${next.number}: ${(error as Error).message}`);
+        setTrouble(`the agent cannot switch to topology ${next.number}: ${(error as Error).message}`);
       }
     },
   });
@@ -267,7 +268,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       );
       if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
-        return refuse("HOLDFAST_REQUEST_CONFLICT", "the rollout has changed at the same moment: try again");
+        return refuse("HOLDFAST_REQUEST_CONFLICT", "the rollout was changed concurrently: try again");
       return { kind: "answered", view: view() };
     },
   };
@@ -277,5 +278,5 @@ function describeProgress({ next, by, regions, reached, isWell }: RolloutRecord)
   const what = `topology ${next.number} of ${by}`;
   return isWell
     ? `every region has ${what}: confirm it with "holdfast apply --confirm", or it is rolled back`
-    : `${what} is on its way: ${regions[reached - 1]} takes it (${reached} of ${regions.length})`;
+    : `${what} is being rolled out: ${regions[reached - 1]} is applying it (${reached} of ${regions.length})`;
 }

@@ -56,7 +56,7 @@ export function packTopology(text: string, number: number, digest: string, seal:
 /** Throws if it is not the work of `packTopology`, with a key that is accepted. */
 export function unpackTopology(stored: StoredTopology, seal: Seal): string {
   if (!seal.verify(signedText(stored), stored.keyId, stored.signature))
-    throw new Error("its signature is of no key that this region accepts; apply it again");
+    throw new Error("it is not signed by a key that this region accepts; apply it again");
   return inflateRawSync(Buffer.from(stored.packed, "base64"), { maxOutputLength: topologyBytesMax }).toString(
     "utf8",
   );
@@ -105,7 +105,7 @@ export function createTopologyReader(options: {
       const topology = await compile(text);
       if (typeof topology === "string") return `topology ${number} is not valid here: ${topology}`;
       if (topology.digest !== digest)
-        return `topology ${number} means something else to this version of Holdfast`;
+        return `this version of Holdfast interprets topology ${number} differently`;
       return { topology, text, number, overrides: null };
     } catch (error) {
       return `topology ${number} cannot be read: ${(error as Error).message}`;

@@ -41,13 +41,13 @@ export function beginRollout(
   const { topology, text, number, overrides } = now.inForce();
   if (last?.ended === null)
     return conflict(
-      `topology ${last.next.number} of ${last.by} is still on its way; wait for its end, or roll it back with "holdfast apply --take-back"`,
+      `topology ${last.next.number} of ${last.by} is still being rolled out; wait until that finishes, or roll it back with "holdfast apply --take-back"`,
     );
   if (body.after !== topology.digest)
     return conflict(`the plan was made for another topology than the one that ${region} runs`);
   if (!everyAgentReads(number === 0 ? state : withoutAwaited(state), "topologies"))
     return conflict(
-      'an agent was never heard, or it or its fencer is of a version that cannot take a topology while it runs: "holdfast status" shows which',
+      'an agent has never reported, or it or its fencer is too old to apply a topology while it runs: "holdfast status" shows which',
     );
   if (typeof next === "string") return problem("HOLDFAST_REQUEST_INVALID", next);
   // FORMAT-3
@@ -133,11 +133,11 @@ export function answerRollout(
   if (!last || last.next.number !== number || last.ended !== null)
     return conflict(
       last?.ended
-        ? `topology ${last.next.number} is no longer on its way: ${last.ended.how === "kept" ? "it is in force" : "it was rolled back"}, because ${last.ended.because}`
-        : `topology ${number} is not on its way`,
+        ? `topology ${last.next.number} is no longer being rolled out: ${last.ended.how === "kept" ? "it is in force" : "it was rolled back"}, because ${last.ended.because}`
+        : `topology ${number} is not being rolled out`,
     );
   if (act === "confirm") return { ...last, confirmedBy: by };
-  const because = `${by} took it back${why && `: ${why}`}`;
+  const because = `${by} rolled it back${why && `: ${why}`}`;
   return { ...last, ended: { how: "taken-back", because, at: clock.wall() } };
 }
 

@@ -24,12 +24,12 @@ const topologyBodySchema = z.discriminatedUnion("act", [
     why,
   }),
   z.strictObject({
-    act: z.literal("try").describe("changes nothing: what the host of this agent lacks for the topology"),
+    act: z.literal("try").describe("dry run: reports what this agent's host lacks for the topology"),
     text: z.string().min(1).max(topologyBytesMax).describe("holdfast.yaml"),
   }),
   z.strictObject({
     act: z.enum(["confirm", "take-back"]),
-    number: z.int().min(1).describe("of the topology that is on its way"),
+    number: z.int().min(1).describe("number of the topology that is being rolled out"),
     by,
     why,
   }),
@@ -42,7 +42,7 @@ const topologyAnswer = z.looseObject({
   region: text,
   digest: text,
   source: z.enum(["applied", "file"]),
-  number: whole.describe("rises with each apply; 0: the file of this host"),
+  number: whole.describe("increases with each rollout; 0: the topology comes from this host's file"),
   text: text.describe("holdfast.yaml"),
   rollout: z
     .looseObject({
@@ -51,22 +51,24 @@ const topologyAnswer = z.looseObject({
       by: text,
       why: text,
       at: millis,
-      regions: z.array(text).describe("in the order in which they take it"),
-      reached: whole.describe("how many of them have it or are about to take it"),
-      isWell: z.boolean().describe("all of them are healthy with it: only the confirmation is missing"),
+      regions: z.array(text).describe("regions in rollout order"),
+      reached: whole.describe("number of regions that have applied the topology or are about to"),
+      isWell: z
+        .boolean()
+        .describe("all regions are healthy with the new topology: only the confirmation is missing"),
       confirmWithinMs: millis,
       confirmedBy: text,
       ended: z.looseObject({ how: text, because: text, at: millis }).nullable(),
-      problem: text.describe("why this agent does not run what it should; empty: it does"),
+      problem: text.describe("why this agent does not run the intended topology; empty: it does"),
     })
     .nullable(),
   lacks: z
     .looseObject({
       refused: z.array(text).describe("settings that its PostgreSQL refuses"),
-      missing: z.array(text).describe("packages and folders of archives that its members would go without"),
+      missing: z.array(text).describe("packages and archive directories that this host's members would lack"),
     })
     .optional()
-    .describe("the answer to `try`"),
+    .describe("the result of `try`"),
 });
 
 export const rolloutRoutes = {
@@ -81,15 +83,15 @@ export const rolloutRoutes = {
     ...acts,
     path: "/v1/topology",
     gives: topologyAnswer,
-    summary: "Bring a topology to all regions, one after the other; confirm it, or roll it back",
+    summary: "Roll out a topology to all regions, one after the other; confirm it, or roll it back",
     needs: ["apply", "end-apply", "try-apply"],
     takes: topologyBodySchema,
     answers: {
-      200: "a TopologyView: its first region is about to take it",
-      409: "another one is on its way or in force, or a rule is against it",
-      422: "not a topology, or not an order",
+      200: "a TopologyView: its first region is about to apply it",
+      409: "another topology is being rolled out or is in force, or a rule forbids the change",
+      422: "the topology or the request body is not valid",
       503: "the acknowledgement could not be saved to the control store",
-      504: "the control store has not said whether it took it",
+      504: "the control store has not confirmed the order",
     },
   },
 } as const;

@@ -92,7 +92,7 @@ export function startSecrets(
 
   const hear = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
     const read = readSecrets(value);
-    if (read === null) log("alarm", `a record was refused and changes nothing: ${key} does not fit`);
+    if (read === null) log("alarm", `ignored an invalid record: ${key} does not match its schema`);
     else last = read;
     return take();
   };
@@ -129,7 +129,7 @@ export function startSecrets(
     if (awaited === null) return [];
     return settled.number === secrets.number
       ? settled.waitsFor
-      : [`the edges of ${region} do not know change ${secrets.number} yet`];
+      : [`the edges of ${region} have not received secrets change ${secrets.number} yet`];
   };
 
   /** Revoked here and not in all regions yet: by serial number. A change of others may replace the list meanwhile. */
@@ -180,7 +180,7 @@ export function startSecrets(
       if (role !== null && !rolesIn(topology).includes(role))
         return refuse(
           "HOLDFAST_REQUEST_INVALID",
-          `the topology names no role ${role} that can log in twice; it names: ${rolesIn(topology).join(", ") || "none"}`,
+          `the topology names no role ${role} with two alternating logins; it names: ${rolesIn(topology).join(", ") || "none"}`,
         );
       const found = await store.get(recordKeys.secrets, signal).catch((error: Error) => error);
       if (found instanceof Error)
@@ -211,7 +211,7 @@ export function startSecrets(
       const outcome = await writeUntilKnown(runtime, recordKeys.secrets, found?.revision ?? 0, text, signal);
       if (outcome.kind === "unknown") return refuse("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", failureOf(outcome));
       if (outcome.kind === "conflict")
-        return refuse("HOLDFAST_REQUEST_CONFLICT", "another request has changed them at the same moment");
+        return refuse("HOLDFAST_REQUEST_CONFLICT", "another request changed the secrets concurrently");
       await hear({ key: recordKeys.secrets, value: text });
       await settle().catch(() => undefined);
       return { kind: "answered", number: next.record.number, because: "" };

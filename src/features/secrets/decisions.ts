@@ -57,7 +57,7 @@ export function changeSecrets(
   };
 }
 
-export const revokedAlready = "every region refuses it already";
+export const revokedAlready = "every region refuses this certificate already";
 
 /** ROTATE-4 */
 function revoke(
@@ -71,13 +71,13 @@ function revoke(
     return {
       kind: "unchanged",
       because:
-        "another authority issues the certificates here: put its list into trust/revoked.pem on each host",
+        "another CA issues the certificates here: put its revocation list into trust/revoked.pem on each host",
     };
   if (rotation.alsoBefore.includes("authority"))
     return {
       kind: "unchanged",
       because:
-        'an old authority still counts: run "holdfast trust retire", which refuses all its certificates, and then this again',
+        'an old CA is still trusted: run "holdfast trust retire", which refuses all its certificates, and then repeat this command',
     };
   const known = new Set(rotation.revoked.map(({ serial }) => serial));
   const added = certificates.filter(({ serial }) => !known.has(serial)).map((one) => ({ ...one, at }));
@@ -222,7 +222,7 @@ export function lacksPassword(role: string, members: readonly MemberLogins[]): b
 /** Why a request that expects change `after` is refused; empty: that is the last one. */
 export function whyOutdated(after: number, number: number, last: SecretsRecord | null): string {
   const what = last ? ` ("${last.did}" by ${last.by})` : "";
-  return after === number ? "" : `asked for after change ${after}, but the last is ${number}${what}`;
+  return after === number ? "" : `the request expects change ${after}, but the latest is ${number}${what}`;
 }
 
 /** What must follow the last change and the open rotations. Edges need the token and the signing key, but no password. */

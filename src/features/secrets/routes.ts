@@ -6,7 +6,9 @@ import { acts, by, looks, millis, text, whole, word } from "../../runtime/routes
 const secretsBodySchema = z.strictObject({
   act: z
     .enum(["rotate", "retire", "revoke"])
-    .describe("retire: the one of before is accepted no more; revoke: single certificates of the authority"),
+    .describe(
+      "retire: the previous secret is no longer accepted; revoke: revokes individual certificates of the CA",
+    ),
   name: z
     .union([z.enum(secretNames), z.templateLiteral(["role:", z.string().min(1).max(63)])])
     .describe("role:NAME is the password of a role that the topology names"),
@@ -17,7 +19,7 @@ const secretsBodySchema = z.strictObject({
           .string()
           .regex(/^[0-9A-F]{2,40}$/)
           .describe("hexadecimal, in capital letters"),
-        process: z.string().min(1).max(200).describe("whose it is"),
+        process: z.string().min(1).max(200).describe("the owner of the certificate"),
       }),
     )
     .min(1)
@@ -32,23 +34,25 @@ const secretName = word(...secretNames);
 
 const secretsAnswer = z.looseObject({
   region: text,
-  number: whole.describe("of the last change that its folder has; 0: none by a command"),
+  number: whole.describe(
+    "number of the last change in the agent's secrets directory; 0: no command has changed it",
+  ),
   last: z
     .looseObject({
       number: whole,
       did: text.describe("such as: rotate app"),
       by: text,
       at: millis.describe("since 1970"),
-      sealed: text.describe("the folder, encrypted with a key that only the regions have"),
+      sealed: text.describe("the secrets directory, encrypted with a key that only the regions have"),
     })
     .nullable()
-    .describe("the last change that it has heard of"),
-  problem: text.describe("why its folder does not have that one; empty: it has"),
-  folder: text.describe("on its host"),
+    .describe("the last change that the agent has received"),
+  problem: text.describe("why the secrets directory lacks that change; empty: it has the change"),
+  folder: text.describe("path on the agent's host"),
   secrets: z.array(
     z.looseObject({
       name: secretName,
-      digest: text.describe("the same in two regions: they have the same secret"),
+      digest: text.describe("equal digests in two regions mean that they have the same secret"),
       changedAt: millis.nullable().describe("since 1970"),
     }),
   ),
@@ -57,31 +61,31 @@ const secretsAnswer = z.looseObject({
     .record(text, text)
     .optional()
     .describe("role that the topology names -> the login that its services should use"),
-  alsoBefore: z.array(secretName).describe("those of which the one of before is still accepted"),
-  staged: z.array(secretName).describe("those of which the next one is accepted already, and not used yet"),
-  isTokenOld: z.boolean().optional().describe("this was asked with a token that is to be retired"),
-  waitsFor: z.array(text).describe("what in this region does not accept its secrets yet"),
+  alsoBefore: z.array(secretName).describe("secrets whose previous value is still accepted"),
+  staged: z.array(secretName).describe("secrets whose next value is already accepted, but not used yet"),
+  isTokenOld: z.boolean().optional().describe("this request used a token that is due to be retired"),
+  waitsFor: z.array(text).describe("processes in this region that do not accept its secrets yet"),
   members: z.array(
     z.looseObject({
       member: text,
       dataStore: text,
       isPrimary: z.boolean(),
-      isInForce: z.boolean().nullable().describe("the database has these passwords; null: it did not say"),
+      isInForce: z.boolean().nullable().describe("the database has these passwords; null: unknown"),
       sessions: z
         .record(text, whole)
         .nullable()
-        .describe("role -> its open sessions; null: roles are not ours"),
+        .describe("role -> its open sessions; null: Holdfast does not manage the roles"),
       roleSessions: z
         .record(text, whole)
         .optional()
-        .describe("the same for roles that the topology names and that have a password"),
+        .describe("open sessions of roles that the topology names and that have a password"),
     }),
   ),
 });
 
 const secretsChangeAnswer = z.looseObject({
-  number: whole.describe("of the last change"),
-  because: text.describe("why nothing was changed; empty: it was"),
+  number: whole.describe("number of the last change"),
+  because: text.describe("why nothing was changed; empty: the change was made"),
 });
 
 export const secretsRoutes = {
@@ -89,7 +93,8 @@ export const secretsRoutes = {
     ...looks,
     path: "/v1/secrets",
     gives: secretsAnswer,
-    summary: "Which secrets this region has, by digest and age; none is in it in clear text",
+    summary:
+      "Which secrets this region has, by digest and age; the response contains no secret in clear text",
     needs: ["see-secrets"],
     answers: { 200: "a SecretsView" },
   },
@@ -97,15 +102,15 @@ export const secretsRoutes = {
     ...acts,
     path: "/v1/secrets",
     gives: secretsChangeAnswer,
-    summary: "Give all regions a new secret, or retire the one of before",
+    summary: "Give all regions a new secret, or retire the previous one",
     needs: ["rotate-passwords", "change-trust"],
     takes: secretsBodySchema,
     answers: {
       200: "done, or there was nothing to do",
-      409: "another request has changed them meanwhile, or an agent cannot take part",
-      422: "no such secret, or not an order",
-      503: "the change could not be saved to the control store, or the folder cannot be written",
-      504: "the control store has not said whether it took it",
+      409: "another request has changed the secrets meanwhile, or an agent cannot take part",
+      422: "no such secret, or an invalid body",
+      503: "the change could not be saved to the control store, or the directory cannot be written",
+      504: "the control store has not confirmed the order",
     },
   },
 } as const;

@@ -72,7 +72,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
     return refusal(service === null ? `${region} is not drained` : `${service} is not drained in ${region}`);
   if (!everyAgentReads(state, "drains"))
     return refusal(
-      'an agent has never been heard of, or is of a version that would give the region its requests back: "holdfast upgrade" shows which',
+      'an agent has never reported, or its version would ignore the drain: "holdfast upgrade" shows which',
     );
   if (known?.order.maintenance && isKnown && !body.maintenance)
     return refusal(
@@ -86,7 +86,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   );
   if (body.alone && strict)
     return refusal(
-      `${strict.name} is strict: its writes would wait until ${region} is back; allow them without a copy (strict: false) before the hosts are switched off`,
+      `${strict.name} is strict: its writes would wait until ${region} is back; allow them without a standby (strict: false) before the hosts are switched off`,
     );
   const bound = topology.dataStores.find(
     ({ replication, members }) =>
@@ -116,7 +116,7 @@ function whyNoTrial(
   const there = [...endpoints, ...versions].filter((one) => one.region === region);
   if (!there.some((one) => one.version === version))
     return invalid(
-      `no version ${version} of ${service} in ${region}; versions there: ${there.flatMap((one) => one.version ?? []).join(", ") || "none has a name"}`,
+      `no version ${version} of ${service} in ${region}; versions there: ${there.flatMap((one) => one.version ?? []).join(", ") || "no endpoint has a version"}`,
     );
   if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
     return refusal(

@@ -58,11 +58,11 @@ export async function expireOrders(ports: Ports, seen: OrderTimes, orders: Store
     if (seen.get(key)?.order !== name) seen.set(key, { order: name, at: now });
     const since = seen.get(key)?.at ?? now;
     if (order.ended !== null || order.forMs === 0 || now < since + order.forMs) continue;
-    const ended = { at: clock.wall(), because: "its time was over" };
+    const ended = { at: clock.wall(), because: "the order expired" };
     // ORDER-1. A conflict means that the order has already ended, or that there is another one.
     const value = JSON.stringify({ ...record, order: { ...order, ended } });
     if ((await writeUntilKnown(ports, key, revision, value)).kind === "succeeded")
-      log("info", `the time of order ${order.number} for ${key} is over`, {
+      log("info", `order ${order.number} for ${key} has expired`, {
         by: order.by,
         why: order.why,
       });

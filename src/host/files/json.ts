@@ -92,7 +92,7 @@ class Scan {
   #member(depth: number): JsonFault | null {
     const at = this.skipSpace();
     if (this.#take(/\/[/*]|#/y)) return { at, wrong: "JSON has no comments: remove this one" };
-    if (this.#text[at] !== '"') return { at, wrong: "a name in double quotes should stand here" };
+    if (this.#text[at] !== '"') return { at, wrong: "a name in double quotes is expected here" };
     const fault = this.#string();
     if (fault) return fault;
     const colon = this.skipSpace();
@@ -104,8 +104,8 @@ class Scan {
     this.#take(/"(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\(?:["\\/bfnrt]|u[\da-fA-F]{4}))*/uy);
     const at = this.#at;
     if (this.#takeOne('"')) return null;
-    if (this.#text[at] === "\\") return { at, wrong: 'a backslash stands alone here; write it as "\\\\"' };
-    return { at: begin, wrong: "a text in double quotes does not end on its line" };
+    if (this.#text[at] === "\\") return { at, wrong: 'a backslash is not escaped here; write it as "\\\\"' };
+    return { at: begin, wrong: "a string in double quotes is not closed on its line" };
   }
 
   #takeOne(character: string): boolean {

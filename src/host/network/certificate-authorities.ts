@@ -42,7 +42,7 @@ export function isOfUnknownAuthority({ code, message }: NodeJS.ErrnoException): 
 /** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
 export function whyNotReached(error: Error): string {
   return isOfUnknownAuthority(error)
-    ? "its certificate lacks its chain, or this host does not trust its authority (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
+    ? "its certificate lacks its chain, or this host does not trust its CA (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
     : error.message;
 }
 

@@ -3,8 +3,8 @@
 const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: "no process listens there",
   ECONNRESET: "the connection was reset",
-  EHOSTUNREACH: "no route to it",
-  ENETUNREACH: "no route to it",
+  EHOSTUNREACH: "no route to the host",
+  ENETUNREACH: "no route to the host",
   ENOTFOUND: "its host name is unknown",
   EAI_AGAIN: "its host name cannot be resolved",
   UND_ERR_SOCKET: "the connection was closed before the answer was complete",

@@ -57,5 +57,5 @@ export async function post(
 
 /** The rest of an address is often a secret. */
 function hostOf(url: string): string {
-  return URL.canParse(url) ? new URL(url).host : "the address is no URL";
+  return URL.canParse(url) ? new URL(url).host : "the address is not a URL";
 }

@@ -35,7 +35,7 @@ export class Credentials {
   constructor(texts: TrustTexts) {
     // Without any authority a process would refuse everybody.
     if (certificatesIn(texts.authorities).length === 0)
-      throw new Error("the file of authorities (authority.pem) holds no certificate");
+      throw new Error("the CA file (authority.pem) contains no certificate");
     const bytes = Buffer.from(texts.leaf);
     const { certificate, cert, key } = pairOf(bytes, bytes);
     const identity = identityIn(certificate);

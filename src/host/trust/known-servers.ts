@@ -39,7 +39,7 @@ export class CertificateError extends Error {
 
 const words = {
   revoked: "its certificate was revoked",
-  retired: "its certificate is signed by an authority that was retired",
+  retired: "its certificate is signed by a CA that was retired",
 } as const;
 
 interface Met {

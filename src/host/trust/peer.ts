@@ -24,7 +24,7 @@ export interface Expected {
 
 /** To be asked once the handshake is done. `certificate`: what the other side has shown. Of a server Node tells it one time only. */
 export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certificate()): Peer {
-  if (certificate === undefined) return { ...refused("it showed no certificate"), isMissing: true };
+  if (certificate === undefined) return { ...refused("the peer presented no certificate"), isMissing: true };
   if (!socket.authorized) return whyUnauthorized(String(socket.authorizationError), certificate.validTo);
   const identity = identityIn(certificate);
   return identity === null
@@ -49,7 +49,7 @@ export function whyNot(identity: Identity, expected: Expected): string {
     ...(regions.length > 0 ? [`of ${regions.join(" or ")}`] : []),
   ].join(" ");
   const other = isOurs ? "" : ` of the topology ${identity.topology}`;
-  return `its certificate is that of ${describe(identity)}${other}, and ${wanted} is expected here`;
+  return `its certificate belongs to ${describe(identity)}${other}, but ${wanted} is expected here`;
 }
 
 /** `code`: as OpenSSL names it. */
@@ -59,12 +59,13 @@ export function whyUnauthorized(code: string, validTo: string): Refused {
   return refused(words[/[A-Z_]{6,}/.exec(code)?.[0] ?? ""] ?? `its certificate is not valid (${code})`);
 }
 
-const unknownAuthority = "its certificate is signed by an authority that is not believed here";
+const unknownAuthority = "its certificate is signed by a CA that is not trusted here";
 
 const words: Readonly<Record<string, string>> = {
   CERT_REVOKED: "its certificate was revoked",
-  UNABLE_TO_GET_CRL: "revoked.pem has no list of the authority that signed its certificate",
-  CRL_HAS_EXPIRED: "the list of revoked certificates here (revoked.pem) has ended: put the newest one there",
+  UNABLE_TO_GET_CRL: "revoked.pem has no list of the CA that signed its certificate",
+  CRL_HAS_EXPIRED:
+    "the list of revoked certificates here (revoked.pem) has expired: put the newest one there",
   CRL_NOT_YET_VALID:
     "the list of revoked certificates here (revoked.pem) is not valid yet: compare this host's clock with others",
   CERT_NOT_YET_VALID: "its certificate is not valid yet: compare the clocks of both hosts",

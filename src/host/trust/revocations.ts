@@ -47,7 +47,7 @@ export function listsIn(pem: string): readonly string[] {
   const begun = pem.match(/-----BEGIN X509 CRL/g) ?? [];
   if (found.length < begun.length || (found.length === 0 && /^\s*[^#\s]/m.test(pem)))
     throw new Error(
-      'the file of revoked certificates (revoked.pem) holds no list, or half of one: put the list (CRL) of each authority there, in PEM ("-----BEGIN X509 CRL-----") or DER',
+      'the file of revoked certificates (revoked.pem) contains no complete list: put the list (CRL) of each CA there, in PEM ("-----BEGIN X509 CRL-----") or DER',
     );
   return found.map((one) => `${one}\n`);
 }

@@ -11,12 +11,12 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
   [
     /authentication (response|method):? 10\b|SCRAM/,
     () =>
-      "Its PostgreSQL driver is from before 2018 and cannot log in by SCRAM, which PostgreSQL has used since 14: take a newer one",
+      "Its PostgreSQL driver is from before 2018 and cannot log in by SCRAM, which PostgreSQL has used since 14: use a newer one",
   ],
   [
     /does not support SSL|SSL is not enabled|SSL off/i,
     () =>
-      "It asks for TLS, and its database is on this machine without it: switch TLS off for development (sslmode=disable)",
+      "The service requires TLS, but the local database does not offer it: switch TLS off for development (sslmode=disable)",
   ],
   [
     /extension "?[\w-]+"? is not available/i,
@@ -25,12 +25,12 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
   [
     /permission denied|must be superuser/i,
     () =>
-      "It logs in as the owner of its database, as in production, and not as a superuser. Holdfast makes extensions that a holdfast.yaml names (spec.databases of the DataStore)",
+      "The service logs in as the owner of its database, as in production, and not as a superuser. Holdfast creates extensions that a holdfast.yaml names (spec.databases of the DataStore)",
   ],
   [
     locks,
     () =>
-      "The instances share a folder, and this server wants it for itself. Build it once, and run it as in production: holdfast dev -- npm start",
+      "The instances share a directory, and this server needs exclusive access to it. Build it once, and run it as in production: holdfast dev -- npm start",
   ],
 ];
 

@@ -41,7 +41,7 @@ const idleMs = 5000;
 export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { say } = dev.options;
   const { routes, refused, uploads } = await dev.routes();
-  say("looking at health, keys, sessions, files, jobs and speed");
+  say("checking health, idempotency keys, sessions, files, jobs and speed");
   const [other = ""] = dev.places.layout.regions
     .map(({ name }) => name)
     .filter((name) => name !== dev.primaryRegion);
@@ -55,7 +55,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
       (name): Finding =>
         note(
           name,
-          `${name} takes files. Edges repeat a body of up to ${wholeBody}; a longer one that is under way when its region is lost fails, and the client has to send it again`,
+          `${name} accepts uploads. Edges retry a body of up to ${wholeBody}; a longer one that is in progress when its region is lost fails, and the client has to send it again`,
         ),
     ),
     ...refused
@@ -64,7 +64,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
         const [name = ""] = one.split(": ");
         return note(
           name,
-          `${name} does not begin to answer within 10 s. If it waits on purpose, it begins again when its region is lost; edges wait ${answerWithinMs({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
+          `${name} does not begin to answer within 10 s. If it waits on purpose, the request restarts when its region is lost; edges wait ${answerWithinMs({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
         );
       }),
     ...(await sessions(dev, routes)),
@@ -73,7 +73,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
     ...(health === null
       ? [
           hurt(
-            "no path says whether the service can serve (GET /healthz is the usual one): edges notice an instance that hangs only by requests that fail",
+            "the service has no health check path (GET /healthz is the usual one): edges notice an instance that hangs only by requests that fail",
           ),
         ]
       : []),
@@ -85,7 +85,9 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
   const order = ["hurt", "note", "good"];
   return {
     survived,
-    headline: survived ? "your service keeps the contract" : "an outage would hurt your service",
+    headline: survived
+      ? "your service meets the requirements for failover"
+      : "an outage would hurt your service",
     findings: findings.sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind)),
   };
 }
@@ -104,7 +106,7 @@ function starts(dev: Dev): readonly Finding[] {
   return [
     longest < slowStartMs
       ? { kind: "good", route: null, text: told }
-      : note(null, `${told}: a region that comes back is missing for so long`),
+      : note(null, `${told}: a region that comes back is unavailable for that long`),
   ];
 }
 
@@ -121,12 +123,18 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
       ? [
           note(
             name,
-            `${name} does not know Idempotency-Keys: a request that is repeated is done again, or refused. Without a key edges repeat no such request, so those that are under way when a region is lost fail`,
+            `${name} does not support Idempotency-Keys: a request that is retried is executed again, or refused. Without a key edges retry no such request, so those that are in progress when a region is lost fail`,
           ),
         ]
       : []),
     ...(keepsKeys === true
-      ? [{ kind: "good" as const, route: name, text: `${name} does a request once for each Idempotency-Key` }]
+      ? [
+          {
+            kind: "good" as const,
+            route: name,
+            text: `${name} executes a request once for each Idempotency-Key`,
+          },
+        ]
       : []),
     ...(slowMs < firstMs
       ? [
@@ -213,12 +221,12 @@ function watchHealth(dev: Dev, path: string): { stop(): readonly Finding[] } {
             {
               kind: "good",
               route: null,
-              text: `GET ${path} says that it can serve, also while the primary changes`,
+              text: `GET ${path} reports healthy, even while the primary changes`,
             },
           ]
         : [
             hurt(
-              `GET ${path} failed in ${regions.map(([name]) => name).join(" and ")}, which were well, while the primary changed. It must not ask the database: edges would take all instances out at once`,
+              `GET ${path} failed in ${regions.map(([name]) => name).join(" and ")}, which were healthy, while the primary changed. It must not query the database: edges would eject all instances at once`,
               routeOf("GET", path),
             ),
           ];
@@ -303,7 +311,7 @@ function files(dev: Dev): readonly Finding[] {
   const shown = `${found.slice(0, 3).join(", ")}${found.length > 3 ? `, and ${found.length - 3} more` : ""}`;
   return [
     hurt(
-      `it has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store`,
+      `the service has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store`,
     ),
   ];
 }
@@ -313,7 +321,7 @@ async function ending(dev: Dev, routes: readonly Route[], region: string): Promi
   const path = routes.find(({ shape }) => isWrite(shape))?.shape.path ?? "/";
   const service = dev.world.one(region, "service");
   dev.mayEnd.add(region);
-  dev.options.say(`asking the service in ${region} to end (SIGTERM)`);
+  dev.options.say(`stopping the service in ${region} (SIGTERM)`);
   const socket = connect(dev.places.doors[region]?.http ?? 0, "127.0.0.1");
   let answer = "";
   let isOver = false;
@@ -343,17 +351,19 @@ async function ending(dev: Dev, routes: readonly Route[], region: string): Promi
   if (stayed) service.signal("SIGKILL");
   return [
     answer.startsWith("HTTP/")
-      ? { kind: "good", route: null, text: "after SIGTERM it ends what is under way" }
+      ? { kind: "good", route: null, text: "after SIGTERM the service finishes requests in progress" }
       : note(
           null,
-          "after SIGTERM it drops requests that are under way: each deploy fails some. Stop accepting, answer what is there, then exit",
+          "after SIGTERM the service drops requests that are in progress: each deploy fails some. Stop accepting connections, finish open requests, then exit",
         ),
-    ...(stayed ? [note(null, `${endWithinMs / 1000} s after SIGTERM it still ran, and was killed`)] : []),
+    ...(stayed
+      ? [note(null, `${endWithinMs / 1000} s after SIGTERM the service was still running, and was killed`)]
+      : []),
     ...(!stayed && answer !== "" && tookMs < goesOnMs
       ? [
           note(
             null,
-            "after SIGTERM it stops accepting connections at once. Fail the health check first, and go on for 5 s, so that edges notice",
+            "after SIGTERM the service stops accepting connections at once. Fail the health check first, and keep serving for 5 s, so that edges notice",
           ),
         ]
       : []),

@@ -147,7 +147,7 @@ export class Dev {
     const further = furtherDatabases(this.topology).map(variableOf);
     if (further.length > 0)
       say(
-        `note: the further databases of holdfast.yaml are in the same PostgreSQL here: ${further.join(", ")}`,
+        `note: the other databases of holdfast.yaml are in the same PostgreSQL here: ${further.join(", ")}`,
       );
     if (this.options.withDisks) mountMemberDisks(this.places.layout);
     await this.world.start(signal);
@@ -199,8 +199,8 @@ export class Dev {
     }
     say(
       this.#apart.size > 0
-        ? `note: your service listens on port ${port}, whatever PORT says. In ${others.join(" and ")} it gets a network of its own: it reaches servers of this machine, and the Internet only through HTTPS_PROXY, which is set`
-        : `note: your service listens on port ${port}, whatever PORT says. If no second one can start beside it, name the port in the command: holdfast dev -- '... --port $PORT'`,
+        ? `note: your service listens on port ${port}, and ignores PORT. In ${others.join(" and ")} it gets a network of its own: it reaches servers of this machine, and the Internet only through HTTPS_PROXY, which is set`
+        : `note: your service listens on port ${port}, and ignores PORT. If no second instance can start beside it, name the port in the command: holdfast dev -- '... --port $PORT'`,
     );
   }
 
@@ -245,7 +245,7 @@ export class Dev {
   async routes(): Promise<Found> {
     if (this.#found !== null && this.#found.routes.length > 0) return this.#found;
     const [visitor] = this.visitors;
-    if (!visitor) throw new Error("there are no visitors");
+    if (!visitor) throw new Error("no clients are running");
     const { requests } = this.options;
     this.brief(true);
     try {
@@ -311,7 +311,7 @@ export class Dev {
       if (sayEveryMs < now - saidAt) {
         saidAt = now;
         say(
-          `${region}: still waiting until your service ${state?.service ? "says that it is healthy" : "listens on a port"}`,
+          `${region}: still waiting until your service ${state?.service ? "passes its health check" : "listens on a port"}`,
         );
       }
       await sleep(200, undefined, { signal });
@@ -320,7 +320,7 @@ export class Dev {
 
   #whyEnded({ region, how, lastWords }: Story["ended"][number]): string {
     const command = this.options.command.join(" ");
-    const told = `"${command}" has ended in ${region} (${how})${lastWords && `: ${lastWords}`}`;
+    const told = `"${command}" has exited in ${region} (${how})${lastWords && `: ${lastWords}`}`;
     const advice = adviceOn(lastWords, command);
     if (advice !== "") return `${told}\n${advice}`;
     if (how === "exit code 0") return `${told}\nThe command has to stay in the foreground, as a server does`;
@@ -334,7 +334,7 @@ export class Dev {
     if (isAboutLock(ended.lastWords) && this.#giveFolders(region)) return;
     this.ended.push(ended);
     this.options.say(
-      `your service in ${region} has ended (${how})${/ENOENT/.test(how) ? "" : ", and is started again"}`,
+      `your service in ${region} has exited (${how})${/ENOENT/.test(how) ? "" : ", and is started again"}`,
     );
   }
 
@@ -348,7 +348,7 @@ export class Dev {
     if (own === null) return false;
     this.#withFolders.add(region);
     this.#apart.set(region, [...(this.#apart.get(region) ?? []), ...own]);
-    say(`note: your command locks ${names.join(" and ")}. In ${region} it gets a folder of its own there`);
+    say(`note: your command locks ${names.join(" and ")}. In ${region} it gets a directory of its own there`);
     return true;
   }
 

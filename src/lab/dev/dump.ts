@@ -13,7 +13,7 @@ export async function loadDump(file: string, databaseUrl: string): Promise<reado
   const bytes = readBounded(file, bytesMax);
   if (bytes.subarray(0, 5).toString("latin1") === "PGDMP")
     throw new Error(
-      `${file} is no SQL text: make one of it with "pg_restore --no-owner --file dump.sql ${file}"`,
+      `${file} is not a plain SQL dump: convert it with "pg_restore --no-owner --file dump.sql ${file}"`,
     );
   const text = (
     bytes[0] === 0x1f && bytes[1] === 0x8b ? gunzipSync(bytes, { maxOutputLength: bytesMax }) : bytes

@@ -38,7 +38,7 @@ export function guestsSince(file: string, since: number): readonly Visit[] {
           at: endedAt - durationMs,
           ms: durationMs,
           status: status ?? 0,
-          failure: line.outcome === "broken" ? "its answer broke off" : "",
+          failure: line.outcome === "broken" ? "its response was truncated" : "",
           region: region ?? "",
           heldMs,
           code,

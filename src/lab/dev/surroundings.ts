@@ -67,7 +67,7 @@ export function lookAround(folder: string): Surroundings {
   const other = otherEngineIn(variables);
   if (other !== null)
     notes.push(
-      `${other.name} names ${other.engine}, and Holdfast keeps PostgreSQL alone: what the service stores there is lost with its region`,
+      `${other.name} names ${other.engine}, and Holdfast replicates only PostgreSQL: what the service stores there is lost with its region`,
     );
   const beside = Object.entries(services)
     .filter(
@@ -78,7 +78,7 @@ export function lookAround(folder: string): Surroundings {
     .map(([name]) => name);
   if (beside.length > 0)
     notes.push(
-      `${composeFile} also names ${beside.join(", ")}: start what your service needs of them yourself`,
+      `${composeFile} also names ${beside.join(", ")}: start those that your service needs yourself`,
     );
   return {
     variables,

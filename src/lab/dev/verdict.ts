@@ -72,7 +72,7 @@ export function judge(told: Story): Verdict {
   const survived = during.length > 0 && findings.every(({ kind }) => kind !== "hurt");
   const what = {
     "region-kill": "the loss of",
-    "region-freeze": "the standstill of",
+    "region-freeze": "the freeze of",
     "link-slow": "a slow link to",
     "disk-hang": "a hung disk in",
     switchover: "a switchover from",
@@ -95,7 +95,7 @@ function evacuation({ evacuatedAfterMs: afterMs, region }: Story): readonly Find
   if (afterMs === undefined) return [];
   if (afterMs !== null)
     return [{ kind: "good", route: null, text: `traffic left ${region} after ${seconds(afterMs)}` }];
-  const text = `traffic stayed in ${region}: there were too few requests to compare (--rate), or a brake held it ("holdfast status" names it)`;
+  const text = `traffic stayed in ${region}: there were too few requests to compare (--rate), or a safety limit prevented the move ("holdfast status" names it)`;
   return [{ kind: "hurt", route: null, text }];
 }
 
@@ -136,7 +136,7 @@ function judgeRoute(name: string, during: readonly Visit[], story: Story): reado
 const elsewhere: Finding = {
   kind: "note",
   route: null,
-  text: "the service has never asked the database of DATABASE_URL: what it keeps elsewhere is lost with its region",
+  text: "the service has never queried the database of DATABASE_URL: what it stores elsewhere is lost with its region",
 };
 
 type Reason =
@@ -173,13 +173,13 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
   const until = `until ${seconds(lastedMs)} after the fault`;
   const trouble = group.flatMap(({ region }) => story.troubles.get(region) ?? [])[0];
   const logged = trouble === undefined ? "" : `. Its log says "${trouble}"`;
-  const instead = `Answer 503 with "x-holdfast-retry: nothing-done" while the database is away, and edges hold the request instead`;
+  const instead = `Answer 503 with "x-holdfast-retry: nothing-done" while the database is unavailable, and edges hold the request instead`;
   switch (reason) {
     case "unknown":
       return {
         kind: "note",
         route,
-        text: `${route}: ${share} got no answer, since they were under way when it happened${known}. Edges repeat such a request only if it has an Idempotency-Key, which the service stores with the row`,
+        text: `${route}: ${share} got no answer, since they were in progress during the fault${known}. Edges retry such a request only if it has an Idempotency-Key, which the service stores with the row`,
       };
     case "busy":
       return {
@@ -191,7 +191,7 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
       return {
         kind: "hurt",
         route,
-        text: `${route}: ${share} waited at the edge in vain, ${until}: no region could serve them (${group[0]?.code})`,
+        text: `${route}: ${share} timed out at the edge, ${until}: no region could serve them (${group[0]?.code})`,
       };
     case "late":
       return {
@@ -221,13 +221,13 @@ function explain(reason: Reason, group: readonly Visit[], here: readonly Visit[]
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, ${until}, as it never did before${logged}. If it keeps sessions in one region, move them to the database or a signed cookie. If it could not read the session, it should answer 503`,
+        text: `${route} answered ${statuses} to ${share}${where}, ${until}, which it never did before the fault${logged}. If it keeps sessions in one region, move them to the database or a signed cookie. If it could not read the session, it should answer 503`,
       };
     case "refused":
       return {
         kind: "hurt",
         route,
-        text: `${route} answered ${statuses} to ${share}${where}, as it never did before. If it was repeated by an edge, it should get the answer of the first time`,
+        text: `${route} answered ${statuses} to ${share}${where}, which it never did before the fault. A request that an edge retries should get the original response`,
       };
     default:
       return reason satisfies never;
@@ -260,7 +260,7 @@ function farAway(
       : {
           kind: "note",
           route,
-          text: `${text}, one after the other. Ask for more at once, or let it read near by (DATABASE_URL is the way to the primary)`,
+          text: `${text}, one after the other. Batch the queries, or read from a nearby standby (DATABASE_URL points to the primary)`,
         },
   ];
 }
@@ -269,7 +269,7 @@ function died({ region, how, lastWords }: Story["ended"][number]): Finding {
   return {
     kind: "note",
     route: null,
-    text: `the service in ${region} ended (${how}) although its region lived, and was started again${lastWords && `: ${lastWords}`}. A connection that breaks must not end the process: handle the errors of the pool`,
+    text: `the service in ${region} exited (${how}) although its region was up, and was started again${lastWords && `: ${lastWords}`}. A connection that breaks must not crash the process: handle the errors of the pool`,
   };
 }
 
@@ -288,7 +288,7 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
       ([route, group]): Finding => ({
         kind: "hurt",
         route,
-        text: `${route}: what ${group.length} of ${totalOf(route)} requests wrote is lost, although they were answered well`,
+        text: `${route}: what ${group.length} of ${totalOf(route)} requests wrote is lost, although they were acknowledged`,
       }),
     ),
     ...by(doubled).map(
@@ -316,7 +316,7 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
     found.push({
       kind: "note",
       route: null,
-      text: `it is unknown whether writes of ${blind.map(({ name }) => name).join(", ")} were lost: no row holds what was sent`,
+      text: `it is unknown whether writes of ${blind.map(({ name }) => name).join(", ")} were lost: no row contains the data that was sent`,
     });
   return found;
 }
@@ -333,7 +333,7 @@ function summary(during: readonly Visit[], { change, visits, routes, faultAt }: 
   const longest = Math.max(0, ...waited.map(({ ms }) => ms));
   const well = during.filter(isWell).length;
   const some =
-    waited.length === 0 ? "none had to wait" : `${waited.length} waited, ${seconds(longest)} at most`;
+    waited.length === 0 ? "no request had to wait" : `${waited.length} waited, ${seconds(longest)} at most`;
   const led = change && [
     {
       kind: "good" as const,
@@ -342,7 +342,7 @@ function summary(during: readonly Visit[], { change, visits, routes, faultAt }: 
     },
   ];
   return [
-    { kind: "good", route: null, text: `requests answered well: ${well} of ${during.length}; ${some}` },
+    { kind: "good", route: null, text: `successful requests: ${well} of ${during.length}; ${some}` },
     ...(led ?? []),
   ];
 }

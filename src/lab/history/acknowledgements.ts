@@ -86,7 +86,7 @@ function perClient(acknowledged: readonly Acknowledged[]): readonly Finding[] {
     for (const one of some) {
       if (highest !== null && one.by.epoch < highest.by.epoch)
         findings.push(
-          finding("epoch-went-down", "", `client ${client} was taken back to an older epoch`, [highest, one]),
+          finding("epoch-went-down", "", `client ${client} went back to an older epoch`, [highest, one]),
         );
       else highest = one;
     }
@@ -105,10 +105,12 @@ function inTotal(acknowledged: readonly Acknowledged[]): readonly Finding[] {
     }
     if (highest !== null && one.by.epoch < highest.by.epoch && highest.client !== one.client)
       findings.push(
-        finding("epoch-went-down", "", "sent when a higher epoch had been seen, answered in a lower", [
-          highest,
-          one,
-        ]),
+        finding(
+          "epoch-went-down",
+          "",
+          "the operation was sent after a higher epoch was seen, but acknowledged in a lower one",
+          [highest, one],
+        ),
       );
   }
   return findings;

@@ -39,7 +39,7 @@ function snapshotFindings(key: string, operation: Operation, rules: BankRules): 
   const [held, opened] = [sum(balances), sum(rules.opening)];
   if (balances.length !== rules.opening.length)
     findings.push(
-      finding("sum-changed", key, `${balances.length} of ${rules.opening.length} accounts are there`, [
+      finding("sum-changed", key, `${balances.length} of ${rules.opening.length} accounts exist`, [
         operation,
       ]),
     );

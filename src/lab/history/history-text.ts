@@ -102,7 +102,7 @@ const event = z.discriminatedUnion("kind", [
 export function parseHistory(text: string): History {
   const lines = text.split("\n");
   if (lines.at(-1) !== "")
-    throw new BadHistory(lines.length, "it ends in the middle: there is no end of line");
+    throw new BadHistory(lines.length, "the history is truncated: its last line has no line ending");
   lines.pop();
   const { run, bank } = parseLine(head, lines[0] ?? "", 1);
   const reader = new EventReader();
@@ -134,7 +134,8 @@ export class EventReader {
       if (this.#operations.has(number)) refuse(`operation ${number} was sent before`);
       const waiting = this.#waiting.get(client);
       if (waiting !== undefined) refuse(`client ${client} still waits for operation ${waiting}`);
-      if (at < (this.#freeAt.get(client) ?? at)) refuse(`client ${client} sent it before its last answer`);
+      if (at < (this.#freeAt.get(client) ?? at))
+        refuse(`client ${client} sent this operation before its previous response`);
       this.#checkAsk(ask, refuse);
       this.#waiting.set(client, number);
       this.#operations.set(number, {
@@ -171,7 +172,7 @@ export class EventReader {
   #checkAsk(ask: Ask, refuse: (because: string) => never): void {
     const object = objectOf(ask);
     const known = this.#objects.get(ask.key);
-    if (known !== undefined && known !== object) refuse(`${ask.key} is a ${known}, and no ${object}`);
+    if (known !== undefined && known !== object) refuse(`${ask.key} is a ${known}, not a ${object}`);
     this.#objects.set(ask.key, object);
     if (ask.kind !== "append") return;
     const element = `${ask.value} ${ask.key}`;
@@ -185,7 +186,7 @@ function parseLine<Shape extends z.ZodType>(shape: Shape, line: string, number: 
   try {
     value = JSON.parse(line);
   } catch (error) {
-    throw new BadHistory(number, `it is no JSON: ${(error as Error).message}`);
+    throw new BadHistory(number, `the file is not JSON: ${(error as Error).message}`);
   }
   const parsed = shape.safeParse(value);
   if (!parsed.success) throw new BadHistory(number, whyOf(parsed.error));

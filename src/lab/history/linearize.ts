@@ -81,7 +81,7 @@ export function linearize<State>(
     explained = Math.max(explained, place.acknowledged);
     if (place.acknowledged === acknowledged.length) return { kind: "valid", steps };
     if (steps > stepsMax)
-      return { kind: "unknown", steps, because: `no answer within ${stepsMax} steps of the search` };
+      return { kind: "unknown", steps, because: `no result within ${stepsMax} steps of the search` };
 
     const { candidates, before } = candidatesAt(acknowledged, low, beyond);
     const next: Place<State>[] = [];

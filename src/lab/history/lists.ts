@@ -81,7 +81,7 @@ function namedFindings(key: string, operations: readonly Operation[]): readonly 
 
   if (odd.length > 0)
     return odd.map((read) =>
-      finding("split-order", key, "no single list can have been read as both", [read, longestBy ?? read]),
+      finding("split-order", key, "the two reads cannot come from the same list", [read, longestBy ?? read]),
     );
 
   const { seen, missed } = divide(operations);
@@ -90,7 +90,7 @@ function namedFindings(key: string, operations: readonly Operation[]): readonly 
     return finding(
       "lost-write",
       key,
-      `${elementOf(append)} was acknowledged, and is not before what came after it`,
+      `${elementOf(append)} was acknowledged, but does not precede later appends`,
       [append, ...later.slice(0, 1), ...(longestBy ? [longestBy] : [])],
     );
   });
@@ -109,7 +109,7 @@ function contentFindings(
     const writer = appendOf.get(value);
     if (seen.has(value))
       findings.push(
-        finding("doubled-write", key, `${value} is there twice`, writer ? [writer, read] : [read]),
+        finding("doubled-write", key, `${value} is listed twice`, writer ? [writer, read] : [read]),
       );
     seen.add(value);
     if (writer === undefined)

@@ -31,7 +31,7 @@ export function searchObject(
   const shrinkMax = Math.min(shrinkStepsMax, Math.max(10_000, 2 * result.steps));
   let left = shrinkAllStepsMax;
   const bounded = (some: readonly Operation[]): Linearized => {
-    if (left <= 0) return { kind: "unknown", steps: 0, because: "it was shrunk for long enough" };
+    if (left <= 0) return { kind: "unknown", steps: 0, because: "shrinking reached its limit" };
     const one = search(some, Math.min(shrinkMax, left));
     left -= one.steps;
     return one;
@@ -40,7 +40,7 @@ export function searchObject(
   const others = writersFor(firm).filter((one) => !firm.some(({ number }) => number === one.number));
   const what =
     others.length === 0
-      ? "no order of these explains their answers"
-      : `no order explains the answers of ${firm.map(({ number }) => `#${number}`).join(", ")}, whenever the others took effect`;
+      ? "no order of these operations explains their results"
+      : `no order explains the results of ${firm.map(({ number }) => `#${number}`).join(", ")}, whenever the others took effect`;
   return found([finding("not-linearizable", key, what, [...firm, ...others])], result.steps);
 }

@@ -6,7 +6,7 @@ import type { WorkloadConfig } from "./workload-process.ts";
 
 const { values } = parseArgs({ options: { config: { type: "string" } } });
 if (values.config === undefined) {
-  console.error("which workload? node workload-main.ts --config FILE (JSON, as WorkloadConfig)");
+  console.error("usage: node workload-main.ts --config FILE (JSON, as WorkloadConfig)");
   process.exit(2);
 }
 const config = JSON.parse(readFileSync(values.config, "utf8")) as WorkloadConfig;

@@ -75,7 +75,7 @@ export async function runWorkload(
   await last.readMarks(deadline);
   const unseen = await last.lookAtAll(deadline);
   const history = await recorder.end();
-  const problems = unseen.length === 0 ? [] : [`could not look at ${unseen.join(", ")} in the end`];
+  const problems = unseen.length === 0 ? [] : [`the final read of ${unseen.join(", ")} failed`];
   return { history, problems };
 }
 

@@ -13,7 +13,7 @@ const statsEveryMs = 100;
 
 const { values } = parseArgs({ options: { config: { type: "string" } } });
 if (values.config === undefined) {
-  console.error("which load? node load-main.ts --config FILE (JSON, as LoadRunConfig in load.ts)");
+  console.error("usage: node load-main.ts --config FILE (JSON, as LoadRunConfig in load.ts)");
   process.exit(2);
 }
 const config = JSON.parse(readFileSync(values.config, "utf8")) as LoadRunConfig;

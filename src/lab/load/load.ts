@@ -86,7 +86,7 @@ export function startLoad(request: LoadRequest, surroundings: LoadSurroundings =
       await exited.finally(() => clearTimeout(patience));
       if (!finished)
         throw new Error(
-          `the load (process ${child.pid}) ended with ${child.exitCode ?? child.signalCode} and without a record`,
+          `the load generator (process ${child.pid}) exited with ${child.exitCode ?? child.signalCode} and wrote no record`,
         );
       return readHistory(config.recordFile);
     },
@@ -111,6 +111,6 @@ export function configFrom(request: LoadRequest): LoadRunConfig {
       ? ""
       : "deadlineMs: at least attemptTimeoutMs, which is above 0",
   ].filter(Boolean);
-  if (wrong.length > 0) throw new RangeError(`cannot load: ${wrong.join("; ")}`);
+  if (wrong.length > 0) throw new RangeError(`cannot generate load: ${wrong.join("; ")}`);
   return config;
 }

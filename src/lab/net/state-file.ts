@@ -61,7 +61,7 @@ export function writeState(file: string, state: LabState): void {
 /** Throws if it is none. */
 export function readState(file: string): LabState {
   const state = JSON.parse(readBounded(file).toString()) as LabState;
-  if (!isState(state)) throw new Error("it is no state file of a demo");
+  if (!isState(state)) throw new Error("the file is not the state file of a demo");
   return state;
 }
 

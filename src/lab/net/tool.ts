@@ -69,5 +69,5 @@ export function tryTool(name: string, args: readonly string[], run: ToolRun = {}
     ...run,
   });
   if (status === 0) return { kind: "done", output: stdout };
-  return failed(error?.message ?? (stderr.trim() || `ended with ${status ?? signal}`));
+  return failed(error?.message ?? (stderr.trim() || `exited with ${status ?? signal}`));
 }

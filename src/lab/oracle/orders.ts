@@ -134,7 +134,7 @@ function checkKeys(
   const orderOf = new Map<string, string>();
   for (const { key, orderId } of stored.keys) {
     if (!ours(key)) continue;
-    if (orderOf.has(key)) broken("torn", `${key}: twice among the keys`);
+    if (orderOf.has(key)) broken("torn", `${key}: duplicate idempotency key`);
     orderOf.set(key, orderId);
   }
   const keyOf = new Map(rows.map(({ id, key }) => [id, key]));

@@ -16,11 +16,7 @@ export interface PracticeParts {
 }
 
 /** They can be called in every outage, so that the list tells nothing. */
-export const callable = [
-  "the company that runs our DNS",
-  "the data centres",
-  "who rolls out changes",
-] as const;
+export const callable = ["the company that runs our DNS", "the data centres", "the deployment team"] as const;
 
 export interface Outage {
   /** Of the scenario of the lab that plays the same. */
@@ -41,9 +37,9 @@ const doubtfulMs = 60_000;
 export const outages: readonly Outage[] = [
   {
     scenario: "names-empty",
-    symptoms: "Support: new customers say that the shop does not exist. Orders have gone to nothing.",
+    symptoms: "Support: new customers say that the shop does not exist. Orders have dropped to zero.",
     says: [
-      "An old job of ours has removed the addresses behind your name. We put them back now.",
+      "An old job of ours has removed your DNS records. We are restoring them now.",
       "Every server runs. It is very quiet here.",
       "Nothing was changed since yesterday.",
     ],
@@ -56,16 +52,16 @@ export const outages: readonly Outage[] = [
       return [mend, null, null];
     },
     cause:
-      "The name of the shop had no addresses, while every server lived. AWS lost a database's name so on 20 October 2025.",
+      "The shop's DNS name had no addresses, while every server was up. AWS lost a database's DNS records this way on 20 October 2025.",
     lesson:
-      "All regions well and no requests: the trouble is before them. A failover moves nothing that customers can find. Ask a name server, then call who runs it.",
+      "If all regions are healthy and get no requests, the problem is in front of them, and a failover does not help. Query a DNS server, then call its operator.",
   },
   {
     scenario: "region-lost-neighbour-doubtful",
     symptoms: "Support: customers can look at the shop, but cannot order.",
     says: [
-      "Your names are as they were.",
-      "The first one: a fire, nothing will run here for days. Its neighbour: our storage hangs, and should be back within a minute.",
+      "Your DNS records are unchanged.",
+      "The first data centre: a fire, nothing will run here for days. Its neighbour: our storage hangs, and should be back within a minute.",
       "Nothing was changed since yesterday.",
     ],
     async begin({ world, regions: [lost = "", neighbour = ""] }) {
@@ -82,13 +78,13 @@ export const outages: readonly Outage[] = [
     cause:
       "The region of the primary was gone for good, and the storage of the next one hung for a minute. Two regions of one provider were hit on the same day, 1 March 2026.",
     lesson:
-      "A copy that may have the latest writes is worth a minute of waiting: accept a loss only when no member can come back. Approve the failover early, and it happens as soon as it is safe.",
+      "A standby that may have the latest writes is worth a minute of waiting: accept a loss only when no member can come back. Approve the failover early, and it happens as soon as it is safe.",
   },
   {
     scenario: "topology-poisoned",
     symptoms: "Monitoring: the shop answers with errors, in all regions, since the same second.",
     says: [
-      "Your names are as they were.",
+      "Your DNS records are unchanged.",
       "Every server runs.",
       "A new holdfast.yaml went to all hosts at once, just before. I put the old one back now.",
     ],
@@ -113,8 +109,8 @@ export const outages: readonly Outage[] = [
       return [null, null, () => roll(before)];
     },
     cause:
-      'A topology that was valid and wrong reached all hosts at the same time, past "holdfast apply". Google Cloud crashed so in all regions on 12 June 2025.',
+      'A topology that was valid but wrong reached all hosts at the same time, bypassing "holdfast apply". Google Cloud crashed this way in all regions on 12 June 2025.',
     lesson:
-      'All regions at the same second: something was changed everywhere, and no failover helps. Take the last change back. "holdfast apply" would have tried it in one region, and taken it back by itself.',
+      'If all regions fail in the same second, something was changed everywhere, and no failover helps. Roll the last change back. "holdfast apply" would have tried it in one region, and rolled it back automatically.',
   },
 ];

@@ -118,7 +118,7 @@ export function practiceReview(
     `You first acted after:             ${span(decidedAfterMs)}`,
     ...events.map(({ at, text }) => `  ${after(at).padStart(8)}  ${text}`),
     "",
-    `What it was: ${outage.cause}`,
+    `Root cause:  ${outage.cause}`,
     `Next time:   ${outage.lesson}`,
     "",
   ].join("\n");

@@ -131,7 +131,7 @@ export function throughputChart(
   return picture(
     name,
     name === "throughput" ? "Requests per second over time" : "Requests per second around the fault",
-    `Some ${count(usual)} requests a second end as a rule. ${count(failures)} of ${count(sum(series.ok) + failures)} failed. Highest rate: ${count(peak)} a second. Longest time without an acknowledged order: ${duration(report.writeGapMs)}.`,
+    `Typically about ${count(usual)} requests complete per second. ${count(failures)} of ${count(sum(series.ok) + failures)} failed. Highest rate: ${count(peak)} a second. Longest time without an acknowledged order: ${duration(report.writeGapMs)}.`,
     frame,
     [
       backdrop(report, frame, moments),
@@ -220,7 +220,7 @@ export function writersChart(report: DrillReport): Markup {
   };
   return picture(
     "writers",
-    "Who acknowledged orders, in which epoch",
+    "Which member acknowledged orders, in which epoch",
     report.writers.terms
       .map(
         ({ member, epoch, firstAckMs, lastAckMs, acknowledged }) =>

@@ -75,9 +75,9 @@ ${figure(
   "Longest time without writes",
   "write-gap",
   duration(report.writeGapMs),
-  rto?.measured === null ? "writes did not come back" : `objective: ${duration(rto?.atMost ?? null)}`,
+  rto?.measured === null ? "writes did not resume" : `objective: ${duration(rto?.atMost ?? null)}`,
 )}
-${figure("Acknowledged orders lost", orders.doubled > 0 ? "doubled" : "lost", count(orders.lost), `of ${count(orders.acknowledged)}; ${count(orders.doubled)} doubled`)}
+${figure("Acknowledged orders lost", orders.doubled > 0 ? "doubled" : "lost", count(orders.lost), `of ${count(orders.acknowledged)}; ${count(orders.doubled)} duplicated`)}
 ${figure("Idempotent requests failed", "safe-failed", count(requests.safeFailed), `${count(requests.held)} held, longest wait ${duration(requests.longestWaitMs)}`)}
 ${figure("Two writers at a time", "overlap", duration(writers.overlapUnexplainedMs), `epoch ${report.epoch.before} \u2192 ${report.epoch.after}, ${count(writers.terms.length)} terms`)}
 </dl>`;
@@ -87,14 +87,14 @@ function time(report: DrillReport): Markup {
   return html`<section aria-labelledby="time">
 <h2 id="time">What clients saw</h2>
 <p class="small">Time from the fault. The hatched band lasts from the fault until service was validated, or else until writes came back.</p>
-<figure><h3>Requests that ended, per second</h3>
+<figure><h3>Completed requests, per second</h3>
 <figcaption>${key("ok", "succeeded", "area")}${key("failed", "failed", "area")}${key("orders", "orders acknowledged", "line")}</figcaption>
 ${throughputChart(report)}</figure>
 <figure><h3>How long they waited</h3>
-<figcaption>${key("p50", "half of them, at most", "line")}${key("max", "the longest", "line")}\u2002 Of those that succeeded, from when they were due.</figcaption>
+<figcaption>${key("p50", "median", "line")}${key("max", "the longest", "line")}  Of those that succeeded, from when they were due.</figcaption>
 ${latencyChart(report)}</figure>
-<figure><h3>Who acknowledged orders, in which epoch</h3>
-<figcaption>From the first to the last acknowledgement that a client received. Bars never stand over the same moment, unless two members wrote at a time (red hatching).</figcaption>
+<figure><h3>Which member acknowledged orders, in which epoch</h3>
+<figcaption>From the first to the last acknowledgement that a client received. Bars never overlap, unless two members wrote at the same time (red hatching).</figcaption>
 ${writersChart(report)}</figure>
 </section>`;
 }
@@ -110,13 +110,13 @@ function key(kind: string, name: string, shape: "area" | "line"): Markup {
 function chronicle(report: DrillReport): Markup {
   const saidOf: Readonly<Record<Mark, string>> = {
     t0: "the fault begins",
-    t1: "the first agent sees it",
+    t1: "the first agent detects the fault",
     t2: "Holdfast or an operator starts to act",
     t3: "a quorum agrees on what to do",
     t4: "the old primary can no longer write",
-    t5: "the new primary takes writes",
-    t6: "edges send traffic to it",
-    t7: "journeys through the edges pass",
+    t5: "the new primary accepts writes",
+    t6: "edges send traffic to the new primary",
+    t7: "synthetic checks through the edges pass",
     t8: "users no longer notice",
   };
   let before = 0;
@@ -134,7 +134,7 @@ ${closeUpChart(report)}</figure>
 <table><thead><tr><th scope="col">Mark</th><th scope="col">Meaning</th><th scope="col" class="n">From the fault</th><th scope="col" class="n">From the one before</th></tr></thead><tbody>${rows}</tbody></table>
 ${
   report.events.length > 0 &&
-  html`<details><summary>What the machine saw and did: ${count(report.events.length)} entries</summary>
+  html`<details><summary>Events and decisions of the agents: ${count(report.events.length)} entries</summary>
 <table><thead><tr><th scope="col" class="n">From the fault</th><th scope="col">Who</th><th scope="col">What</th></tr></thead><tbody>${report.events.map(
     ({ atMs, who, what }) =>
       html`<tr><td class="n">${duration(atMs)}</td><td>${who}</td><td>${what}</td></tr>`,
@@ -163,7 +163,7 @@ function brokenPromises({ violations, violated }: DrillReport): Markup | false {
   if (violations.length === 0) return false;
   const total = Object.values(violated).reduce((sum, n) => sum + n, 0);
   return html`<section aria-labelledby="broken">
-<h2 id="broken">Broken promises</h2>
+<h2 id="broken">Violated guarantees</h2>
 <p>${count(total)} in all, the first of each kind:</p>
 <table><thead><tr><th scope="col">Kind</th><th scope="col">What was seen</th></tr></thead><tbody>${violations.map(
     ({ kind, because }) => html`<tr><th scope="row">${kind}</th><td>${because}</td></tr>`,
@@ -176,7 +176,7 @@ function details(report: DrillReport): Markup {
     html`<tr><th scope="row">${name}</th><td class="n">${value}</td></tr>`;
   const failures = [
     ...Object.entries(requests.failures.safe).map(([kind, n]) => pair(`Repeatable, ${kind}`, count(n))),
-    ...Object.entries(requests.failures.unsafe).map(([kind, n]) => pair(`Not repeatable, ${kind}`, count(n))),
+    ...Object.entries(requests.failures.unsafe).map(([kind, n]) => pair(`Not idempotent, ${kind}`, count(n))),
   ];
   return html`<section aria-labelledby="details">
 <h2 id="details">Figures</h2>

@@ -36,14 +36,14 @@ export async function ask(
   withinMs: SpanMs,
 ): Promise<Answer> {
   const target = to === null ? [] : [kind === "reseed" ? "--region" : "--to", to];
-  const how = ["--reason", "a scenario asks for it", "--state", stateFile, "--json"];
+  const how = ["--reason", "requested by a scenario", "--state", stateFile, "--json"];
   const told = await runFile(process.execPath, [cli, kind, dataStoreName, ...target, ...how], {
     timeout: withinMs,
     killSignal: "SIGKILL",
     env: { ...process.env, ...compileCache() },
   }).catch((error: ExecFileException & { stdout: string; stderr: string }) => error);
   if ("killed" in told && told.killed)
-    return { status: "unanswered", detail: `nothing came of it within ${withinMs / 1000} s` };
+    return { status: "unanswered", detail: `no outcome within ${withinMs / 1000} s` };
   // A refused request has an exit code of its own, and still prints its record.
   if (told.stdout === "") throw new Error(`${kind} could not be requested: ${told.stderr.trim()}`);
   const { status, detail } = JSON.parse(told.stdout) as RequestRecord;

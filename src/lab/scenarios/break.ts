@@ -121,7 +121,7 @@ export async function breakIt(parts: BreakParts, fault: ScenarioFault): Promise<
       knowNames(hostsFile, []);
       return {
         at: lostAt,
-        text: `the names of regions have no addresses in ${region}${letGo ? ", says a name server" : ""}`,
+        text: `the names of regions have no addresses in ${region}${letGo ? ", according to a DNS server" : ""}`,
         async end() {
           knowNames(hostsFile, parts.network.regions);
           letGo?.();
@@ -153,7 +153,7 @@ export async function breakIt(parts: BreakParts, fault: ScenarioFault): Promise<
       if (!member) throw new Error(`${region} has no member to wipe`);
       await parts.world.endPostgres(region);
       rmSync(member.dataDir, { recursive: true, force: true, maxRetries: 10, retryDelay: 20 });
-      return byItself(`the data folder of ${member.name} is gone`);
+      return byItself(`the data directory of ${member.name} is gone`);
     }
     case "pages-damaged":
       return byItself(await damagePage(parts.world, region, parts.primaryRegion()));

@@ -88,7 +88,7 @@ export function makeLabsFolder(): void {
   mkdirSync(labsFolder, { recursive: true, mode: isRoots ? 0o755 : 0o700 });
   if (!isOurs(labsFolder))
     throw new Error(
-      `${labsFolder} belongs to another user or is writable by others: remove it, or set TMPDIR to a folder of your own`,
+      `${labsFolder} belongs to another user or is writable by others: remove it, or set TMPDIR to a directory of your own`,
     );
 }
 

@@ -10,7 +10,7 @@ const span = z.string().transform((text, context) => {
   if (typeof ms === "number") return ms;
   context.addIssue({
     code: "custom",
-    message: `a span such as 500ms, 8s or 2m, not ${JSON.stringify(text)}`,
+    message: `a duration such as 500ms, 8s or 2m, not ${JSON.stringify(text)}`,
   });
   return z.NEVER;
 });
@@ -139,7 +139,7 @@ const fault = z.discriminatedUnion("fault", [
 ]);
 
 const scenario = z.strictObject({
-  name: z.string().regex(/^[a-z0-9][a-z0-9-]{0,60}$/, "small letters, digits and dashes"),
+  name: z.string().regex(/^[a-z0-9][a-z0-9-]{0,60}$/, "lower-case letters, digits and dashes"),
   about: z.string().min(20),
   topology: z
     .strictObject({

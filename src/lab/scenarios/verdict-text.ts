@@ -30,7 +30,7 @@ export function describeVerdict(verdict: Verdict, paint: Paint): string {
       const mark = met ? paint("green", "✓") : paint("red", "✗");
       return `  ${mark} ${label.padEnd(40)} ${shown.padStart(12)}   (at most ${atMost}${unit === "ms" ? " ms" : ""})`;
     }),
-    `    ${figures.acknowledged.outside} orders acknowledged outside, ${figures.acknowledged.inside} inside of regions; ${figures.unsafeFailed} that are not safe to repeat failed; load average ${figures.loadAverage.toFixed(1)}`,
+    `    ${figures.acknowledged.outside} orders acknowledged outside, ${figures.acknowledged.inside} inside of regions; ${figures.unsafeFailed} non-idempotent requests failed; load average ${figures.loadAverage.toFixed(1)}`,
     `    longest stall of this machine: ${stallText(figures.stalls.disk)} for a disk flush, ${stallText(figures.stalls.cpu)} for an idle thread`,
     ...(figures.history === null
       ? []

@@ -171,7 +171,10 @@ test("WAL that cannot be read ends no restore silently", async () => {
   await addTimeline(place, id);
   await addBackup(place, "a", {});
   await addWal(place, id, wal);
-  await assert.rejects(planRestore(place, noon + 3000, within()), /cannot be read from .* on, and goes on/);
+  await assert.rejects(
+    planRestore(place, noon + 3000, within()),
+    /cannot be read from .* on, although it continues/,
+  );
 });
 
 test("the moment of a restore is found by reading a few segments of many", async () => {
@@ -247,7 +250,7 @@ test("a gap costs the moments behind it, and none before it", async () => {
   for (const to of [noon + 5000, null])
     await assert.rejects(
       planRestore(place, to, within()),
-      /lacks the WAL .* and has what comes after it; "--to 2026-12-01T12:00:03.999Z"/,
+      /lacks the WAL .* but has later WAL; "--to 2026-12-01T12:00:03.999Z"/,
     );
 });
 
@@ -434,7 +437,7 @@ test("a place that overwrites what is there keeps the record of its timeline whe
   assert.ok(kept.has(`timelines/${id}.json`));
   kept.clear();
   const again = new WalShipper(server, () => noon).ship({ ...request, upTo }, within());
-  await assert.rejects(again, /has lost what it had/);
+  await assert.rejects(again, /has lost its archived data/);
   assert.equal(kept.size, 0);
 });
 
@@ -478,7 +481,7 @@ test("a timeline with the number of another one is left", async () => {
   const empty = { place: placeIn(), upTo: shipped.upTo, end: wal.at, timeline: 3, writer };
   await assert.rejects(
     new WalShipper(server, () => noon).ship(empty, within()),
-    /has lost what it had/,
+    /has lost its archived data/,
     "also when the timeline changes meanwhile",
   );
 });
@@ -601,7 +604,7 @@ test("a disk that is unmounted while an agent runs is noticed, and gets nothing"
   renameSync(base, `${base}.away`);
   mkdirSync(base);
   await assert.rejects(shipper.ship({ ...request, upTo }, within()), /was mounted or unmounted meanwhile/);
-  await assert.rejects(shipper.ship({ ...request, upTo }, within()), /has lost what it had/);
+  await assert.rejects(shipper.ship({ ...request, upTo }, within()), /has lost its archived data/);
   assert.deepEqual(readdirSync(base), []);
   rmSync(base, { recursive: true });
   renameSync(`${base}.away`, base);
@@ -613,6 +616,9 @@ test("a restore ends and changes nothing in a folder that it has not made", asyn
   const folder = mkdtempSync(join(root, "theirs-"));
   mkdirSync(join(folder, "data"));
   const request = { folder, plan: {} } as unknown as Parameters<typeof restoreFromArchive>[0];
-  await assert.rejects(restoreFromArchive(request, within()), /has files, and no restore has made it/);
+  await assert.rejects(
+    restoreFromArchive(request, within()),
+    /is not empty, and was not created by a restore/,
+  );
   assert.deepEqual(readdirSync(folder), ["data"]);
 });

@@ -44,7 +44,7 @@ test("what takes too long is ended with all that it has started", async () => {
   const commands = allowed(`slow:\n  run: [/bin/sh, -c, "sleep 300 & sleep 300"]${as}\n`);
   const began = performance.now();
   const outcome = await commands.run("slow", {}, AbortSignal.timeout(300));
-  assert.deepEqual(outcome, { kind: "failed", because: "it took too long, and was ended" });
+  assert.deepEqual(outcome, { kind: "failed", because: "the command timed out, and was killed" });
   assert.ok(performance.now() - began < 10_000);
 });
 
@@ -52,8 +52,8 @@ test("a name that is not there, a file that others can write to, and root are re
   const refusals: readonly (readonly [string, RegExp, number?])[] = [
     [`other:\n  run: [/bin/true]${as}\n`, /has no command note/],
     [`note:\n  run: [/bin/true]${as}\n`, /no other user can write to it/, 0o666],
-    [`note:\n  run: ["true"]${as}\n`, /true is no absolute path/],
-    [`note:\n  run: [/bin/true]\n  as: root\n`, /no command runs as root/],
+    [`note:\n  run: ["true"]${as}\n`, /true is not an absolute path/],
+    [`note:\n  run: [/bin/true]\n  as: root\n`, /commands may not run as root/],
     [`note:\n  run: [/bin/true]\n  as: nobody-here\n`, /no user nobody-here/],
     [`note:\n  run: [/bin/not-there]${as}\n`, /cannot be used: ENOENT/],
     [`note:\n  run: [/bin/true, 12]\n`, /note\.run\.1: write it in quotes/],

@@ -58,7 +58,7 @@ test("a region with another signing key is told to copy the folder, and keeps wh
   const [west] = regions("other-key");
   const stranger = new SecretsFolder(join(root, "stranger"));
   const before = stranger.postgres;
-  await assert.rejects(stranger.take(await rotated(west, 1)), /holdfast\.key.*copy the whole folder/);
+  await assert.rejects(stranger.take(await rotated(west, 1)), /holdfast\.key.*copy the whole directory/);
   assert.deepEqual(stranger.postgres, before);
 });
 

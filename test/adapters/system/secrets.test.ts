@@ -14,11 +14,11 @@ import { temporaryFolder } from "./temporary-folder.ts";
 const faults: readonly (readonly [text: string, told: RegExp])[] = [
   ['{"user": "root",\n "password": "pw",}', /:2:18: remove the comma before "}"$/],
   ['{"user": "root"\n "password": "pw"}', /:2:2: a comma or "}" is missing here$/],
-  ["{'user': 'pw'}", /:1:2: a name in double quotes should stand here$/],
+  ["{'user': 'pw'}", /:1:2: a name in double quotes is expected here$/],
   ['{"user": pw}', /:1:10: a value is expected here; text needs double quotes$/],
   ['{"user" "pw"}', /:1:9: a colon is missing here$/],
-  ['{"user": "pw\n"}', /:1:10: a text in double quotes does not end on its line$/],
-  ['{"user": "p\\pw"}', /:1:12: a backslash stands alone here/],
+  ['{"user": "pw\n"}', /:1:10: a string in double quotes is not closed on its line$/],
+  ['{"user": "p\\pw"}', /:1:12: a backslash is not escaped here/],
   ['{"user": "pw"', /:1:14: the text ends before its "}"$/],
   ['{"user": "pw"} pw', /:1:16: there is text after the end of the JSON value$/],
   ['// ours\n{"user": 1}', /:1:1: JSON has no comments: remove this one$/],
@@ -85,7 +85,10 @@ test("secrets are read with a byte-order mark, and a wrong one is told by file a
   write("postgres.json", '{"admin":"Str0ng-admin","replicator":"Str0ng-repl","app":"Str0ng-app",}\n');
   refused(() => readReplicatorPassword(folder), /postgres\.json:1:70: remove the comma before "}"/);
   write("postgres.json", '{"admin":"Str0ng-admin","replicator":"Str0ng\\nrepl","app":7}\n');
-  refused(() => readReplicatorPassword(folder), /"replicator" in .*postgres\.json holds a control character/);
+  refused(
+    () => readReplicatorPassword(folder),
+    /"replicator" in .*postgres\.json contains a control character/,
+  );
   write("token", "my Str0ng token\n");
   refused(() => readToken(join(folder, "token")), /the token in .*token holds a space .*character 3/);
   write("token", " \n");

@@ -141,9 +141,9 @@ test("what is not a request is told by name, and what is refused says why", asyn
   await check("{", 422, /not JSON/);
   await check({ ...switchover, kind: "explode" }, 422, /^kind: /);
   await check({ ...switchover, by: undefined }, 422, /^by: /);
-  await check({ ...switchover, toRegion: "../etc" }, 422, /^toRegion: small letters/);
+  await check({ ...switchover, toRegion: "../etc" }, 422, /^toRegion: lower-case letters/);
   await check({ ...switchover, force: true }, 422, /force/);
-  await check({ ...switchover, dataStore: null }, 422, /names its data store/);
+  await check({ ...switchover, dataStore: null }, 422, /must name a data store/);
   await check({ kind: "allow-data-loss", dataStore: "orders-db", by: "lead" }, 422, /why: .*ifEpoch: /);
   await check({ ...switchover, ifEpoch: 99 }, 409, /the epoch is 7, not 99/);
   await check({ ...switchover, why: "x".repeat(20_000) }, 413, /at most 16384 bytes/);

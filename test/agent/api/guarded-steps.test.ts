@@ -25,7 +25,7 @@ test("a guardrail against handing over does not keep people from leaving a regio
     });
     return guard.against(guard.does(asked, body));
   };
-  assert.match(judge([])?.because ?? "", /it takes a second user/);
+  assert.match(judge([])?.because ?? "", /a second user must confirm it/);
   assert.equal(judge(["west"]), null);
   assert.equal(judge([], "unplanned"), null);
   assert.notEqual(judge(["west"], "planned"), null);

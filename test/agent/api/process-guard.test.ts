@@ -60,7 +60,7 @@ test("the shared token counts beside a certificate of an agent or a command line
   const operator = { topology: "orders", region: "any", role: "operator", name: "host" } as const;
   assert.equal(await ask(await credentials(operator), "/v1/status"), "answered");
   const nobody = { context: createSecureContext({ ca: authority.certificate }) };
-  assert.match(await ask(nobody, "/v1/status"), /showed no certificate/);
+  assert.match(await ask(nobody, "/v1/status"), /presented no certificate/);
   const edge = { topology: "orders", region: "eu-west", role: "edge", name: "edge-west" } as const;
   assert.match(
     await ask(await credentials(edge), "/v1/status"),
@@ -86,7 +86,7 @@ test("an agent speaks for its own region only", async () => {
 test("plain text is answered until every process speaks TLS; health always is", async () => {
   assert.equal(await ask(null, "/v1/status"), "answered");
   live.isRequired = true;
-  assert.match(await ask(null, "/v1/status"), /came in plain text/);
+  assert.match(await ask(null, "/v1/status"), /sent in plain text/);
   assert.equal(await ask(null, "/livez"), "answered");
   live.isRequired = false;
 });

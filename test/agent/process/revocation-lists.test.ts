@@ -55,7 +55,7 @@ test("an agent hears of a list that is late on the host of another region, and c
   const [found, ...more] = lateElsewhere(known, now);
   assert.deepEqual([found?.region, found?.authority, more], ["north", "ours", []]);
   const [condition] = conditionsOf({ ...statusView, revocationLists: lateElsewhere(known, now) });
-  assert.match(condition?.text ?? "", /of "ours" on the host of north ends in 24 h/);
+  assert.match(condition?.text ?? "", /of "ours" on the host of north expires in 24 h/);
   await api.close();
   await askForLists(known, regions, "t0", connector);
   assert.deepEqual(
@@ -124,6 +124,9 @@ test("a list that ends is told of days before, with what to do, and wakes people
     for (const said of [found[0]?.text ?? "", line?.measured ?? "", stdout])
       assert.equal(said.includes(words || name), words !== "", `${days} days: ${said}`);
     if (words)
-      assert.match(`${found[0]?.advice} ${stdout}`, /newest list into trust\/revoked\.pem.*newest list/s);
+      assert.match(
+        `${found[0]?.advice} ${stdout}`,
+        /newest revocation list into trust\/revoked\.pem.*newest revocation list/s,
+      );
   }
 });

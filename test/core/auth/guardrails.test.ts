@@ -38,7 +38,7 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
     const isPlanned = guardedActs.some((one) => one === act);
     assert.equal(
       told(frozen, act, west),
-      isPlanned ? "nothing is changed from 2026-12-20 until 2027-01-02T06:00Z" : "",
+      isPlanned ? "changes are frozen from 2026-12-20 until 2027-01-02T06:00Z" : "",
       act,
     );
   }
@@ -53,9 +53,9 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
 test("each guardrail refuses each act that it forbids by its name, and says why", () => {
   const moves: readonly Act[] = ["switchover", "failback"];
   const table: readonly (readonly [Refusal, readonly Act[], RegExp])[] = [
-    [{ kind: "always" }, guardedActs, /it takes a second user$/],
-    [frozen, guardedActs, /nothing is changed from 2026-12-20 until/],
-    [{ kind: "fewerRegions", than: 3 }, guardedActs, /could take .* over afterwards, at least 3 must$/],
+    [{ kind: "always" }, guardedActs, /a second user must confirm it$/],
+    [frozen, guardedActs, /changes are frozen from 2026-12-20 until/],
+    [{ kind: "fewerRegions", than: 3 }, guardedActs, /could take .* over afterwards, but at least 3 must$/],
     [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],
   ];
   for (const [refuse, forbidden, why] of table)
@@ -96,7 +96,7 @@ test("a change that would leave too few regions to take over is refused, and say
   assert.equal(told(two, "drain", { region: "west" }), "", "its primary stays, and two others may take over");
   assert.equal(
     told(two, "drain", { region: "east" }),
-    `central could take ${storeName} over afterwards, at least 2 must`,
+    `central could take ${storeName} over afterwards, but at least 2 must`,
   );
   assert.match(told(two, "reseed", { region: "east", dataStore: storeName }), /^central could take/);
   assert.match(told(two, "apply", {}, {}, { dead: ["central", "east"] }), /^no region could take/);

@@ -43,8 +43,8 @@ refused(
 refused(
   "backups below a data folder are refused: seeding the member would remove them",
   asking("{ region: eu-north, folder: ./data/pg-north/backups }"),
-  /one of the folders/,
-  /each member, each edge and the backups of each data store need a separate folder: copying the primary replaces everything in the member's folder/,
+  /one of the directories/,
+  /each member, each edge and the backups of each data store need a separate directory: copying the primary replaces everything in the member's directory/,
 );
 refused(
   "backups of which none may be younger than nothing are refused",
@@ -61,7 +61,7 @@ test("backups that are looked for elsewhere are told to be left where they were"
     [
       [
         "DataStore/orders-db backups.region",
-        "existing backups stay in the old place, and Holdfast no longer checks them",
+        "existing backups stay in the old location, and Holdfast no longer checks them",
       ],
       ["DataStore/orders-db backups.maxAgeMs", ""],
     ],

@@ -125,8 +125,8 @@ const slips: readonly (readonly [from: string, to: string, mark: string, message
     /level 3 has mode rw, but the level below has the stricter mode ro/,
     /a higher level cannot be less strict: move it down, or use the stricter mode/,
   ],
-  ["saves: 60%", "saves: 10%", "10%", /level 2 saves less than the one below/, /level 0/],
-  ["staleMax: 10m", "staleMax: 0s", "stale", /edges keep no answers of "orders"/, /rules.staleMax/],
+  ["saves: 60%", "saves: 10%", "10%", /level 2 saves less load than the level below/, /level 0/],
+  ["staleMax: 10m", "staleMax: 0s", "stale", /edges cache no responses of "orders"/, /rules.staleMax/],
   [
     "- name: search",
     "- name: crawlers",

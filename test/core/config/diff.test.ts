@@ -39,7 +39,7 @@ check(
 check(
   "a member that goes is one change, and a warning",
   edit(three, / {4}- name: pg-north\n(?: {6}.*\n)+/.exec(three)![0], ""),
-  [["removed", "DataStore/orders-db members.pg-north", /one copy less/]],
+  [["removed", "DataStore/orders-db members.pg-north", /one member less/]],
 );
 check("fewer acknowledgements are a warning", three, []);
 check(
@@ -47,7 +47,7 @@ check(
   edit(three, "    synchronous:\n      acknowledgements: 1", "    asynchronous:\n      rpo: 5s"),
   [
     ["changed", "DataStore/orders-db replication", /from then on a failover may lose acknowledged writes/],
-    ["changed", "DataStore/orders-db acknowledgements", /fewer copies/],
+    ["changed", "DataStore/orders-db acknowledgements", /fewer members/],
     ["changed", "DataStore/orders-db rpoMs", /^$/],
   ],
 );
@@ -55,7 +55,7 @@ check("a moved data folder is a warning", edit(three, "./data/pg-west", "./elsew
   [
     "changed",
     "DataStore/orders-db members.pg-west dataDir".replace(" dataDir", ".dataDir"),
-    /Holdfast does not move the data: it copies the primary to the new folder/,
+    /Holdfast does not move the data: it copies the primary to the new directory/,
   ],
 ]);
 
@@ -98,7 +98,7 @@ test("what agents set only when they create a role or a database is a warning wh
     declared("login: false", "staff"),
   );
   assert.equal(changes.length, 3);
-  for (const { beware } of changes) assert.match(beware, /counts only when it is created/);
+  for (const { beware } of changes) assert.match(beware, /applies only when the object is created/);
 });
 
 test("a role or a database that leaves the file is said to stay", () => {

@@ -71,11 +71,11 @@ check(
   "an address that is none",
   "addresses: [203.0.113.8]",
   "addresses: [203.0.113.800]",
-  /no IP address/,
+  /not an IP address/,
   /such as/,
 );
 check("a dot at the end", "domain: shop.example.com", "domain: shop.example.com.", /found/, /without a dot/);
-check("a name that is a server too", '"@": {', "ns1: {", /a name server and a service at once/, /of its own/);
+check("a name that is a server too", '"@": {', "ns1: {", /a DNS server and a service at once/, /of its own/);
 check(
   "a name that leads nowhere",
   regions.map(({ name }) => `${name}: [203.0.113.8]`).join("\n    "),

@@ -52,7 +52,7 @@ const rows: readonly (readonly [
   [
     edit(three, "  members:", '  hba: ["host orders analyst 10.2.0.0/16 scram-sha-256"]\n  members:'),
     "warning",
-    /fits no client of an edge while the primary is at 127\.0\.0\.1$/,
+    /matches no client of an edge while the primary is at 127\.0\.0\.1$/,
     /write samehost for 10\.2\.0\.0\/16/,
   ],
   [
@@ -65,25 +65,25 @@ const rows: readonly (readonly [
     edit(three, "127.0.0.1:7402", "127.0.0.300:7402"),
     "error",
     /127\.0\.0\.300 is not a valid IPv4 address/,
-    /write its address/,
+    /write its IP address/,
   ],
   [
     edit(three, "127.0.0.1:7402", "[2001:db8:::5]:7402"),
     "error",
     /2001:db8:::5 is not a valid IPv6 address/,
-    /write its address/,
+    /write its IP address/,
   ],
   [
     edit(spread, "agent: 10.2.0.5:7402", "agent: 10.2.0:7402"),
     "error",
     /10\.2\.0 lacks a number: an IPv4 address has four, and the system reads this as 10\.2\.0\.0/,
-    /write its address/,
+    /write its IP address/,
   ],
   [
     edit(three, "127.0.0.1:7402", "db.5:7402"),
     "error",
-    /db\.5 is not a valid host name, since none ends in a number/,
-    /write its address, or a name of it/,
+    /db\.5 is not a valid host name, since a host name cannot end in a number/,
+    /write its IP address or host name/,
   ],
   [
     edit(three, "http: 127.0.0.1:8110", "http: 0.0.0.0:7401"),
@@ -105,7 +105,7 @@ const rows: readonly (readonly [
     /so this limit has no effect/,
     /the comparison ignores the query of a URL: write \/cart/,
   ],
-  [limit("/caf%C3%A9"), "error", /so this limit has no effect/, /without escapes/],
+  [limit("/caf%C3%A9"), "error", /so this limit has no effect/, /after decoding escapes/],
   [
     edit(three, "99.99%", "0.9995%"),
     "error",
@@ -121,8 +121,8 @@ const rows: readonly (readonly [
   [
     edit(three, "./state/store.db", "~/store.db"),
     "warning",
-    /a folder named ~ beside/,
-    /write the whole path, such as \/home\/you\/store\.db, or \.\/~\/store\.db if you mean that folder/,
+    /a directory named ~ beside/,
+    /write the whole path, such as \/home\/you\/store\.db, or \.\/~\/store\.db if you mean that directory/,
   ],
   [edit(three, "./data/pg-west", "/srv/$STAGE/pg"), "warning", /is used literally/, /whole path/],
   [
@@ -140,7 +140,7 @@ const rows: readonly (readonly [
   [
     edit(three, "agent: 127.0.0.1", "agent: 0.0.0.0"),
     "warning",
-    /agents of other regions connect to this address, but 0\.0\.0\.0 means their own host to each of them/,
+    /agents of other regions connect to this address, but 0\.0\.0\.0 refers to the local host for each of them/,
     /write the address of the host; only an edge's listeners for clients may keep this address/,
   ],
   [
@@ -311,7 +311,7 @@ test("data in a folder that the system empties is doubted, a secret there is not
   assert.deepEqual(more, []);
   assert.match(
     `${told?.message}; ${told?.hint}`,
-    /removes what lies in \/tmp: .*; use a folder that lasts, .* 72, 77$/,
+    /removes files in \/tmp: .*; use a persistent directory, .* 72, 77$/,
   );
   const tls =
     "  tls: { listen: 127.0.0.1:8444, certificates: [{ certFile: /run/secrets/a, keyFile: /run/secrets/b }] }\n";
@@ -360,7 +360,7 @@ spec:
   assert.deepEqual(more, []);
   assert.equal(told?.severity, "warning");
   assert.match(told?.message ?? "", /would issue 5 of these 6 certificates within seven days/);
-  assert.match(told?.hint ?? "", /one name more than the others, or files of your own .*; also in line/);
+  assert.match(told?.hint ?? "", /an additional host name, or your own certificate files .*; also in line/);
   for (const fine of [
     edges(5, real),
     edges(6, real, ", c.example"),

@@ -97,12 +97,12 @@ check(
   withEdge(tls("127.0.0.1:8110")),
 );
 check(tls("127.0.0.1:8443", ", minVersion: TLSv1.1"), "TLSv1.1", /found "TLSv1.1"/, /TLSv1\.2/);
-check("trustedProxies: [10.0.0.0/33]", "10.0.0.0/33", /"10\.0\.0\.0\/33" is no network/, /such as 10\.2/);
+check("trustedProxies: [10.0.0.0/33]", "10.0.0.0/33", /"10\.0\.0\.0\/33" is not a network/, /such as 10\.2/);
 check("trustedProxies: [balancer]", "balancer", /found "balancer"/, /an address or a network/);
 check(
   "concurrency: { least: 9, most: 8 }",
   "9",
-  /least 9 is above most 8/,
+  /"least" \(9\) is greater than "most" \(8\)/,
   /the edge adjusts its limit between these two values/,
 );
 check(
@@ -122,7 +122,7 @@ const acme = (names: string, more = "") =>
 const ofHost = /a full host name without a wildcard/;
 check(acme('"*.example.com"'), '"*.example.com"', /found "\*\.example\.com"/, ofHost);
 check(acme("10.1.0.8"), "10.1.0.8", /found "10\.1\.0\.8"/, ofHost);
-check(acme("a.example, A.example"), "A.example", /"a\.example" is there twice/, /remove one/);
+check(acme("a.example, A.example"), "A.example", /"a\.example" is listed twice/, /remove one/);
 check('tls: { listen: "127.0.0.1:8443" }', "tls:", /tls has no certificate/, /\(acme\)/);
 check(
   "an order without a plain listener",
@@ -140,6 +140,8 @@ test("an order is compiled, written again as it was, and warned of where port 80
   assert.match(String(listener?.acme?.authorityFile), /^\/.*\/root\.crt$/);
   assert.deepEqual(topologyOf(writeTopology(compiled.topology)).edges, compiled.topology.edges);
   assert.ok(
-    compiled.doubts.some(({ message }) => /asks at port 80, and this edge listens on 8110/.test(message)),
+    compiled.doubts.some(({ message }) =>
+      /ACME CA connects to port 80, but this edge listens on 8110/.test(message),
+    ),
   );
 });

@@ -54,7 +54,7 @@ test("instances that cannot be found or reached are refused at their line", () =
     [withService(['url: http://a.test, nameservers: ["10.0.0.1:53"]']), /without discover/, /nameservers/],
     [
       withService(['url: http://a.test, discover: srv, nameservers: ["ns.test:53"]']),
-      /no IP address/,
+      /not an IP address/,
       /nameservers/,
     ],
     [withService(["url: http://a.test, private: true", "url: http://b.test"]), /only some/, /private/],

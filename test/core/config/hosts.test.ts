@@ -18,7 +18,7 @@ for (const [from, to, line, reason] of [
   ["  hosts:", '  agent: "10.1.9.5:7400"\n  hosts:', "10.1.9.5", /either/],
   ["10.3.1.5:2379", "10.1.2.5:2379", "endpoints", /2 of 3 members of etcd/],
   [zone, "survive: zone", "survive", /need an RPO/],
-  [zone, "rpo: 5s", "rpo", /no RPO/],
+  [zone, "rpo: 5s", "rpo", /an RPO does not apply/],
   [zone, `${zone}, acknowledgements: 3`, "survive", /other zones of "west", which have 2/],
   [zone, "survive: region, acknowledgements: 3", "survive", /other regions, which have 2/],
   ["  members:", "  walCopy: { region: north, folder: /srv/wal }\n  members:", "walCopy", /no commit waits/],

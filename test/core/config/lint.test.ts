@@ -79,7 +79,7 @@ test("on etcd the worst case says what it cannot reckon with: an election", () =
     / {4}embedded:\n {6}path: .*\n/,
     "    etcd:\n      endpoints: [http://10.0.0.1:2379]\n",
   );
-  assert.match(lease(onEtcd), /an election of etcd comes on top/);
+  assert.match(lease(onEtcd), /an etcd election adds to that/);
   assert.doesNotMatch(lease(three), /elect/);
 });
 
@@ -240,7 +240,7 @@ const [ns1, ns2] = ["west", "central"].map(
 check("a domain that one region answers for is lost with it", zoneWith(`servers: [${ns1}]`), {
   code: "names-one-region",
   severity: "warning",
-  sentence: /without eu-west no name server answers for shop\.example\.com/,
+  sentence: /without eu-west no DNS server answers for shop\.example\.com/,
   advice: /another region/,
 });
 const updates = (...edges: readonly string[]) =>
@@ -248,7 +248,7 @@ const updates = (...edges: readonly string[]) =>
 check("names that one region changes keep leading there", updates("edge-west"), {
   code: "names-one-region",
   severity: "warning",
-  sentence: /without eu-west no edge changes the names/,
+  sentence: /without eu-west no edge updates the DNS records/,
 });
 test("a domain with servers, a copy or writers elsewhere survives the loss of a region", () => {
   const copy = 'secondaries: [{ name: ns.example.net, address: "192.0.2.53:53", keyFile: ./key }]';
@@ -382,7 +382,7 @@ check(
   {
     code: "rpo-too-short",
     severity: "warning",
-    sentence: /to record which writes a copy has, more than half of the RPO/,
+    sentence: /to record which writes a standby has, more than half of the RPO/,
     advice: /to \d+ms or more, or make it synchronous/,
   },
 );

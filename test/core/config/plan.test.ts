@@ -29,7 +29,7 @@ test("services, weights and the lease profile need no restart, and nothing is ag
   const costs = whatItCosts(before, after);
   assert.match(
     costs[0] ?? "",
-    /^when a region falls silent, writes stop for [\d.]+ s at worst, and not for [\d.]+ s$/,
+    /^when a region stops responding, writes stop for [\d.]+ s at worst, instead of [\d.]+ s$/,
   );
   assert.match(costs.slice(1).join(), /Service\//, "one endpoint is lost with its region");
   assert.deepEqual(whatItCosts(after, after), []);
@@ -43,7 +43,7 @@ const refused: readonly (readonly [Change, RegExp])[] = [
   ],
   [
     (topology) => ({ ...topology, regions: topology.regions.filter(({ name }) => name !== "north") }),
-    /north would lose its agent, which runs: stop it first/,
+    /north would lose its running agent: stop it first/,
   ],
   [
     withMembers((members) => members.filter(({ name }) => name !== "pg-west")),
@@ -58,7 +58,7 @@ const refused: readonly (readonly [Change, RegExp])[] = [
       ...topology,
       edges: topology.edges.map((edge) => ({ ...edge, admin: { ...edge.admin, port: 9 } })),
     }),
-    /edge-west opens the way to the primary of orders-db, .* switchover orders-db/,
+    /edge-west runs the gate of the primary of orders-db, .* switchover orders-db/,
   ],
 ];
 for (const [change, why] of refused)
@@ -79,7 +79,7 @@ test("a region whose agent is silent may go, and a member that does not lead", (
   assert.deepEqual(whyNotApplicable(before, one, facts), []);
   assert.match(
     whatLasts(diffTopologies(before, one)).join(),
-    /members\.pg-central: the removed copy grows old/,
+    /members\.pg-central: the removed member falls behind/,
   );
   assert.deepEqual(processChanges(before, one), [{ region: "central", act: "stop", process: "fencer" }]);
 });

@@ -101,15 +101,15 @@ test("a topology that says nothing of it has the digest that it had before there
 
 for (const [words, message, hint] of [
   ["  tables: { carts: {} }", /only one member at a time writes/, /writes: everywhere/],
-  ["  writes: everywhere", /it shares no table/, /name its tables/],
+  ["  writes: everywhere", /the data store replicates no table/, /name its tables/],
   [
     `${everywhere}\n  replication: { asynchronous: { rpo: 5s } }`,
-    /no region waits for another/,
+    /with active-active replication, commits do not wait for other regions/,
     /remove "replication"/,
   ],
   [
     "  writes: everywhere\n  tables: { carts: { rule: home-region } }",
-    /which region a row belongs to/,
+    /the home region of a row/,
     /home: region/,
   ],
   [
@@ -158,9 +158,9 @@ test("a standby belongs to the part of its member, and the edge beside it leads 
 test("a standby that could not work is refused, with a way out", () => {
   const north = withStandby("pg-north", "pg-west");
   for (const [text, expected] of [
-    [withStandby("pg-north", "pg-west", three), /is a standby of the one that writes.*remove \\"standbyOf/],
-    [withStandby("pg-north", "pg-wset"), /is no member that writes.*name one of: pg-west, pg-central/],
-    [withStandby("pg-north", "pg-north"), /is no member that writes/],
+    [withStandby("pg-north", "pg-west", three), /is a standby of the primary.*remove \\"standbyOf/],
+    [withStandby("pg-north", "pg-wset"), /is not a writable member.*name one of: pg-west, pg-central/],
+    [withStandby("pg-north", "pg-north"), /is not a writable member/],
     [withStandby("pg-central", "pg-west", north), /has a standby already/],
     [
       north.replace(/(standbyOf: pg-west\n\s+region:) eu-north/, "$1 eu-west"),

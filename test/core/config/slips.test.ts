@@ -74,7 +74,13 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
     /} is missing/,
     /json }$/,
   ],
-  ["an open quote", '"http://127.0.0.1:8001"', '"http://127.0.0.1:8001', /quote is never closed/, /close it/],
+  [
+    "an open quote",
+    '"http://127.0.0.1:8001"',
+    '"http://127.0.0.1:8001',
+    /quote is never closed/,
+    /close the quote/,
+  ],
   ["an upper-case name", "name: eu-west\n", "name: EU-West\n", /found "EU-West"/, /^write eu-west:/],
   [
     "a colon's port is missing",
@@ -109,7 +115,7 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
     "agent: 127.0.0.1:7402",
     `agent: \${WEST}:7402`,
     /found/,
-    /no variables.*envsubst/,
+    /does not expand variables.*envsubst/,
   ],
   ["a variable of Ansible", "agent: 127.0.0.1:7402", "agent: {{ west }}:7402", /a variable/, /envsubst/],
   [

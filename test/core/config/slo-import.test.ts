@@ -77,15 +77,15 @@ test("what a topology cannot say is named, each with its line", () => {
   );
   assert.match(text, /availability: 99\.9%/);
   assert.deepEqual(problems, [
-    "7: this indicator is not taken",
-    "8: this time window is not taken",
-    "9: alert policies are not taken",
+    "7: this indicator is not imported",
+    "8: this time window is not imported",
+    "9: alert policies are not imported",
     `11: ${name} has a stricter objective`,
-    "13: an objective for a threshold is not taken",
+    "13: an objective for a threshold is not imported",
     "14: no usable target",
-    "17: AlertPolicy is not taken",
+    "17: AlertPolicy is not imported",
     "27: the topology has no service nowhere",
-    "36: Timeslices is not taken",
+    "36: Timeslices is not imported",
     "39: not read: openslo/v1alpha",
   ]);
 });

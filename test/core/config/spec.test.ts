@@ -234,14 +234,14 @@ check(
   three + router("haproxy-west", "./data/pg-west/h", 8119),
   {
     mark: "./data/pg-west/h",
-    message: /one of the folders/,
-    hint: /each member, each edge and the backups of each data store need a separate folder: copying the/,
+    message: /one of the directories/,
+    hint: /each member, each edge and the backups of each data store need a separate directory: copying the/,
     related: "./data/pg-west",
   },
 );
 check("a folder of the system is no data folder", edit(three, "./data/pg-north", "/var/lib/"), {
   mark: "/var/lib/",
-  message: /is a system folder, but PostgreSQL needs a data folder of its own/,
+  message: /is a system directory, but PostgreSQL needs a data directory of its own/,
   hint: /\/var\/lib\/holdfast\/db/,
 });
 check(
@@ -249,8 +249,8 @@ check(
   edit(three, "./data/pg-north", "./data/pg-west.holdfast/x"),
   {
     mark: "./data/pg-west.holdfast/x",
-    message: /one of the folders/,
-    hint: /each member, each edge and the backups of each data store need a separate folder: copying the/,
+    message: /one of the directories/,
+    hint: /each member, each edge and the backups of each data store need a separate directory: copying the/,
     related: "./data/pg-west",
   },
 );
@@ -259,8 +259,8 @@ check(
   edit(three, "./data/pg-north", "./data/pg-west/inner"),
   {
     mark: "./data/pg-west/inner",
-    message: /one of the folders/,
-    hint: /each member, each edge and the backups of each data store need a separate folder: copying the primary replaces everything in the member's folder/,
+    message: /one of the directories/,
+    hint: /each member, each edge and the backups of each data store need a separate directory: copying the primary replaces everything in the member's directory/,
     related: "./data/pg-west",
   },
 );
@@ -269,8 +269,8 @@ check(
   edit(three, "./state/store.db", "./data/pg-west/store.db"),
   {
     mark: "./data/pg-west",
-    message: /one of the folders/,
-    hint: /each member, each edge and the backups of each data store need a separate folder: copying the primary replaces everything in the member's folder/,
+    message: /one of the directories/,
+    hint: /each member, each edge and the backups of each data store need a separate directory: copying the primary replaces everything in the member's directory/,
     related: "./data/pg-west/store.db",
   },
 );
@@ -308,10 +308,10 @@ check(
     related: "witness",
   },
 );
-check("a journey must end before its next run", edit(three, "timeout: 2s", "timeout: 6s"), {
+check("a synthetic check must end before its next run", edit(three, "timeout: 2s", "timeout: 6s"), {
   mark: "6s",
   message: /timeout 6s is longer than every 5s/,
-  hint: /a journey must end before its next run/,
+  hint: /a synthetic check must end before its next run/,
 });
 check(
   "a key that is written twice is told at the second",
@@ -328,7 +328,7 @@ check(
   {
     mark: "Topology",
     message: /a second Topology/,
-    hint: /one file describes one/,
+    hint: /a file describes exactly one topology/,
     related: "Topology",
   },
 );

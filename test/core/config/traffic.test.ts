@@ -116,7 +116,7 @@ test("beside HAProxy an endpoint over TLS has a name that can be verified", () =
     const told = compiled.kind === "invalid" ? compiled.problems : [];
     assert.deepEqual(
       told.map(({ path, message }) => [path, message]),
-      [["Service/orders spec.endpoints[1].url", "haproxy cannot verify the certificate of an address"]],
+      [["Service/orders spec.endpoints[1].url", "haproxy cannot verify the certificate of an IP address"]],
     );
   }
 });
@@ -127,7 +127,7 @@ test("limits that cannot hold are told with their place", () => {
     [withService(requests("{ when: { path: { prefix: /eu } } }")), /this limit has no effect/],
     [
       withService(requests("{ when: { network: { cidr: 10.0.0.0/99 } }, regions: [eu-west] }")),
-      /"10\.0\.0\.0\/99" is no network/,
+      /"10\.0\.0\.0\/99" is not a network/,
     ],
     [withService(requests("{ when: { moon: {} }, regions: [eu-west] }")), /moon/],
     [

@@ -60,7 +60,7 @@ for (const [what, text, message, hint] of [
     "a HAProxy in a region without an agent",
     `${three}${bare("far")}---\napiVersion: holdfast/v1\nkind: Router\nmetadata: { name: far-proxy }\nspec:\n  region: far\n  plane: { haproxy: { http: "127.0.0.1:30100", stateDir: state/far } }\n`,
     /^"far-proxy" is in "far", which has no agent$/,
-    /it gets its routing tables from an agent on the same machine: give the region one \(spec\.agent\), or use an Edge/,
+    /a Router gets its routing tables from an agent on the same machine: give the region one \(spec\.agent\), or use an Edge/,
   ],
 ] as const)
   test(`${what} is refused with what mends it`, () => {

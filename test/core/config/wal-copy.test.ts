@@ -37,10 +37,10 @@ test("the newest WAL is kept in a region without a member, and only where rows m
   assert.match(compile({}, "west").problems, /"west" has a member/);
   assert.match(
     compile({ jurisdictions: ["eu"] }).problems,
-    /WAL has rows, and "far" is in jurisdiction "ch"/,
+    /WAL contains row data, and "far" is in jurisdiction "ch"/,
   );
   const replication = { kind: "asynchronous", rpoMs: 5000 };
-  assert.match(compile({ replication }).problems, /no commit waits for it/);
+  assert.match(compile({ replication }).problems, /no commit waits for the WAL copy/);
 });
 
 test("a new installation has it with two members and a witness, and not with three members", () => {

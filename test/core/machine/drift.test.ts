@@ -110,7 +110,12 @@ test("standbys stay published while the primary refuses its agent's connections"
   const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
   const sent = renewal(look(whole));
   tell({ kind: "write-replied", id: sent.id, outcome: { kind: "succeeded", revision: 10 } });
-  const silent = { ...whole, replicas: [], waitsFor: null, problem: "PostgreSQL turns the agent away" };
+  const silent = {
+    ...whole,
+    replicas: [],
+    waitsFor: null,
+    problem: "PostgreSQL rejects the agent's connection",
+  };
   let revision = 10;
   const answer = (orders: readonly Command[]): void => {
     for (const order of orders) {

@@ -18,7 +18,7 @@ test("a region is lost and another one serves: the host can wait until morning, 
   const { you, now, byItself, byMorning, until } = about(lost);
   // That nobody could take over follows from the host.
   assert.deepEqual([you, now, byMorning.length], ["rest", [], 1]);
-  assert.deepEqual(byItself, ["west takes part again once its agent runs and is reached"]);
+  assert.deepEqual(byItself, ["west rejoins once its agent runs and is reachable"]);
   assert.match(byMorning[0]?.advice ?? "", /its host, west\.example/);
   assert.equal(until, "if east failed too, writes to orders stop");
 });
@@ -63,7 +63,7 @@ test("while another region takes over nobody has to act, and nobody may go", () 
   const dataStores = [{ ...store, primary: null, holding }];
   const { you, now, byItself } = about({ ...lost, dataStores });
   assert.deepEqual([you, now], ["wait", []]);
-  assert.equal(byItself[0], `another region takes writes to orders over if it can: ${holding}`);
+  assert.equal(byItself[0], `another region takes over writes to orders if it can: ${holding}`);
 });
 
 test("what only a person can decide is the first thing to do, with the way that loses nothing before the other", () => {
@@ -77,7 +77,7 @@ test("what only a person can decide is the first thing to do, with the way that 
   ]);
   assert.deepEqual(withAsk({ kind: "loss", awaits: ["west"] }), [
     "writes to orders wait for west, which may have the latest: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --allow-data-loss",
-    "the agent of west is silent: see whether its host, west.example, runs and reaches the other regions; there: systemctl status holdfast-agent",
+    "the agent of west is silent: check that its host, west.example, runs and reaches the other regions; there: systemctl status holdfast-agent",
   ]);
 });
 
@@ -128,7 +128,7 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
       ...{ connectionsTaken: 100, connectionsMax: 100, connections: "all 100 connections are taken" },
     }),
     "table-unpublished": { unpublished: "etcd: database space exceeded" },
-    "messages-lost": { unsent: ["messages to on-call do not arrive: 404"], isMute: true },
+    "messages-lost": { unsent: ["messages to on-call are not delivered: 404"], isMute: true },
   };
   for (const [key, world] of Object.entries(worlds)) {
     const { you, now } = about({ ...whole, ...world });
@@ -138,7 +138,7 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
   const refusing = { ...archive, behindMs: 16_000, isPlaceFault: true };
   assert.equal(about({ ...whole, archives: [refusing] as never }).you, "act");
   assert.equal(about({ ...whole, ...list(90 * hour) }).you, "rest");
-  assert.equal(about({ ...whole, unsent: ["messages to chat do not arrive: 404"] }).you, "rest");
+  assert.equal(about({ ...whole, unsent: ["messages to chat are not delivered: 404"] }).you, "rest");
 });
 
 test("a strict data store goes on only with its copies, so their host is brought back now", () => {
@@ -165,7 +165,7 @@ test("where nobody can take over, or has for a minute, a person has to act: the 
     assert.deepEqual([you, byMorning, now[0]?.key], ["act", [], "writes-stopped/orders"]);
     assert.match(now[0]?.advice ?? "", /holdfast status --agent REGION/);
     assert.match(now.at(-1)?.advice ?? "", /its host, east\.example/);
-    assert.ok(!byItself.some((text) => /takes writes to orders over/.test(text)));
+    assert.ok(!byItself.some((text) => /takes over writes to orders over/.test(text)));
   }
   // A moment ago it was on its way.
   const soon = about({ ...whole, regions: gone("east"), dataStores: [{ ...unled, unledMs: 2000 }] });
@@ -244,7 +244,7 @@ test("nobody is sent for a host that runs: what it lacks is its copy", () => {
   const { now } = about({ ...lost, dataStores: [{ ...store, primary: null, asks }] });
   assert.match(
     now[0]?.advice ?? "",
-    /^bring back the host of west or the copy in east, and nothing is lost; /,
+    /^bring back the host of west or the standby in east, and nothing is lost; /,
   );
 });
 
@@ -256,7 +256,7 @@ test("nobody is sent to bed while a pause lets reads get older and older", () =>
     return [customers.text, you];
   };
   assert.deepEqual(heldBy("a manual pause"), [
-    "Customers are served, but reads from pg-north get older and older",
+    "Customers are served, but reads from pg-north are increasingly stale",
     "act",
   ]);
   assert.deepEqual(heldBy("a reader: pid 7"), ["Customers are served", "rest"]);
@@ -271,7 +271,7 @@ test("what is wrong with a member is told apart from what to do, and old reads a
   };
   assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [
     "pg-north: reads from it return old data: replay is blocked by a manual pause",
-    'do not wait if a service reads from it; a "conflict with recovery" in answer to the next command does no harm; to end it, run: resume',
+    'do not wait if a service reads from it; a "conflict with recovery" error from the next command is harmless; to end it, run: resume',
   ]);
   assert.deepEqual(todo({ disk: "disk nearly full: 3 % free; make room on the disk of /srv" }), [
     "pg-north: disk nearly full: 3 % free",

@@ -270,10 +270,10 @@ test("a lost region with forty services is one line", () => {
       standing: conditions.map((condition) => ({ condition, since: 1 })),
     }).due[0]?.notice.lines.slice(2);
   assert.deepEqual(linesFor([silent, ...down]), [
-    "east is lost: its agent is silent: look (40 more things follow from it)",
+    "east is lost: its agent is silent: look (40 more problems result from it from it)",
   ]);
   assert.deepEqual(linesFor(down), [
-    "40 things do not work in east, and its agent is alive: s0 is down in east, and 39 more",
+    "40 problems in east, although its agent is alive: s0 is down in east, and 39 more",
   ]);
   const apart = down.map((one, at) => alerting(`link/${at}`, "look", one.text));
   assert.equal(linesFor(apart)?.length, 10);
@@ -392,7 +392,7 @@ test("the first message names the approval that writes will wait for", () => {
   world.tick({ "region-silent/east": "page" });
   assert.deepEqual(world.sent[0]?.lines.slice(1, 3), [
     "An operator must act now",
-    "unless east is heard again, writes to orders will wait for your approval: holdfast approve orders",
+    "unless east responds again, writes to orders will wait for your approval: holdfast approve orders",
   ]);
 });
 
@@ -535,7 +535,7 @@ test("the headline of an alarm does not claim its beginning for a later trouble"
   world.tick({ "disk/pg-east": "page" }, 5);
   assert.equal(headlineOf(world.record as AlarmRecord), "disk/pg-east nearly full");
   world.tick({ "region-silent/west": "page" }, 5);
-  assert.match(headlineOf(world.record as AlarmRecord), /^after other troubles: region-silent/);
+  assert.match(headlineOf(world.record as AlarmRecord), /^after other problems: region-silent/);
 });
 
 test("ALARM-5: an acknowledgement covers writes that had stopped before it, and join the alarm later", () => {

@@ -58,7 +58,7 @@ test("several services that fail in a living region are one line, and a single o
   assert.deepEqual(
     causes.map(({ text, effects }) => [text, effects.map(({ subject }) => subject.split("/")[0])]),
     [
-      ["2 things do not work in west, and its agent is alive", ["a", "b"]],
+      ["2 problems in west, although its agent is alive", ["a", "b"]],
       ["c is down in east, reported by east", []],
     ],
   );

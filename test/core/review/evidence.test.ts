@@ -107,7 +107,7 @@ test("a restore in place is kept when it has ended, with who wanted it and why",
   );
   assert.deepEqual(
     evidenceOf(entries, year).map((one) => [one.kind, one.reason, one.people, one.lastedMs, one.entries]),
-    [["restore", "a lost table", ["ada: asked for it"], 60_000, [3]]],
+    [["restore", "a lost table", ["ada: requested it"], 60_000, [3]]],
   );
 });
 

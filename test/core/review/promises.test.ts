@@ -82,16 +82,16 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...whole, dataStores: [unled] },
     { ...whole, dataStores: [{ ...unled, unledMs: 61_000 }] },
   ],
-  "takes writes to orders over if": [
+  "takes over writes to orders over if": [
     { ...whole, regions: silent("east") },
     { ...whole, regions: silent("east"), dataStores: [{ ...led, takeover: unprotected }] },
   ],
-  "takes writes to orders over: ": [
+  "takes over writes to orders over: ": [
     { ...whole, dataStores: [full()] },
     { ...whole, dataStores: [{ ...full(), takeover: unprotected }] },
     { ...whole, dataStores: [full({ streaming: false })] },
   ],
-  "another region takes writes to orders over if it can": [
+  "another region takes over writes to orders if it can": [
     { ...whole, dataStores: [unled] },
     { ...whole, dataStores: [{ ...unled, asks: { kind: "approval", awaits: [] } }] },
     {
@@ -100,7 +100,7 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
       regions: silent("east").map((one) => ({ ...one, agentAlive: one.name === "west" })),
     },
   ],
-  "takes part again once its agent runs and is reached": [
+  "rejoins once its agent runs and is reachable": [
     { ...whole, regions: silent("west") },
     { ...whole, regions: silent("west", { hasAgent: false }) },
     { ...whole, regions: silent("west", { beatMsAgo: null }) },
@@ -119,7 +119,10 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
       dataStores: [{ ...led, holding: "pg-west gets its role back when an operator requests it" }],
     },
   ],
-  "knows more once the control store answers": [{ ...whole, isStoreLost: true, storeSeenMsAgo: 3000 }, whole],
+  "will have more information once it reaches the control store": [
+    { ...whole, isStoreLost: true, storeSeenMsAgo: 3000 },
+    whole,
+  ],
 };
 
 /** The same for what else is said: part of the sentence -> the test with the world that makes it false. */
@@ -130,18 +133,17 @@ const elsewhere: Readonly<Record<string, string>> = {
     "while somebody's commits wait for no standby, no sentence promises that every acknowledged write is kept",
   "loses at most": "who takes over is told as the mode and the replication have it",
   "go to other regions": "a service that answers in one region only ends with it",
-  "goes on in": "beside etcd the loss of the second region of three stops writes",
+  "continues in": "beside etcd the loss of the second region of three stops writes",
   "nothing is lost":
     "what only an operator can decide is the first thing to do, with the way that loses nothing before the other",
   "loses nothing": "a person who may accept a loss hears whose return would save the writes",
   "No write is lost": "dialogs promise no more than what is true now",
   "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
   "customers would not notice": "beside etcd the loss of the second region of three stops writes",
-  "heard now": "what an agent said is told as past once its next word is overdue",
+  "agent alive": "what an agent said is told as past once its next word is overdue",
   "Resolved: the alert":
     "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
-  "Nothing that is there by now changes":
-    "a returned member names the transactions and tables that were set aside",
+  "Existing rows are not changed": "a returned member names the transactions and tables that were set aside",
 };
 
 const saidOf = (view: StatusView) => {
@@ -157,9 +159,9 @@ for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
 
 test("no sentence that promises or reassures is without such a world", () => {
   const promising =
-    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|needed yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|knows more|its role back|is past|Resolved:|by now changes|goes on in|live from|customers would not notice|heard now)/;
+    /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|needed yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|will have more information|its role back|is past|Resolved:|Existing rows are not changed|continues in|live from|customers would not notice|agent alive)/;
   const denying =
-    /\b(not know|NOT served|no (?:member|region)|nobody(?! would notice)|not heard now|nothing is served|may take over|which Holdfast does not run|not served|loses \$)/;
+    /\b(not know|NOT served|no (?:member|region)|nobody(?! would notice)|not responding|serves nothing now|may take over|which Holdfast does not run|not served|loses \$)/;
   const known = [...Object.keys(worlds), ...Object.keys(elsewhere)];
   const sources = [
     "src/core/review/{account,served,verdict}.ts",

@@ -111,9 +111,9 @@ test("what was measured in the last weeks is said in one line a failure, and is 
   assert.equal(grade, "proven");
   assert.equal(
     textOf("region/west"),
-    "west lost now: writes back after 2.29 s, nothing lost, the others at 100 % of what they have carried, proven 12 days ago",
+    "west lost now: writes back after 2.29 s, nothing lost, the others at 100 % of the highest load that they have served, proven 12 days ago",
   );
-  assert.match(textOf("region/east") ?? "", /^east lost now: writes go on, the others at/);
+  assert.match(textOf("region/east") ?? "", /^east lost now: writes continue, load of the other regions at/);
   assert.match(textOf(`crash/${storeName}`) ?? "", /writes back after 410 ms, proven 12 days ago/);
   assert.equal(forecasts.find(({ key }) => key === "region/west")?.measured, 2);
 });
@@ -249,8 +249,8 @@ test("a region that has all name servers of a domain takes the domain with it", 
   const zone = { name: "shop", domain: "shop.test", servers, regions: {}, names: {}, failingTtlMs: 1 };
   const { grade, findings, textOf } = readiness({ topology: { ...topology, dnsZones: [zone] } });
   assert.equal(grade, "down");
-  assert.equal(findings[0]?.text, `without ${edge.region}, no name server answers for shop.test`);
-  assert.match(textOf("names") ?? "", /customers find shop.test only until its TTL ends/);
+  assert.equal(findings[0]?.text, `without ${edge.region}, no DNS server answers for shop.test`);
+  assert.match(textOf("names") ?? "", /customers find shop.test only until its TTL expires/);
 });
 
 test("the growth of three months is carried on, and held against capacity and the time for a restore", () => {
@@ -283,9 +283,9 @@ test("a review names what has changed since an earlier one, and not the noise of
     "grade: proven, now unproven",
     `topology: ${topology.digest.slice(0, 12)}, now 0123456789ab`,
     "requests a second at the peak: 210, now 420",
-    "region/west, load of the others: 100 %, now 150 %",
+    "region/west, load of the other regions: 100 %, now 150 %",
   ]);
-  assert.match(changes.at(-1) ?? "", /^new: without east, the others get 420/);
+  assert.match(changes.at(-1) ?? "", /^new: without east, the other regions get 420/);
   assert.match(changesSince(later, before).at(-1) ?? "", /^closed: without east/);
 });
 
@@ -294,7 +294,7 @@ test("twice the demand is more than the others have ever carried", () => {
   assert.equal(grade, "unproven");
   assert.match(
     findings[0]?.text ?? "",
-    /the others get 420 requests a second, 150 % of what they have carried/,
+    /the other regions get 420 requests a second, 150 % of the highest load that they have served/,
   );
   assert.match(findings[0]?.advice ?? "", /holdfast drain west --for 10m/);
   assert.equal(forecasts[0]?.loadRps, 420);
@@ -309,7 +309,7 @@ test("a missing member, a late certificate and a missed drill each lower the who
   const certificates = [{ process: "agent west", endsAt: now + 5 * dayMs }];
   const late = readiness({ view: { ...view, certificates } });
   assert.equal(late.grade, "weak");
-  assert.match(late.findings[0]?.text ?? "", /^the certificate of agent west ends in 120 h/);
+  assert.match(late.findings[0]?.text ?? "", /^the certificate of agent west expires in 120 h/);
   const missed = readiness({
     drills: [...proven.drills, { ...drill("region-kill", 1, "missed"), isSimulated: false }],
   });
@@ -389,11 +389,11 @@ test("what the topology takes for granted is compared with what was measured", (
   assert.deepEqual(
     found.assumptions.map(({ what, is, holds }) => `${what}: ${is}, ${holds}`),
     [
-      "writes are back after the loss of a region: after 60 s at worst, false",
-      "writes are back after a crash of PostgreSQL: after 400 ms at worst, true",
+      "writes resume after the loss of a region: after 60 s at worst, false",
+      "writes resume after a crash of PostgreSQL: after 400 ms at worst, true",
       "requests a second at the busiest hour: 210, false",
-      "pay, which orders needs, answers: after 1.5 s, false",
-      "services that end together: orders and billing, true",
+      "pay, a dependency of orders, responds: after 1.5 s, false",
+      "services that fail together: orders and billing, true",
     ],
   );
   assert.equal(found.findings.filter(({ key }) => key.startsWith("assumption/")).length, 3);

@@ -73,7 +73,7 @@ test("it begins while all is well, and not while one more loss would matter", ()
   const restart = { kind: "restart", dataStore: "shop-db" } as RequestRecord;
   assert.equal(why({}, {}, "fine", { requests: [restart] }), "a restart of shop-db is under way");
   const parts = seen({}).dataStores.map((store) => ({ ...store, partOf: "shop-db" }));
-  assert.equal(why({}, {}, "fine", { dataStores: parts }), "every region writes all data");
+  assert.equal(why({}, {}, "fine", { dataStores: parts }), "all data stores are active-active");
 });
 
 test("each primary goes away and comes back to where it was, and the drill has the longest pause", () => {

@@ -47,7 +47,7 @@ test("what two regions saw is one line, their requests are added, and the dead r
   assert.equal(review?.endedAt, 50_000, "the alarm stays open while it waits for calm");
   assert.equal(
     review?.summary?.join(" "),
-    "Writes were accepted all the time. After the alert opened, edges answered 200 HTTP requests, 4 with an error; 10 were held; 6 were answered late. Those that clients gave up, or that reached no edge, are not counted. lead acknowledged the alert after 61 s.",
+    "Writes were accepted all the time. After the alert opened, edges answered 200 HTTP requests, 4 with an error; 10 were held; 6 were answered late. Requests that clients abandoned, or that reached no edge, are not counted. lead acknowledged the alert after 61 s.",
   );
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
@@ -104,7 +104,7 @@ test("a restore in place is told as one, with who ordered it before it began", (
   };
   const review = reviewOf({ ...facts, evidence: [], incidents: [restore], requests: [order, refused] });
   assert.equal(review?.title, "restore of orders in place, on pg-west");
-  assert.match(review?.summary?.join(" ") ?? "", /with old data; what it had before was set aside/);
+  assert.match(review?.summary?.join(" ") ?? "", /with old data; its previous data was set aside/);
   assert.deepEqual(
     review?.timeline.map(({ text }) => text),
     [

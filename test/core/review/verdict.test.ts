@@ -61,7 +61,7 @@ test("customers are not served while a data store has no primary, or a journey f
     [
       "Writes to a are not served",
       "Writes to a are not served; writes to b are not served",
-      "Writes to a are not served, and 2 more things fail",
+      "Writes to a are not served, and 2 more problems",
     ],
   );
 });
@@ -87,7 +87,7 @@ test("what a service needs of others is told when it fails twice, or its certifi
 test("a primary whose commits wait, and edges without the newest table, are no proof that customers are served", () => {
   const stalled = "each commit waits for 1 of pg-east, and none of them is known to stream";
   assert.equal(headOf({ ...calm, dataStores: [{ ...store, stalled }] }), "Writes to orders may wait");
-  assert.match(headOf({ ...calm, unpublished: "no space" }), /^Requests may go where they went before/);
+  assert.match(headOf({ ...calm, unpublished: "no space" }), /^Requests may follow outdated routes/);
 });
 
 test("a copy of the WAL that streams is named too while its disk has no room for what a member misses", () => {

@@ -37,9 +37,9 @@ test("that it gets no WAL is not over because the primary is gone", () => {
 test("a new topology is judged by it too, and does not move it", () => {
   const facts = { leading: new Set<string>(), alive: new Set<string>() };
   assert.ok(watchedIn(keptIn("/wal")).has("orders-db-wal"));
-  assert.match(whyNotApplicable(keptIn("/wal"), keptIn("/other"), facts).join(), /would begin empty/);
+  assert.match(whyNotApplicable(keptIn("/wal"), keptIn("/other"), facts).join(), /would start empty/);
   assert.deepEqual(whyNotApplicable(plain, keptIn("/wal"), facts), []);
-  assert.match(whatLasts(diffTopologies(plain, keptIn("/wal"))).join(), /WAL has rows/);
+  assert.match(whatLasts(diffTopologies(plain, keptIn("/wal"))).join(), /WAL contains row data/);
 });
 
 test("it keeps what the members of today lack, not those that it was opened with", () => {

@@ -54,7 +54,7 @@ export const shop: ServiceView = {
 };
 export const outlook = (): OutlookView => ({
   regions: [
-    { region: "west", severity: "gone", writesWithinMs: null, effects: ["nothing is served from there now"] },
+    { region: "west", severity: "gone", writesWithinMs: null, effects: ["that region serves nothing now"] },
     { region: "east", severity: "down", writesWithinMs: null, effects: ["writes to orders stop"] },
   ],
 });

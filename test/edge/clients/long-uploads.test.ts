@@ -64,7 +64,10 @@ for (const sentBytes of [1000, 1_200_000])
     });
     two.on("error", () => undefined).write(piece);
     await until(() => one.text !== "" && status !== 0, "both are answered");
-    assert.match(one.text, new RegExp(`^HTTP/1.1 408 .*its body stopped after ${sentBytes} bytes`, "s"));
+    assert.match(
+      one.text,
+      new RegExp(`^HTTP/1.1 408 .*the request body stopped after ${sentBytes} bytes`, "s"),
+    );
     assert.equal(status, 408);
     if (sentBytes > 1024 * 1024) await until(() => gone === 2, "the service is told");
     session.destroy();

@@ -5,5 +5,5 @@ import { parseResponseHead } from "../../../src/edge/clients/response-head.ts";
 
 test("a duplicate Transfer-Encoding is rejected as a duplicate, not as an unsupported coding", () => {
   const head = ["HTTP/1.1 200 OK", "transfer-encoding: chunked", "transfer-encoding: chunked"].join("\r\n");
-  assert.equal(parseResponseHead(head), "two fields Transfer-Encoding");
+  assert.equal(parseResponseHead(head), "two Transfer-Encoding headers");
 });

@@ -83,7 +83,7 @@ test("TRUST-3: a revocation applies at once on a failing disk, and survives a re
   mkdirSync(file, { recursive: true });
   const answer = trust.applyUpdate(noticeBy(old, 1, ["the new token"], [next]));
   assert.deepEqual([trust.isToken("Bearer the token of before"), Object.keys(trust.keys)], [false, ["next"]]);
-  assert.match(await answer, /^it is in effect, and not on disk yet: /);
+  assert.match(await answer, /^the change is in effect, but not saved to disk yet: /);
   rmSync(file, { recursive: true });
   assert.equal(await trust.applyUpdate(noticeBy(next, 1, ["the new token"], [next])), "");
   const again = await Trust.open(folder, given);

@@ -131,7 +131,8 @@ test("a gap that no region can fill is told once", async (t) => {
   await copyOf(west, "west", 30);
   const central = await start("central");
   central.others.length = 0;
-  const told = () => central.log.filter((line) => line.includes("in no region that answers")).length;
+  const told = () =>
+    central.log.filter((line) => line.includes("missing from every reachable region")).length;
   const end = Date.now() + 20_000;
   for (let after = 0; after < 5 && Date.now() < end; after += told()) {
     await central.audit.look();

@@ -101,7 +101,7 @@ test("a guarded change waits for an admin, a plan is judged by its steps, and an
     assert.equal(drained.status, 200);
 
     const shared = await west.ask(west.secrets.token, "POST", "/v1/requests", body);
-    assert.match(shared.json.detail, /guardrail "calm".*admin may lift it.*holdfast break-glass/);
+    assert.match(shared.json.detail, /guardrail "calm".*admin may override it.*holdfast break-glass/);
     const glass = { by: "x", why: "nobody answers", forMs: 60_000 };
     const opened = await west.ask(west.secrets.token, "POST", "/v1/break-glass", glass);
     assert.equal((await west.ask(opened.json.token, "POST", "/v1/requests", body)).status, 202);
@@ -203,7 +203,7 @@ test("a person with limits can start a plan only if they may do each of its step
     const west = await start("wendy", ["west"], "leave west");
     assert.match(
       west.detail,
-      /rule "switchover".*wendy is limited to west, and this names no region \(PEOPLE-3\)/,
+      /rule "switchover".*wendy is limited to west, and this action names no region \(PEOPLE-3\)/,
     );
     const east = await start("ed", ["east"], "leave east");
     assert.equal(east.code, "HOLDFAST_REQUEST_CONFLICT", "it only drains, and comes to the agent");

@@ -61,14 +61,14 @@ test("who is limited to a service or a region acts within it alone", async (t) =
   const { west } = await scene(t);
   const near = await west.add("near", "operator", { regions: ["west"] });
   const far = await west.ask(near, "POST", "/v1/requests", switchover);
-  assert.match(far.json.detail, /near is limited to west, and this is about central/);
+  assert.match(far.json.detail, /near is limited to west, and this action concerns central/);
   assert.equal(
     (await west.ask(near, "POST", "/v1/requests", { ...switchover, toRegion: "west" })).status,
     202,
   );
   const shop = await west.add("shop", "operator", { services: ["shop"] });
   const foreign = await west.ask(shop, "PUT", "/v1/levels/orders", { level: 1, by: "x" });
-  assert.match(foreign.json.detail, /limited to shop, and this concerns orders/);
+  assert.match(foreign.json.detail, /limited to shop, and this action concerns orders/);
   assert.equal((await west.ask(shop, "GET", "/v1/status")).status, 200);
 });
 
@@ -169,7 +169,7 @@ test("a token ends with its time, when it is revoked, and with its account", asy
   await west.change(lead, { act: "remove", name: "trainee" });
   assert.match(await status(trainee), /its account removed/);
   west.clock.shift = 3_600_001;
-  assert.match(await status(lead), /token \w+ of lead ended at /);
+  assert.match(await status(lead), /token \w+ of lead expired at /);
 });
 
 test("people come in from the copy on disk while the control store is away, and it gets them back when it has lost them", async (t) => {
@@ -207,7 +207,9 @@ test("an emergency access needs neither store nor provider, is told everywhere, 
   const opened = await west.ask(west.secrets.token, "POST", "/v1/break-glass", body);
   const { token } = opened.json;
   await until(() => other.told().breakGlass?.[0]?.why === "provider is down");
-  assert.ok(other.log.some((line) => line.startsWith("root (emergency access) may do everything until")));
+  assert.ok(
+    other.log.some((line) => line.startsWith("root (emergency access) has emergency admin access until")),
+  );
   const alone = await other.ask(token, "POST", "/v1/requests", loss);
   assert.deepEqual([alone.status, alone.json.by], [202, "root (emergency access)"]);
   other.clock.shift = 60_001;
@@ -217,7 +219,7 @@ test("an emergency access needs neither store nor provider, is told everywhere, 
   );
   assert.equal(other.told().breakGlass, undefined);
   await west.ask(west.secrets.token, "POST", "/v1/break-glass", { ...body, forMs: 0 });
-  assert.match((await west.ask(token, "GET", "/v1/status")).json.detail, /was ended/);
+  assert.match((await west.ask(token, "GET", "/v1/status")).json.detail, /was stopped/);
 });
 
 test("the shared token is for processes once people say so", async (t) => {
@@ -225,7 +227,7 @@ test("the shared token is for processes once people say so", async (t) => {
   const shared = west.secrets.token;
   // Only while every agent knows people: this one cannot tell.
   const early = await west.change(shared, { act: "shared-token", for: "processes" });
-  assert.match(early.json.detail, /of a version that has no user accounts/);
+  assert.match(early.json.detail, /its version does not support user accounts/);
   const closed = JSON.stringify({ ...west.people.record, number: 5, sharedToken: "processes" });
   await west.add("lead", "admin");
   assert.equal(west.people.record.sharedToken, "admin");

@@ -77,10 +77,10 @@ test("a report and a verdict become drills that the API takes", () => {
 });
 
 test("a file without a drill says why", () => {
-  assert.match(refusalOf("{"), /no JSON/);
+  assert.match(refusalOf("{"), /not JSON/);
   assert.match(refusalOf("[]"), /neither a report/);
   const old = { schema: 1, played: [{ name: "etcd-down", verdict }] };
-  assert.match(refusalOf(JSON.stringify(old)), /does not say when/);
+  assert.match(refusalOf(JSON.stringify(old)), /does not record when/);
   const none = { schema: 1, played: [{ name: "etcd-down", verdict: null }] };
   assert.match(refusalOf(JSON.stringify(none)), /none of its scenarios/);
 });

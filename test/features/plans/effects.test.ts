@@ -35,7 +35,11 @@ test("a region that is not drained has nothing to end, also while edges elsewher
       undrain,
       "k",
     );
-  assert.deepEqual(await outcomeOf({}), { kind: "done", code: "already-done", because: "it was so already" });
+  assert.deepEqual(await outcomeOf({}), {
+    kind: "done",
+    code: "already-done",
+    because: "the condition was already met",
+  });
   assert.deepEqual(ordered, []);
   assert.deepEqual(await outcomeOf({ drained: { west: 1 } }), { kind: "done", because: "" });
   assert.deepEqual(ordered, ["west"]);

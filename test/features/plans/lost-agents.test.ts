@@ -197,7 +197,7 @@ test("of two people who start one plan at once, through two agents, one is told 
   const both = await Promise.all(agents.map((agent, at) => start(agent, `person ${at}`)));
   assert.deepEqual(both.map(({ kind }) => kind).sort(), ["refused", "taken"]);
   const refused = both.find((one) => one.kind === "refused");
-  assert.match(JSON.stringify(refused), /leave west is under way since/);
+  assert.match(JSON.stringify(refused), /leave west is in progress since/);
   assert.equal(world.records.size, 1);
   const again = await Promise.all(agents.map((agent) => start(agent, "person 0")));
   assert.deepEqual(

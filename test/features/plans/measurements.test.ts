@@ -120,7 +120,7 @@ test("customers are served only when journeys pass, and requests at the edges ne
   const world = new World();
   assert.equal(world.measurements.whyNot(served), null);
   world.journey = "status 503";
-  assert.match(String(await world.after(3, served)), /journey .* fails .*status 503/);
+  assert.match(String(await world.after(3, served)), /synthetic check .* fails .*status 503/);
   world.journey = "";
   const count = (failed: number) => () => {
     world.counts.west = {
@@ -226,7 +226,7 @@ test("of two versions in one region, the new one is compared with the old one, a
   assert.match(String(failing.told), /\d+ of \d+ requests failed, elsewhere 0 of/);
   assert.equal(failing.isHopeless, true);
   const slow = await runOf(0, 40);
-  assert.match(String(slow.told), /\d+ of \d+ answers took longer than 50 ms, elsewhere/);
+  assert.match(String(slow.told), /\d+ of \d+ responses took longer than 50 ms, elsewhere/);
   assert.equal(slow.isHopeless, true);
 });
 

@@ -226,7 +226,7 @@ test("an agent says why it does not take it before the others give up, however l
     agent.clock.at += 500;
   }
   const [{ ended } = kept] = agent.written;
-  assert.match(ended?.because ?? "", /^west did not take it: .*its folder is gone/);
+  assert.match(ended?.because ?? "", /^west did not apply it: .*its folder is gone/);
   assert.ok((ended?.at ?? 0) < beganAt + 15_000);
 });
 
@@ -262,7 +262,7 @@ test("a region that was added, and whose host never came, does not prevent the n
   };
   assert.deepEqual(await apply(1, ["west", "central"]), ["central", "west"]);
   // Of the hosts of a file nobody knows which version they run.
-  assert.match(String(await apply(0, ["west", "central"])), /^an agent was never heard/);
+  assert.match(String(await apply(0, ["west", "central"])), /^an agent has never reported/);
 });
 
 test("only a topology that runs in all regions settles what goes with regions that have left", async () => {

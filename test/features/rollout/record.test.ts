@@ -25,5 +25,5 @@ test("one that somebody else wrote or changed is refused", () => {
     { ...stored, number: 4 },
     { ...stored, digest: "x" },
   ])
-    assert.throws(() => unpackTopology(changed, sealWith("ours")), /its signature is of no key/);
+    assert.throws(() => unpackTopology(changed, sealWith("ours")), /it is not signed by a key/);
 });

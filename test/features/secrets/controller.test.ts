@@ -100,10 +100,10 @@ test("a change is taken by every region; of two people at once one is told, and 
   });
   const late = await north.keeper.change(ask("rotate", "replicator", 0), soon());
   assert.ok(late.kind === "refused");
-  assert.match(late.problem.detail, /after change 0, but the last is 1 \("rotate app" by ann\)/);
+  assert.match(late.problem.detail, /expects change 0, but the latest is 1 \("rotate app" by ann\)/);
   await hearAll(north, stranger);
   assert.deepEqual(north.secrets.postgres, west.secrets.postgres);
-  assert.match((await stranger.keeper.view()).problem, /copy the whole folder/);
+  assert.match((await stranger.keeper.view()).problem, /copy the whole directory/);
   assert.deepEqual(
     (await north.keeper.view()).waitsFor,
     [],

@@ -50,10 +50,7 @@ test("a drain is refused while an agent cannot read it, and where there is nothi
   const refusal = (region: string, more: Partial<DrainBody> = {}, state = stateWith()) =>
     whyNoDrain(state, region, { ...body, ...more })?.detail;
   assert.equal(refusal(first), undefined);
-  assert.match(
-    String(refusal(first, {}, stateWith([], []))),
-    /of a version that would give the region its requests/,
-  );
+  assert.match(String(refusal(first, {}, stateWith([], []))), /its version would ignore the drain/);
   assert.match(String(refusal("nowhere")), /no region nowhere in topology .*; known regions: /);
   assert.match(String(refusal(first, { service: "nothing" })), /no service nothing in /);
   assert.match(String(refusal(first, { percent: 0 })), /^west is not drained$/);
@@ -154,7 +151,7 @@ test("maintenance is ended as such only, and remembers what was led there when i
     clock.at = 1000;
     await orders.look(ordersOf({ levels: {}, drains: seen }));
     const over = JSON.parse((await store.get(`drain/${first}`, soon()))?.value ?? "") as DrainRecord;
-    assert.equal(over.order.ended?.because, "its time was over");
+    assert.equal(over.order.ended?.because, "the order expired");
   } finally {
     await store.close();
     rmSync(folder, { recursive: true, force: true });

@@ -145,7 +145,7 @@ test("ORDER-2: it ends after its time by the clock of who saw it, whatever the w
   place.clock.at = 1000;
   assert.equal(await look(orders, place.store), 0);
   const { record } = await stands(place.store);
-  assert.equal(record.order.ended?.because, "its time was over");
+  assert.equal(record.order.ended?.because, "the order expired");
   // Once it is ended nobody writes again.
   const { revision } = await stands(place.store);
   place.clock.at = 5000;

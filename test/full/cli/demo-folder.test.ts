@@ -19,9 +19,9 @@ test("a folder or a state file that is somebody's is refused, and left as it is"
   const cases = [
     [
       ["--folder", documents],
-      /documents already contains files \(state\.json\); choose an empty or new folder/,
+      /documents already contains files \(state\.json\); choose an empty or new directory/,
     ],
-    [["--folder", mine], /state\.json is not a folder/],
+    [["--folder", mine], /state\.json is not a directory/],
     [["--state", mine], /state\.json already exists and was not written by a demo/],
   ] as const;
   for (const [args, told] of cases) {
@@ -52,7 +52,7 @@ test("a second demo in a folder names the first one, and leaves its state file a
   assert.match(
     second.stderr,
     new RegExp(
-      `^a demo runs here already \\(process ${first.pid}\\), .*: end it, or name another file with --state\n$`,
+      `^a demo runs here already \\(process ${first.pid}\\), .*: stop it, or name another file with --state\n$`,
     ),
   );
   assert.equal(readFileSync(file, "utf8"), state);

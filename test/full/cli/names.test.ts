@@ -147,7 +147,7 @@ test("where nothing answers, a probe accuses no region and the doctor finds a pr
   await edge.close();
   const { code, stdout } = await holdfast(["probe", file]);
   assert.equal(code, 4);
-  assert.match(stdout, /nothing answers: all of this topology is on this machine, and does not run/);
+  assert.match(stdout, /no entry point responds: the whole topology is on this machine, and is not running/);
   const { code: judged, lines } = await doctor();
   assert.deepEqual([judged, lines[0]?.fit], [7, "problem"]);
 });

@@ -61,7 +61,7 @@ test("holdfast secrets gives a role of the topology a second login until the fir
     });
     const unknown = await secrets("rotate", "nobody");
     assert.equal(unknown.code, exit.invalid, unknown.stderr);
-    assert.match(unknown.stderr, /there is no secret nobody; there is: app, .*, shop$/m);
+    assert.match(unknown.stderr, /there is no secret nobody; known secrets: app, .*, shop$/m);
 
     const first = await secrets("rotate", "shop");
     assert.equal(first.code, 0, first.stderr);
@@ -103,7 +103,7 @@ test("holdfast secrets gives a role of the topology a second login until the fir
     );
     const empty = await secrets("fetch", "--secrets-dir", join(cwd, "pg"));
     assert.equal(empty.code, exit.invalid);
-    assert.match(empty.stderr, /copy the whole folder from a region once/);
+    assert.match(empty.stderr, /copy the whole directory from a region once/);
   } finally {
     for (const child of running) child.kill("SIGKILL");
     const dataDir = join(cwd, "pg", "data");

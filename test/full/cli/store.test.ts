@@ -125,7 +125,7 @@ test("a command that is killed at whatever moment is gone on with, and nothing i
   if (!cluster) return leaveOut(context);
   const { files, records, move, read } = await newPlace(cluster.endpoints);
   // Ends of its own: what it says just before the step that is cut.
-  const moments = [/copying/, /copied 100/, /taken out/, /put in/];
+  const moments = [/copying/, /copied 100/, /removed from the old store/, /written to the new store/];
   let [from, to] = [files.sqlite, files.etcd];
   for (const moment of moments) {
     const child = spawn(process.execPath, [cli, "store", "migrate", from, to, "--secrets-dir", root], {

@@ -108,7 +108,7 @@ test("check judges what was applied, unless somebody has edited the file of the 
   keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
   const verdict = async (...named: readonly string[]) =>
     (await holdfast(["check", ...named], { cwd: stateDir })).stdout.trimEnd().split("\n").at(-1) ?? "";
-  assert.match(await verdict(), /^the topology that runs can/);
+  assert.match(await verdict(), /^the running topology can/);
   assert.match(await verdict("holdfast.yaml"), /^holdfast\.yaml can/);
   assert.match(await verdict(file), /holdfast\.yaml can/);
   writeFileSync(file, file2);

@@ -76,7 +76,10 @@ test("a purge keeps databases, backups and files of others, also in folders that
   const env = { HOME: home, XDG_CONFIG_HOME: join(home, ".config") };
   const plan = await runHere(["uninstall", "--purge", "--dry-run", ...place], env);
   assert.ok(gone.every((path) => existsSync(path) && plan.stdout.includes(`remove  ${path}`)));
-  assert.match(plan.stdout, /end {5}PostgreSQL in .*restored.shop-db.data\n.*keep .*shop-db: a copy by/s);
+  assert.match(
+    plan.stdout,
+    /end {5}PostgreSQL in .*restored.shop-db.data\n.*keep .*shop-db: a copy made by/s,
+  );
   const { code, stdout, stderr } = await runHere(["uninstall", "--purge", ...place], env);
   assert.equal(code, exit.ok, stderr);
   assert.deepEqual(
@@ -122,12 +125,12 @@ test("a host that leads what no other region can take over ends only by force", 
   t.after(() => agent.close());
   await once(agent, "listening");
   const plan = await runHere(["uninstall", "--dry-run", ...folders], { HOME: home });
-  assert.match(plan.stdout, /^without --force nothing would end, since this host is needed: 0 agents/);
+  assert.match(plan.stdout, /^without --force nothing would be stopped, since this host is needed: 0 agents/);
   assert.match(plan.stdout, /^with --force:\nmove {4}last-db: .*\nend {5}PostgreSQL in .*pg-west/m);
   const list = join(home, "purge-list");
   const refused = await runHere(["uninstall", "--purge-list", list, ...folders], { HOME: home });
   assert.equal(refused.code, exit.refused, refused.stdout);
-  assert.match(refused.stderr, /Nothing has ended.*0 agents would be alive.*--force/);
+  assert.match(refused.stderr, /Nothing was stopped.*0 agents would be alive.*--force/);
   assert.ok(!existsSync(list));
   const forced = await runHere(["uninstall", "--force", ...folders], { HOME: home });
   assert.equal(forced.code, exit.ok, forced.stderr);

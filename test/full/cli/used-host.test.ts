@@ -42,7 +42,7 @@ test("init does not begin with the control store of an earlier installation", as
   ];
   const { code, stderr } = await runHere(["init", "--name", "shop", ...regions, "--here", "west", ...place]);
   assert.equal(code, exit.refused, stderr);
-  assert.match(stderr, /has the control store of an earlier installation: move the folder away/);
+  assert.match(stderr, /has the control store of an earlier installation: move the directory away/);
   assert.ok(!existsSync(configDir));
 });
 
@@ -169,7 +169,7 @@ test("a host whose state folder is gone says so, and a join makes it again", asy
   const folders = ["--config-dir", kept, "--state-dir", gone];
   for (const command of [["run"], ["invite", "central"]]) {
     const { stderr } = await runHere([...command, ...folders]);
-    assert.match(stderr, /^the state folder .*gone is missing: mount its disk.*"holdfast join"/);
+    assert.match(stderr, /^the state directory .*gone is missing: mount its disk.*"holdfast join"/);
     assert.ok(!existsSync(gone));
   }
   const token = writeToken({

@@ -122,7 +122,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await approve.waitFor({ state: "hidden" });
   // The safe choice comes first.
   const choices = await page.locator(".choices > li > b").allTextContents();
-  assert.deepEqual(choices, ["Wait for eu-north", "Go on without"]);
+  assert.deepEqual(choices, ["Wait for eu-north", "Continue without"]);
   assert.equal(await page.locator(".decision > p").first().textContent(), "orders: it waits");
 
   const acknowledge = page.getByRole("button", { name: "Acknowledge" });
@@ -130,7 +130,9 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   await acknowledge.waitFor();
   await acknowledge.click();
   acknowledgedBy = "ana";
-  await dialog.getByText("Nothing was sent: ana has acknowledged it by now").waitFor({ timeout: 10_000 });
+  await dialog
+    .getByText("Nothing was sent: ana has already acknowledged the alert")
+    .waitFor({ timeout: 10_000 });
   await dialog.getByRole("button", { name: "Close" }).click();
   acknowledgedBy = null;
   isPast = true;
@@ -216,7 +218,7 @@ test("it loads in three files, offers a loss of writes only where the agent advi
   assert.equal(await page.locator("html").evaluate((all) => all.scrollWidth), 390);
 
   await api.close();
-  await page.getByText("No answer arrives from the agent of eu-west").waitFor();
+  await page.getByText("The agent of eu-west does not respond. This page").waitFor();
   await lose.waitFor({ state: "hidden" });
   for (const name of ["Accept the loss of writes", "Acknowledge"])
     assert.equal(await page.getByRole("button", { name }).count(), 0, name);

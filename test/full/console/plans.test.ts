@@ -86,7 +86,7 @@ test("a person starts a plan, does a step by hand, repeats one that failed, appr
     await dialog.getByRole("button", { name: submit, exact: true }).click();
     await dialog
       .getByRole("status")
-      .filter({ hasText: /Done|begun/ })
+      .filter({ hasText: /Done|has started/ })
       .waitFor();
     await dialog.getByRole("button", { name: "Close" }).click();
   };

@@ -54,7 +54,7 @@ test("a status that has waited on a slow line is not called live, and a new one 
   await live.waitFor();
   isSlow = true;
   status = { ...whole, dataStores: [{ ...led, primary: null, asks: { kind: "approval", awaits: [] } }] };
-  await page.getByText(/slow line: \d+ s old/).waitFor();
+  await page.getByText(/slow connection: \d+ s old/).waitFor();
   await page.getByRole("heading", { name: "Writes to orders are not served" }).waitFor();
   // The agent answers, so a person can act.
   await page.getByRole("button", { name: "Approve the failover" }).waitFor();

@@ -101,7 +101,10 @@ for (const processes of [1, 2])
     const isTold = (problem: RegExp) => async () => problem.test((await viewOf(edge)).problem);
 
     write({ ...first, tcp: {}, cache: "yes" } as unknown as EdgeConfig);
-    await until(isTold(/edge\.json is not valid: cache: .*; the edge goes on as it is/), "it is told");
+    await until(
+      isTold(/edge\.json is not valid: cache: .*; the edge keeps its current configuration/),
+      "it is told",
+    );
     assert.equal(await isOpen(orders), true);
 
     const taken = createServer().listen(billing.port, billing.host);

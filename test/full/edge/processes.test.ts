@@ -282,7 +282,10 @@ test("after an upgrade of the package no process of the new version joins those 
   newer.emit("message", { kind: "up", version: "99.0.0" });
   assert.deepEqual([killed, ending.mock.callCount()], [[3], 0], "the other one goes on");
   end(newer);
-  assert.match(String(told.at(-1)), /its program is of another version than this edge, .*: restart the edge/);
+  assert.match(
+    String(told.at(-1)),
+    /the worker's program has a different version from this edge, .*: restart the edge/,
+  );
   end(second);
   t.mock.timers.tick(200);
   newest.emit("message", { kind: "up", version: "99.0.0" });

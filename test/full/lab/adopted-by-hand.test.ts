@@ -40,7 +40,7 @@ test("--cancel leaves the old primary as it was, a command that fails too, and -
   done(await regions.adopt("--from", url));
   const failed = await regions.adopt("--finish", "--stop-command", "echo no such host >&2; exit 3");
   assert.equal(failed.code, exit.failed, failed.stdout + failed.stderr);
-  assert.match(failed.stderr, /is still the primary: .* ended with 3/);
+  assert.match(failed.stderr, /is still the primary: .* exited with 3/);
   assert.equal(await rowsAt(old.port, from.user), 102);
 
   // Like ssh, whose connection ends with the host: it fails although it has done its work.
@@ -63,7 +63,7 @@ test("--old-is-gone is refused while the old primary answers, and leads with wha
   done(await regions.adopt("--from", url));
   const early = await regions.adopt("--finish", "--old-is-gone");
   assert.equal(early.code, exit.failed, early.stdout + early.stderr);
-  assert.match(early.stderr, /is not gone: a server answers there/);
+  assert.match(early.stderr, /is still running: a server responds at that address/);
   assert.equal(await rowsAt(old.port, from.user), 101);
   await killTree(treePathsOf(old.dataDir), AbortSignal.timeout(5000));
   const said = done(await regions.adopt("--finish", "--old-is-gone"));

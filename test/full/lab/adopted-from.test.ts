@@ -45,7 +45,7 @@ test("holdfast adopt --from copies a primary elsewhere, and --finish hands its w
   // Each member that has copied it watches it.
   for (const member of ["pg-west", "pg-central"]) done(await regions.adopt("--cancel", "--member", member));
   await eventually(
-    "it is no longer watched",
+    "it is no longer monitored",
     30_000,
     async () => !/accepts writes again/.test((await regions.status()).stdout),
   );

@@ -102,7 +102,7 @@ test("the certificate of the primary's agent ends, and it is said of the certifi
         return stdout.includes(`the certificate of agent ${region} has expired`);
       });
     const log = join(dirname(dirname(demo.state.tokenFile)), `${others[0]?.name}/logs/agent.log`);
-    const words = `the certificate of agent ${region} has ended: the process lives`;
+    const words = `the certificate of agent ${region} has expired: the process is running`;
     await eventually("and in its log", 20_000, async () => readFileSync(log, "utf8").includes(words));
     // Some leases long.
     await new Promise((done) => setTimeout(done, 8000));
@@ -146,11 +146,11 @@ test("at each port a process that shows no good certificate is refused, and told
   const { gate = "", direct = "" } = members.find(({ region }) => region === west.name) ?? {};
   const question = { from: central.name, dataStore: "orders-db", epoch: 1, revision: 1 };
   const why = {
-    plain: /came in plain text/,
-    none: /showed no certificate/,
+    plain: /sent in plain text/,
+    none: /presented no certificate/,
     expired: /its certificate has expired, on /,
     revoked: /its certificate was revoked/,
-    foreign: /signed by an authority that is not believed here/,
+    foreign: /signed by a CA that is not trusted here/,
   };
   // Such as PostgreSQL's OpenSSL has it.
   const alerts = {

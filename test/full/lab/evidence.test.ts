@@ -86,7 +86,7 @@ test("the folder for auditors has it all, and one changed byte is found without 
   await done("review", change?.id ?? "", "--action", "tell the shops before", "--owner", "ada");
   await done("review", change?.id ?? "", "--done", "1", "--how", "a page for the shops");
   const out = join(folder, "year");
-  assert.match((await command("evidence", "--to", "2026-02-30", out)).stderr, /2026-02-30 is no day/);
+  assert.match((await command("evidence", "--to", "2026-02-30", out)).stderr, /2026-02-30 is not a date/);
   await eventually("all of it is in the audit", 30_000, async () => {
     rmSync(out, { recursive: true, force: true });
     await done("evidence", out);

@@ -226,7 +226,7 @@ test("a load whose record cannot be written fails loudly", async () => {
   await using load = startLoad(asked);
   await until("it runs", () => load.latest() !== null);
   process.kill(load.pid, "SIGKILL");
-  await assert.rejects(load.stop(), /ended with SIGKILL and without a record/);
+  await assert.rejects(load.stop(), /exited with SIGKILL and wrote no record/);
 });
 
 test("a command that is not there is told by stop", async () => {

@@ -106,9 +106,9 @@ test("twice the requests are more than the others have carried, until a drain sh
   await counted("the doubled load is counted", (rps, load) => 68 < rps && 1.3 < load);
   const { code, stdout } = await command("readiness", "--since", review);
   assert.equal(code, 7);
-  assert.match(stdout, /the others get \d+ requests a second, .*\n +holdfast drain /);
+  assert.match(stdout, /the other regions get \d+ requests a second, .*\n +holdfast drain /);
   assert.match(stdout, /^requests a second at the peak: \d+, now \d+$/m);
-  assert.match((await command("readiness", "--since", demo.stateFile)).stderr, /is no review/);
+  assert.match((await command("readiness", "--since", demo.stateFile)).stderr, /is not a review/);
 
   const headers = { authorization: `Bearer ${readFileSync(demo.state.tokenFile, "utf8").trim()}` };
   await eventually("the metrics have it", 30_000, async () => {

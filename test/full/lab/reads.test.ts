@@ -148,7 +148,7 @@ test("a client that names the position of its write reads it, at each standby", 
   near.on("error", (error) => errors.push(error));
   await near.query("set holdfast.after = 'now'");
   await eventually("its session ends", 5000, () => errors.length > 0);
-  assert.match(String(errors[0]), /holdfast\.after is not a position/);
+  assert.match(String(errors[0]), /holdfast\.after is not a valid WAL position/);
 });
 
 test("a write that ends with its page of WAL is read at once, though the next one begins after a page header", async () => {

@@ -222,9 +222,9 @@ test("a process that missed a change of authority still reaches those beside it 
   const place = { host: "127.0.0.1", port };
   const dialer = new Dialer(overlap);
   held.push(await dialTo(dialer, place));
-  await assert.rejects(dialTo(new Dialer(trust), place), /authority that is not believed here/);
+  await assert.rejects(dialTo(new Dialer(trust), place), /a CA that is not trusted here/);
   t.mock.timers.tick(15_000);
-  await assert.rejects(dialTo(dialer, place), /authority that is not believed here/);
+  await assert.rejects(dialTo(dialer, place), /a CA that is not trusted here/);
 });
 
 /** Between a client and a server: what the client says after its greeting waits until it is let go. */

@@ -201,7 +201,7 @@ test("an edge that lost its disk is given the table again, with no new one publi
     await planes.check(soon());
     assert.equal(await (await fetch(edge.http)).text(), "west");
     const [plane] = (await planes.view(soon())).planes;
-    assert.deepEqual([plane?.state, plane?.mendedLast], ["current", "it has no table"]);
+    assert.deepEqual([plane?.state, plane?.mendedLast], ["current", "the data plane has no routing table"]);
   } finally {
     await edge[Symbol.asyncDispose]();
     await planes.close();

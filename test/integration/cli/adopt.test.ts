@@ -33,13 +33,16 @@ test("a data store or a member that is not in the topology is refused with those
   }
   const { code, stderr } = await holdfast(["adopt", "shop-db", "--member", "pg-east"], { cwd });
   assert.equal(code, exit.invalid);
-  assert.match(stderr, /there is: pg-west/);
+  assert.match(stderr, /promotable members: pg-west/);
 });
 
 test("a folder without a cluster is no cluster, and what was never adopted is not given back", async () => {
   const adopting = await holdfast(["adopt", "shop-db", "--dry-run"], { cwd });
   assert.equal(adopting.code, exit.failed);
-  assert.match(adopting.stderr, /there is no PostgreSQL cluster in .*data: name its folder with --data-dir/);
+  assert.match(
+    adopting.stderr,
+    /there is no PostgreSQL cluster in .*data: name its directory with --data-dir/,
+  );
   const releasing = await holdfast(["release", "shop-db"], { cwd });
   assert.equal(releasing.code, exit.refused);
   assert.match(releasing.stderr, /no cluster of this host was adopted for shop-db/);
@@ -52,9 +55,9 @@ test("a primary elsewhere is copied first, and only then hands its writes over",
     [
       ["--finish"],
       exit.refused,
-      /pg-west copies no other primary: begin with "holdfast adopt shop-db --from/,
+      /pg-west does not replicate from an external primary: begin with "holdfast adopt shop-db --from/,
     ],
-    [["--cancel"], exit.refused, /pg-west copies no other primary/],
+    [["--cancel"], exit.refused, /pg-west does not replicate from an external primary/],
   ] as const) {
     const run = await holdfast(["adopt", "shop-db", ...args], { cwd });
     assert.equal(run.code, code, run.stderr);

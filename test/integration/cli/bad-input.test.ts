@@ -173,7 +173,7 @@ test("a simulation of a plan that is not there, or is none, says so", async (t) 
   complains(await holdfast(["sim", "--file", "absent.json"]), 1, /cannot read absent\.json: no such file/);
   const other = join(folder, "other.json");
   writeFileSync(other, "{}");
-  complains(await holdfast(["sim", "--file", other]), 1, /other\.json is no plan that/);
+  complains(await holdfast(["sim", "--file", other]), 1, /other\.json is not a plan that/);
 });
 
 test("an agent that cannot write its folders for want of room or right says which", async (t) => {

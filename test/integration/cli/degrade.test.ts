@@ -85,7 +85,7 @@ test("a level is ordered, told to services and clients, shown, and ends by itsel
     const incidents = await run("incidents");
     assert.match(incidents.stdout, /orders-level-1 +orders degraded to level 1 by \S+ \(over\)/);
     const one = await run("incidents", "orders-level-2");
-    assert.match(one.stdout, /ordered .* by \S+, for 3 s\n.*none given\n.*its time was over/);
+    assert.match(one.stdout, /ordered .* by \S+, for 3 s\n.*none given\n.*the order expired/);
     const status = JSON.parse((await run("status", "--json")).stdout) as StatusView;
     assert.deepEqual([status.services[0]?.level, status.services[0]?.order], [0, null]);
 

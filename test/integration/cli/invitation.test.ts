@@ -86,7 +86,7 @@ test("a host that was invited sees the topology, and gets the secrets without th
   const there = join(home, "there");
   writeBaggage(there, welcome.secrets);
   assert.equal(readFileSync(join(there, "trust/authority.pem"), "utf8"), "text of trust/authority.pem");
-  assert.throws(() => writeBaggage(there, { "../outside": "" }), /outside of the secrets folder/);
+  assert.throws(() => writeBaggage(there, { "../outside": "" }), /outside of the secrets directory/);
 });
 
 test("an invitation works for one host, which may ask again, and for nobody after its time", async () => {
@@ -157,7 +157,7 @@ test("a host that goes away while its link is measured does not end the agent th
   // It stops reading first, so that the other side waits for it.
   sent.on("response", (response) => response.once("readable", () => setTimeout(() => sent.destroy(), 100)));
   sent.on("error", () => undefined).end(body);
-  await until(async () => logged.includes("an invited host got no answer"), "it has noticed", 20_000);
+  await until(async () => logged.includes("could not respond to a joining host"), "it has noticed", 20_000);
   assert.equal((await askInviter(invite(), { guest, step: "look" })).kind, "seen");
 });
 

@@ -58,7 +58,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
     on("north", "join", token("north").slice(0, -2)),
   ]);
   assert.equal(mistyped.code, 2);
-  assert.match(mistyped.stderr, /no whole token/);
+  assert.match(mistyped.stderr, /token is incomplete/);
   assert.equal(used.code, 5);
   assert.match(used.stderr, /was used at .*, and works once/);
 
@@ -94,15 +94,15 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.equal(mended.code, 5);
   assert.match(
     mended.stderr,
-    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a topology that runs, .*holdfast apply/,
+    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a running topology, .*holdfast apply/,
   );
   assert.equal(alive.code, 5);
-  assert.match(alive.stderr, /east has a host whose agent runs/);
+  assert.match(alive.stderr, /east already has a running agent/);
   // A browser has no certificate, without which the shared token counts nothing.
   const reach = ["--topology", files[0] as string, "--token-file", files[3] as string];
   const page = await holdfast(["console", ...reach]);
   assert.equal(page.stdout, `https://${addresses.west}:7400/console/\n`);
-  assert.match(page.stderr, /make an account/);
+  assert.match(page.stderr, /create an account/);
   // Whatever the processes of a host have written by now, a purge knows it.
   const purge = await on("west", "uninstall", "--purge", "--dry-run");
   assert.match(purge.stdout, /remove .*journal\.jsonl/);

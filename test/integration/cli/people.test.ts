@@ -155,7 +155,7 @@ test("an emergency access works while the identity provider is gone, and everybo
   assert.equal(opened.code, exit.ok, opened.stderr);
   assert.match(opened.stdout, /^for 30m \(until .*\) your commands may do everything/);
   const seen = await run("on-call", "status");
-  assert.match(seen.stdout, /\(emergency access\) may do everything until \S+: nobody can log in/);
+  assert.match(seen.stdout, /\(emergency access\) has emergency admin access until \S+: nobody can log in/);
   const own = await runHere(["whoami", "--topology", join(home, "holdfast.yaml")], envOf(null));
   assert.match(own.stdout, /^\S+ \(emergency access\): admin, with an emergency access until /);
   // Somebody else ends it. Its user logs in, and no command goes on with what has ended.
@@ -179,7 +179,7 @@ test("audit verify finds a changed byte in a region's file", async () => {
   writeFileSync(file, readFileSync(file, "utf8").replace('"who":"on-call"', '"who":"newcomer"'));
   const changed = await run("on-call", "audit", "verify");
   assert.equal(changed.code, exit.damaged);
-  assert.match(changed.stdout, /✗ west: entry \d+ was changed: its text does not fit its hash/);
+  assert.match(changed.stdout, /✗ west: entry \d+ was changed: its text does not match its hash/);
 });
 
 /** Commands that ask agents -> what else they need to be a whole command. */

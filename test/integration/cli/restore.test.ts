@@ -18,10 +18,10 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
   const { topologyFile, topologyText } = await layOut({ ...options, archive: archiveIn(root) });
   writeFileSync(topologyFile, topologyText);
   for (const [args, said] of [
-    ["--back --plan --reason test", /--plan goes with --to, and not with --back/],
-    ["--to 14:03 --beside --in-place", /--beside and --in-place do different things/],
+    ["--back --plan --reason test", /--plan needs --to, and cannot be combined with --back/],
+    ["--to 14:03 --beside --in-place", /--beside and --in-place cannot be combined/],
     ["--to 2999-01-01T10:00Z", /is in the future/],
-    ["--verify --from fra", /there is no place fra; the archive has near/],
+    ["--verify --from fra", /there is no archive destination fra; the archive has near/],
   ] as const) {
     const { code, stderr } = await holdfast(["restore", ...args.split(" "), "--topology", topologyFile]);
     assert.match(stderr, said);
@@ -33,7 +33,7 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
     const { stderr } = await holdfast(["restore", ...args, "--topology", topologyFile]);
     assert.match(
       stderr,
-      /near is the folder .* on the host of eu-north, and this is eu-west: run the command there/,
+      /near is the directory .* on the host of eu-north, and this is eu-west: run the command there/,
     );
   }
   const own = { name: "own", to: { folder: { region: "eu-west", path: root } } };

@@ -111,7 +111,7 @@ test("validate warns of what may not be meant, and refuses what cannot work, as 
     assert.equal(warned.code, exit.ok);
     assert.match(
       warned.stderr,
-      /^warning: "~\/pg-west" means a folder named ~ .*\n +--> doubtful.yaml:67:16\n/,
+      /^warning: "~\/pg-west" means a directory named ~ .*\n +--> doubtful.yaml:67:16\n/,
     );
     const refused = await holdfast([command, vain], inFolder);
     assert.equal(refused.code, exit.invalid);
@@ -230,7 +230,7 @@ test("diff tells what changes and what to beware of; --exit-code tells whether",
     input: `# same\n${three}`,
   });
   assert.equal(same.code, exit.ok);
-  assert.match(same.stdout, /mean the same/);
+  assert.match(same.stdout, /are equivalent/);
 });
 
 test("diff shows a new service as it stands in the file, and of a removed one the name", async () => {

@@ -78,8 +78,8 @@ test("who has no token is asked for it, and a wrong one is refused", { timeout: 
   await stranger.goto(new URL("/", page.url()).href);
   await stranger.getByLabel("Token").fill("wrong");
   await stranger.getByRole("button", { name: "Open" }).click();
-  await stranger.getByRole("heading", { name: "does not let you in" }).waitFor();
-  await stranger.getByText("the bearer token is not the agent's").waitFor();
+  await stranger.getByRole("heading", { name: "refused your login" }).waitFor();
+  await stranger.getByText("the bearer token does not match the agent's token").waitFor();
   // The same tab, and only the part behind the # is new.
   await stranger.goto(await addressAt("eu-west"));
   await stranger.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
@@ -119,7 +119,9 @@ test("a person sees a region die, goes to another one, reads why, approves the f
   assert.equal(killed.code, 0, killed.stderr);
 
   // Her page is of the region that died: it says so, and leads to the others.
-  const banner = page.getByRole("alert").filter({ hasText: "No answer arrives from the agent of eu-west" });
+  const banner = page
+    .getByRole("alert")
+    .filter({ hasText: "The agent of eu-west does not respond. This page" });
   await banner.getByRole("link", { name: "eu-central" }).click();
   await page.getByText("live from eu-central").waitFor();
 

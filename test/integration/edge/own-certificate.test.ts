@@ -64,9 +64,9 @@ test("an edge takes no earlier change of the shared secrets, and an agent that i
   assert.equal((await agent.bring({ number: 5 })).because, "");
   const other = (await makeAuthority("t")).certificate;
   const older = { number: 4, authorities: authority.certificate + other };
-  assert.match((await agent.bring(older)).because, /of change 4, and 5 counts here/);
+  assert.match((await agent.bring(older)).because, /change 4, .* change 5/);
   const issued = agent.issued();
-  assert.match((await agent.bring(older)).because, /of change 4/);
+  assert.match((await agent.bring(older)).because, /change 4/);
   assert.equal(agent.issued(), issued);
   assert.equal((await agent.bring({ ...older, number: 5 })).because, "");
 });

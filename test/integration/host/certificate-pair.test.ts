@@ -95,12 +95,12 @@ test("what cannot be used is told with its mend, and nothing of the key", () => 
   openssl("pkey", "-in", "shop.example.key", "-aes256", "-passout", "pass:hush", "-out", "locked.key");
   const rows: readonly (readonly [cert: Buffer, key: Buffer, because: RegExp])[] = [
     [own, read("locked.key"), /has a passphrase.*openssl pkey -in/],
-    [own, read("middle.key"), /key is of another certificate than DNS:shop.example/],
-    [key, own, /holds a private key: the two may have been swapped/],
-    [own, own, /file for the private key holds a certificate/],
-    [read("shop.example.csr"), key, /a request for a certificate/],
-    [Buffer.from("hello"), key, /holds none in PEM.*openssl pkcs12/],
-    [own, Buffer.from(""), /private key holds none in PEM/],
+    [own, read("middle.key"), /key does not match the certificate DNS:shop.example/],
+    [key, own, /file contains a private key: the two may have been swapped/],
+    [own, own, /private key file contains a certificate/],
+    [read("shop.example.csr"), key, /a certificate signing request/],
+    [Buffer.from("hello"), key, /contains no certificate in PEM.*openssl pkcs12/],
+    [own, Buffer.from(""), /private key file contains no key in PEM/],
   ];
   for (const [cert, secret, because] of rows)
     assert.throws(

@@ -63,9 +63,9 @@ test("a topology whose endpoints are all wrong reaches one region, and is taken 
     assert.equal(run.code, 1, run.stdout + run.stderr);
     assert.match(
       run.stderr,
-      /was rolled back: \S+ gets no answer from orders in \S+ since eu-\w+ took the topology/,
+      /was rolled back: \S+ gets no answer from orders in \S+ since eu-\w+ applied the topology/,
     );
-    assert.match(run.stderr, /the log of the agent of eu-\w+ says what its health check got/);
+    assert.match(run.stderr, /the log of the agent of eu-\w+ has the result of its health check/);
     assert.match(run.stdout, /\(1 of 3\)/);
     assert.doesNotMatch(run.stdout, /\(2 of 3\)/);
     assert.ok(tookMs < 30_000, `${tookMs} ms`);
@@ -91,7 +91,7 @@ thoroughTest(
     });
     await eventually("the second region takes it", 30_000, () => said.includes("(2 of 3)"));
     command.kill("SIGKILL");
-    const taking = /(eu-\w+) takes it \(2 of 3\)/.exec(said)?.[1];
+    const taking = /(eu-\w+) is applying it \(2 of 3\)/.exec(said)?.[1];
     const agent = demo.state.processes.find(({ role, region }) => role === "agent" && region === taking);
     assert.ok(agent);
     process.kill(agent.pid, "SIGKILL");
@@ -178,7 +178,7 @@ thoroughTest(
     // On a busy machine, as above.
     if (run.code === 1) run = await command("apply", file);
     assert.equal(run.code, 0, run.stdout + run.stderr);
-    assert.match(run.stdout, /what hosts lack\n {2}the host of pg-west lacks the extension no_such_ext/);
+    assert.match(run.stdout, /missing on hosts\n {2}the host of pg-west lacks the extension no_such_ext/);
     assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
   },
 );
@@ -190,7 +190,7 @@ test("folder and key of a new archive that are not there are in the plan", async
   writeFileSync(file, (now?.text ?? "").replace(dataStore, `${dataStore}  ${archive}\n`));
   const { stdout } = await command("apply", file, "--dry-run");
   assert.match(stdout, /eu-north cannot write the archive directory \/no\/such\/folder/);
-  assert.match(stdout, /eu-west cannot read \/no\/key, which an archive needs: put it there/);
+  assert.match(stdout, /eu-west cannot read \/no\/key, which an archive needs: copy the file to that host/);
 });
 
 test("a setting that PostgreSQL refuses is in the plan, and reaches no region", async () => {

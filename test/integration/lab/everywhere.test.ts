@@ -169,7 +169,7 @@ test("a version that lost is brought back in the console, and counts in all regi
   await Promise.all([gift.end(), locker.end()]);
   const noteIn = async (region: string) =>
     (await ask(region, "select note from carts where product = 'tea'"))[0]?.note;
-  await eventually("the later note counts", 30_000, async () => (await noteIn("eu-west")) === "fragile");
+  await eventually("the later note wins", 30_000, async () => (await noteIn("eu-west")) === "fragile");
   const { token } = loadOrMakeSecrets(layout.secretsDir);
   const browser = await chromium.launch({
     executablePath: "/usr/bin/chromium",

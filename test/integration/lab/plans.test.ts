@@ -172,7 +172,10 @@ test("who follows the printed plans leaves the primary's region, and returns to 
 test("a guardrail of the topology refuses what a person wants, and says how to go on", async () => {
   const { code, stderr } = await command("restart", "orders-db", "--rolling");
   assert.equal(code, 5, stderr);
-  assert.match(stderr, /guardrail "calm" \(the shops are full\): it takes a second user\..*break-glass/);
+  assert.match(
+    stderr,
+    /guardrail "calm" \(the shops are full\): a second user must confirm it\..*break-glass/,
+  );
 });
 
 test("each region keeps the plans of all on its disk, for the day on which nobody answers", {
@@ -182,7 +185,7 @@ test("each region keeps the plans of all on its disk, for the day on which nobod
     globSync("**/plans/leave-eu-west.md", { cwd: demo.root }).map((file) => join(demo.root, file));
   await eventually("three agents have written them", 60_000, () => kept().length === 3);
   const [page = ""] = kept();
-  assert.match(readFileSync(page, "utf8"), /# Leave eu-west[\s\S]*If no command answers/);
+  assert.match(readFileSync(page, "utf8"), /# Leave eu-west[\s\S]*If no agent responds/);
   const { code, stdout, stderr } = await holdfast(["plan", "leave", "eu-west", "--from", dirname(page)]);
   assert.equal(code, 0, stderr);
   assert.match(stdout, /holdfast drain eu-west/);

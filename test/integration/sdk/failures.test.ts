@@ -404,12 +404,15 @@ test("work that ends its transaction is a mistake that is told, not an answer", 
 test("work that swallows an error of PostgreSQL is not committed", async () => {
   const name = randomUUID();
   const swallowing = inserting(name, (session) => session.query("SELECT 1/0").catch(() => undefined));
-  await assert.rejects(aProcess().ask(randomUUID(), name, swallowing), /a statement of the work has failed/);
+  await assert.rejects(
+    aProcess().ask(randomUUID(), name, swallowing),
+    /a statement of the handler has failed/,
+  );
   const unguarded = aProcess().idempotency.perform(
     { method: "POST", path: "/", key: null, body: "", scope: "", required: false },
     swallowing,
   );
-  await assert.rejects(unguarded, /a statement of the work has failed/);
+  await assert.rejects(unguarded, /a statement of the handler has failed/);
   assert.equal(await rowsOf(name), 0);
 });
 

@@ -31,7 +31,7 @@ test("lines are shown whole, a drill shows its troubles alone, and the last word
   says("\u001b[31m⨯ Another dev server is already running.\u001b[0m\n- Dir: /srv\n\u001b[?25h\n");
   assert.match(shown[0] ?? "", /^\.\.\. 6 more lines in /);
   assert.equal(log.lastWords, "⨯ Another dev server is already running.");
-  assert.match(adviceOn(log.lastWords, "npm run dev"), /^The instances share a folder/);
+  assert.match(adviceOn(log.lastWords, "npm run dev"), /^The instances share a directory/);
   const rails = new ServiceLog(join(folder, "rails.log"), () => undefined);
   t.after(() => rails.close());
   appendFileSync(join(folder, "rails.log"), 'Could not load server "webrick".\n\nRun `rails --help`.\n');

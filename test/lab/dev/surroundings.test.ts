@@ -47,13 +47,13 @@ services:
   assert.deepEqual(names, { role: "shop", password: "from-env", database: "shop" });
   assert.deepEqual(dumps, [join(folder, "db", "1.sql")]);
   assert.deepEqual(notes, [
-    "docker-compose.yml also names cache: start what your service needs of them yourself",
+    "docker-compose.yml also names cache: start those that your service needs yourself",
   ]);
 });
 
 test("another kind of database is named, since nothing of it survives", (t) => {
   const [note = ""] = lookAround(folderWith(t, { ".env": 'DATABASE_URL="file:./dev.db"\n' })).notes;
-  assert.match(note, /^DATABASE_URL names sqlite, and Holdfast keeps PostgreSQL alone/);
+  assert.match(note, /^DATABASE_URL names sqlite, and Holdfast replicates only PostgreSQL/);
 });
 
 test("of several compose files, the one with PostgreSQL tells its address", (t) => {

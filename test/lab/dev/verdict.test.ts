@@ -63,7 +63,7 @@ test("a service whose requests wait and succeed has survived", () => {
     verdict.findings.map(({ kind, text }) => [kind, text]),
     [
       ["good", "writes acknowledged: 1; lost: none; done twice: none"],
-      ["good", "requests answered well: 1 of 1; 1 waited, 5.0 s at most"],
+      ["good", "successful requests: 1 of 1; 1 waited, 5.0 s at most"],
       ["good", "the database had a new primary after 4.8 s, in eu-north"],
     ],
   );
@@ -81,7 +81,7 @@ test("a request that is as slow as its route always is has not waited", () => {
   const slow = story([visit("GET /todos", 1100, { ms: 900 })], {
     routes: [route("GET /todos", { firstMs: 800 })],
   });
-  assert.ok(judge(slow).findings.some(({ text }) => text.endsWith("none had to wait")));
+  assert.ok(judge(slow).findings.some(({ text }) => text.endsWith("no request had to wait")));
 });
 
 test("a verdict without a write says so", () => {
@@ -101,10 +101,7 @@ test("each way to fail is told apart, with its route", () => {
     ],
     [{ status: 302 }, /^GET \/todos answered 302 .* If it keeps sessions in one region/],
     [{ status: 0, failure: "ECONNRESET" }, /^GET \/todos: 1 of 2 requests got no answer \(ECONNRESET\)/],
-    [
-      { status: 503, code: "HOLDFAST_HOLD_ENDED" },
-      /^GET \/todos: 1 of 2 requests waited at the edge in vain/,
-    ],
+    [{ status: 503, code: "HOLDFAST_HOLD_ENDED" }, /^GET \/todos: 1 of 2 requests timed out at the edge/],
   ];
   for (const [more, told] of cases) {
     const found = hurts(story([visit("GET /todos", 1050), visit("GET /todos", 1100, more)]));
@@ -127,7 +124,7 @@ test("a page that tells of an error with status 200 is no good answer, and its w
   assert.deepEqual(hurts(found), [
     [
       "POST /todos",
-      'POST /todos answered 200 to 1 of 1 requests in eu-north, until 110 ms after the fault, and said "An error occurred." (0 of them were done): an edge cannot see an error behind this status. Its log says "error: terminating connection". Answer 503 with "x-holdfast-retry: nothing-done" while the database is away, and edges hold the request instead',
+      'POST /todos answered 200 to 1 of 1 requests in eu-north, until 110 ms after the fault, and said "An error occurred." (0 of them were done): an edge cannot see an error behind this status. Its log says "error: terminating connection". Answer 503 with "x-holdfast-retry: nothing-done" while the database is unavailable, and edges hold the request instead',
     ],
   ]);
 });
@@ -171,7 +168,7 @@ test("acknowledged writes without a row are lost, and with two they were done tw
   const written = (word: string) => visit("POST /todos", 1100, { status: 201, word });
   const found = hurts(story([written("w1"), written("w2")], { rows: new Map([...rows, ["w2", 2]]) }));
   assert.deepEqual(found, [
-    ["POST /todos", "POST /todos: what 1 of 3 requests wrote is lost, although they were answered well"],
+    ["POST /todos", "POST /todos: what 1 of 3 requests wrote is lost, although they were acknowledged"],
     [
       "POST /todos",
       "POST /todos: 1 of 3 requests were done twice. Store the Idempotency-Key in the transaction of the row",

@@ -85,7 +85,7 @@ const wrong: readonly (readonly [name: string, lines: readonly string[], error: 
   [
     "a client that goes back in time",
     [head, sent, answered, sent.replace('"number":0', '"number":1').replace('"value":1', '"value":2')],
-    /^line 4: client 0 sent it before its last answer/,
+    /^line 4: client 0 sent this operation before its previous response/,
   ],
   [
     "an element that is appended twice",
@@ -112,7 +112,7 @@ for (const [name, lines, error] of wrong)
 test("a file that ends in the middle of a line is refused, and the error names the file", () => {
   const path = join(folder, "torn.jsonl");
   writeFileSync(path, `${head}\n${sent}`);
-  assert.throws(() => readHistoryFile(path), /torn\.jsonl, line 2: it ends in the middle/);
+  assert.throws(() => readHistoryFile(path), /torn\.jsonl, line 2: the history is truncated/);
 });
 
 test("a file that cannot be written fails the run that wanted it", async () => {

@@ -184,7 +184,7 @@ export function readChanges(
   cursor: Cursor,
 ): Changes {
   const end = found.find(({ place }) => place === -1);
-  if (!end) throw new Error("the answer about changes has no end");
+  if (!end) throw new Error("the response to the query for changes is incomplete");
   const { reading, xid, number, behind } = end.values as Record<
     "reading" | "xid" | "number" | "behind",
     string

@@ -233,13 +233,13 @@ const columnsOf = ({ key, columns, history }: SharedTable) =>
   JSON.stringify([history, key, columns.toSorted((a, b) => (a.name < b.name ? -1 : 1))]);
 
 function whyApart(here: SharedTable, there: Surveyed | null): string {
-  if (!there?.isCaptured) return "it is not shared there";
+  if (!there?.isCaptured) return "the table is not replicated in that region";
   const [own, others] = [here, there.table].map(({ key, columns }) =>
     [...key, ...columns].map(({ name, type }) => `${name} ${type}`),
   ) as [string[], string[]];
   const differing = [
-    ...own.filter((one) => !others.includes(one)).map((one) => `${one} is only here`),
-    ...others.filter((one) => !own.includes(one)).map((one) => `${one} is only there`),
+    ...own.filter((one) => !others.includes(one)).map((one) => `${one} exists only in this region`),
+    ...others.filter((one) => !own.includes(one)).map((one) => `${one} exists only in the other region`),
   ];
   if (differing.length > 0) return `its columns differ: ${differing.join(", ")}`;
   return here.history === there.table.history

@@ -196,7 +196,7 @@ async function askOther(other: Other, table: SharedTable, values: readonly unkno
   try {
     const answer = await other.session.query<Answer>(askAbout(table), values, askMaxMs);
     const sender = answer.find(({ key }) => key === "");
-    if (!sender) throw new Error("a standby may lack the newest notes");
+    if (!sender) throw new Error("a standby may lack the newest change log entries");
     other.silentSince = sender.waits ? null : (other.silentSince ?? performance.now());
     return answer;
   } catch {

@@ -72,7 +72,7 @@ export class Intake {
     const due = together(table?.rule, lateRows(), rows);
     if (due.length === 0) return new Set();
     // They come again, from where the progress was saved.
-    if (!table) throw new Error(`${name} is no longer shared here`);
+    if (!table) throw new Error(`${name} is no longer replicated in this region`);
     this.#late.delete(name);
     // ABSORB-4. The table is read as a whole once both regions have the same history.
     if (table.history !== history) return new Set(due.map(({ key }) => key));

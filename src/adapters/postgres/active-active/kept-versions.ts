@@ -70,10 +70,10 @@ export class LostVersions implements KeptVersions {
   async settle(id: string, act: "bring-back" | "leave", by: string): Promise<string> {
     return this.#inSession(async (session) => {
       const row = (await rowsIn(session)).find((one) => idOf(one) === id);
-      if (!row) return `this region keeps no version ${id}`;
+      if (!row) return `this region has no stored row version ${id}`;
       const rule = this.#store.shared?.tables[row.tab];
       const found = rule ? await surveyTable(askBy(session), row.tab, rule) : null;
-      if (act === "bring-back" && !found) return `${row.tab} is not shared any more`;
+      if (act === "bring-back" && !found) return `${row.tab} is no longer replicated`;
       const columns = Object.keys(row.row ?? {});
       if (
         act === "bring-back" &&

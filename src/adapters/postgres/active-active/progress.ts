@@ -59,17 +59,19 @@ export async function beginWith(
   other: RegionName,
 ): Promise<Begun> {
   const [found] = await there<There>(lookThere, [own.region]);
-  if (!found) throw new Error("it has not begun yet");
+  if (!found) throw new Error("replication has not started in that region yet");
   if (found.is_standby) throw new Error("the server that answers there is a standby");
   const { number, read, now, since } = found;
   if (number === own.number)
-    throw new Error(`it has the number ${number}, as this region: one of the two was copied from the other`);
+    throw new Error(
+      `it has the same region number, ${number}, as this region: one database was cloned from the other`,
+    );
   const [known] = await here<{ readonly progress: Progress }>(
     `select progress from ${schema}.heard where region = $1`,
     [other],
   );
   if (!known || read === null || xminOf(known.progress.cursor.read) < xminOf(read)) {
-    if (own.number === 0) throw new Error("this region has not begun yet");
+    if (own.number === 0) throw new Error("replication has not started in this region yet");
     const progress = { cursor: cursorAt(now), since, followed: [], copies: [], refused: [] };
     return { number, progress, isNew: true };
   }
@@ -110,5 +112,8 @@ export async function tell(
       where $5::boolean or pg_snapshot_xmax(r.read) > '1'::xid8 returning 1`,
     [own.region, own.number, read, isWhole && !isNew ? read : null, isNew],
   );
-  if (told.length === 0) throw new Error("its log went on without this region, which reads all rows again");
+  if (told.length === 0)
+    throw new Error(
+      "its change log was pruned before this region read it, so this region reads all rows again",
+    );
 }

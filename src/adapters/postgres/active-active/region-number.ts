@@ -23,7 +23,9 @@ export async function chooseNumber(
   const answers = await Promise.all(others.map(({ ways }) => Promise.all(ways.map(takenAt))));
   const isBlind = answers.some((ofMembers) => ofMembers.every((rows) => rows === null));
   if (isBlind && isPatient)
-    throw new Error("it begins when the other regions have said which numbers are taken, or after 30 s");
+    throw new Error(
+      "replication starts when the other regions have reported their region numbers, or after 30 s",
+    );
   const taken = new Set(
     answers
       .flat()

@@ -19,19 +19,24 @@ const when = (stands: boolean, key: string, urgency: Urgency, text: string): rea
 
 export function remarksOfSharing({ tables, from, events, decisions }: SharingView): readonly Remark[] {
   return [
-    ...when(events !== "", "events", "look", `events wait until they are accepted: ${events}`),
+    ...when(
+      events !== "",
+      "events",
+      "look",
+      `change events are queued until the receiver accepts them: ${events}`,
+    ),
     ...when(
       decisions !== "",
       "decisions",
       "look",
-      `versions that lost wait for their function: ${decisions}`,
+      `conflicting row versions are waiting for their conflict resolution function: ${decisions}`,
     ),
     ...tables.flatMap((table) =>
       when(
         table.because !== "",
         `shared ${table.name}`,
         stalledMs < table.stalledMs ? "page" : "look",
-        `${table.name} is not shared with other regions: ${table.because}`,
+        `${table.name} is not replicated to other regions: ${table.because}`,
       ),
     ),
     ...from.flatMap(ofStream),
@@ -49,7 +54,12 @@ function ofStream({
 }: StreamView): readonly Remark[] {
   return [
     ...apart.flatMap(({ name, because }) =>
-      when(true, `apart ${region} ${name}`, "page", `no rows of ${name} come from ${region}: ${because}`),
+      when(
+        true,
+        `apart ${region} ${name}`,
+        "page",
+        `no rows of ${name} are replicated from ${region}: ${because}`,
+      ),
     ),
     ...differing.flatMap(({ name, differences, because }) => {
       const named = differences.slice(0, namedMax).map(({ part, found }) => `${part} is ${found}`);
@@ -69,7 +79,7 @@ function ofStream({
       mended > 0,
       `differed ${region}`,
       "note",
-      `rows differed from those of ${region} without a reason, and were made equal (${mended} since it started): "holdfast lost" shows them; look for writes while the triggers were off, and at the disks`,
+      `rows differed from those of ${region} unexpectedly, and were repaired (${mended} since it started): "holdfast lost" shows them; check for writes while the triggers were off, and check the disks`,
     ),
     ...when(
       because !== "" && stalledMs < behindMs,

@@ -86,7 +86,7 @@ export class Stream {
   readonly #intake: Intake;
   readonly #comparison: Comparison;
   readonly #decisions = new Decisions();
-  #because = "it is being connected";
+  #because = "the connection is being established";
   #behindMs = 0;
   #heardAt = performance.now();
   /** All that was committed there before is here; -Infinity: not yet. */
@@ -118,7 +118,7 @@ export class Stream {
     const quietMs = performance.now() - this.#heardAt;
     // Where packets vanish, no error comes until a query times out.
     const because =
-      this.#because || (silentMs < quietMs ? "the last request for changes is still under way" : "");
+      this.#because || (silentMs < quietMs ? "the last request for changes is still in progress" : "");
     return {
       region: this.#source.region,
       because,

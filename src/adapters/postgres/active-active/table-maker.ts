@@ -9,7 +9,7 @@ import { type Change, runSteps } from "./run-steps.ts";
 import { type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { Surveyed } from "./survey.ts";
 
-const makeIt = "create the table in this region too, with numbers that no other region gives";
+const makeIt = "create the table in this region too, with a sequence whose values no other region generates";
 /** What could not be made is tried every few seconds, for as long as it is missing. */
 const unmadeMs: SpanMs = 15_000;
 
@@ -47,7 +47,7 @@ export class TableMaker {
   ): Promise<boolean> {
     const { name, sql } = there.table;
     const counted = there.facts.columns.find(({ sequence }) => sequence !== null);
-    if (counted) return this.#note(name, `a sequence counts ${counted.name}: ${makeIt}`);
+    if (counted) return this.#note(name, `a sequence generates ${counted.name}: ${makeIt}`);
     const schemas = parts.filter(({ kind }) => kind === "schema");
     const because = await this.#run(() => ({
       table: name,
@@ -60,7 +60,10 @@ export class TableMaker {
       ],
       after: made.map(noteAlteration).join(""),
     }));
-    return this.#note(name, because && `it could not be created as in another region: ${because}`);
+    return this.#note(
+      name,
+      because && `the table could not be created from another region's definition: ${because}`,
+    );
   }
 
   /** Resolves with whether it is applied. Never rejects. */

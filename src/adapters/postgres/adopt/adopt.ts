@@ -45,7 +45,7 @@ export async function lookAtCluster(request: AdoptRequest): Promise<LookedAt> {
   const { uid } = await stat(join(folder, "PG_VERSION")).catch((cause: unknown) => {
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `there is no PostgreSQL cluster in ${dataDir}: name its folder with --data-dir ("pg_lsclusters" lists them on Debian, and the statement "show data_directory" prints it)`,
+      `there is no PostgreSQL cluster in ${dataDir}: name its directory with --data-dir ("pg_lsclusters" lists them on Debian, and the statement "show data_directory" prints it)`,
       { cause },
     );
   });

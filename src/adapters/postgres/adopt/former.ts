@@ -134,7 +134,7 @@ function adviceOn(
   superuser: string,
   database: string,
 ): string {
-  if (code === "3D000") return `, but Holdfast keeps its own tables there: create it (createdb ${database})`;
+  if (code === "3D000") return `, but Holdfast stores its own tables there: create it (createdb ${database})`;
   if (/^role .* does not exist/.test(message)) return "; name a superuser of this cluster with --superuser";
   // Without a password, the client itself refuses to answer.
   return code.startsWith("28") || message.includes("password")

@@ -11,23 +11,23 @@ export interface JudgedSetting {
   readonly because: string;
 }
 
-const readsLog = "the agent reads the log, in English";
+const readsLog = "the agent parses the log, which must be in English";
 
 /** Settings that only describe how the old service found its files and its clients. */
 const ofService: Readonly<Record<string, string>> = {
-  external_pid_file: "it is the old service's",
+  external_pid_file: "the setting belongs to the former service",
   unix_socket_group: "only its agent may use the socket",
-  ident_file: "Holdfast writes it",
-  stats_temp_directory: "it is the old service's",
+  ident_file: "Holdfast generates this file",
+  stats_temp_directory: "the setting belongs to the former service",
   wal_log_hints: "pg_rewind needs it",
   logging_collector: readsLog,
   update_process_title: "its agent reads the titles of its processes",
   // What follows is without effect on this primary, and would have one on its copies.
-  restore_command: "a copy gets its WAL from the primary, and a promotion would wait for this command",
-  archive_cleanup_command: "each copy would remove WAL from the archive",
+  restore_command: "a standby gets its WAL from the primary, and a promotion would wait for this command",
+  archive_cleanup_command: "each standby would remove WAL from the archive",
   recovery_end_command: "it would run at each change of primary",
-  recovery_min_apply_delay: "each copy would stay behind by that",
-  promote_trigger_file: "only its agent promotes a copy",
+  recovery_min_apply_delay: "each standby would lag by that delay",
+  promote_trigger_file: "only the agent may promote a standby",
 };
 
 /** With lower values, no standby could be made or follow. */
@@ -52,7 +52,7 @@ function whyReplaced(name: string, value: string): string {
   if (owned !== "") return owned;
   if (Object.hasOwn(ofService, name)) return ofService[name] as string;
   if (name === "huge_pages" && /^(on|true|yes|1)$/i.test(value))
-    return "a host with too few of them could not start its copy; with try, the default, it uses them if it can";
+    return "a host with too few huge pages could not start its standby; the default, try, uses them when they are available";
   if (name === "log_destination" && value.toLowerCase() !== "stderr") return readsLog;
   if (name === "lc_messages" && !/^(|c|posix|en)([._].*)?$/i.test(value))
     return `${readsLog}; for clients: alter database ... set lc_messages = '${value}'`;

@@ -54,7 +54,7 @@ export async function beginCopy(member: Member, { account, handover, keepsIn }: 
   // The copy could not follow with the data of another cluster.
   if (keepsIn !== null)
     await rename(member.dataDir, keepsIn).catch((cause: Error) => {
-      const because = `the copy of another cluster in ${member.dataDir} cannot be kept in ${keepsIn} (${cause.message}): a disk of its own, for instance, cannot be renamed; move the files away, or remove them when you no longer need that copy`;
+      const because = `the copy of another cluster in ${member.dataDir} cannot be kept in ${keepsIn} (${cause.message}): a mount point, for instance, cannot be renamed; move the files away, or remove them when you no longer need that copy`;
       throw new DatabaseError("HOLDFAST_PG_FOLDER", because, { cause });
     });
   await writeHandover(stateDir, { ...handover, watch }, account);
@@ -123,7 +123,7 @@ async function endOrder(member: Member): Promise<void> {
   if (await takeOrderBack(member)) return;
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
-    `${member.name} takes over the writes of ${addressesOf(handover.from)} already: "holdfast adopt DATA-STORE --finish" shows how that ends`,
+    `${member.name} is already taking over the writes of ${addressesOf(handover.from)}: "holdfast adopt DATA-STORE --finish" shows the result`,
   );
 }
 
@@ -140,7 +140,7 @@ export async function cancelCopy(member: Member): Promise<string> {
     if (await endWatch(stateDir, handover, findOsUser(handover.runAs))) return "";
   }
   if (handover === null || handover.phase === "adopted")
-    throw new DatabaseError("HOLDFAST_PG_STATE", `${member.name} copies no old primary any more`);
+    throw new DatabaseError("HOLDFAST_PG_STATE", `${member.name} no longer replicates from an old primary`);
   if (handover.phase === "cancelled" && handover.watch === undefined) return "";
   await endOrder(member);
   await change(member, { phase: "cancelled", problem: "" });

@@ -44,7 +44,7 @@ export function behindGate(rules: readonly HbaRule[], hasMd5 = false): readonly 
       if (judged.becomes !== null) said.add(judged.becomes);
       return judged;
     }
-    return { ...judged, becomes: null, because: "an earlier rule says the same behind a gate" };
+    return { ...judged, becomes: null, because: "behind a gate, an earlier rule has the same effect" };
   });
 }
 
@@ -79,7 +79,7 @@ function judge(rule: HbaRule, password: string): JudgedRule {
     return {
       was,
       becomes: becomes(password),
-      because: "roles with an MD5 password came by another rule, and meet this one first",
+      because: "roles with an MD5 password used to match another rule, and now match this one first",
     };
   return {
     was,

@@ -66,7 +66,7 @@ export async function lookFrom(request: {
     if (!facts.superuser)
       throw new DatabaseError(
         "HOLDFAST_PG_STATE",
-        `${from.user} is no superuser of ${textOf(address)}: name one in --from, or run there: ${psql} -c 'alter role "${from.user}" superuser'`,
+        `${from.user} is not a superuser of ${textOf(address)}: name one in --from, or run there: ${psql} -c 'alter role "${from.user}" superuser'`,
       );
     const survey = await surveyPlace(
       {
@@ -130,7 +130,7 @@ function findOtherCopy(member: Member, facts: Facts): readonly Obstacle[] {
   if (before === null || before.phase === "cancelled" || !isCopyOfOther(member, facts)) return [];
   return [
     {
-      what: `${member.name} copies another cluster, that of ${addressesOf(before.from)}`,
+      what: `${member.name} replicates from another cluster, that of ${addressesOf(before.from)}`,
       command: "holdfast adopt ... --cancel",
     },
   ];
@@ -219,17 +219,17 @@ function findServerObstacles(facts: Facts, member: Member, psql: string): readon
       : `${psql} -c "alter system set ${name} = ${value}", and restart it`;
   if (walLevel === "minimal")
     found.push({
-      what: "its wal_level is minimal, with which nothing can be copied",
+      what: "its wal_level is minimal, which does not allow replication",
       command: set("wal_level", "replica"),
     });
   if (!isOurs && senders - sendersUsed < sendersNeeded)
     found.push({
-      what: `it allows ${senders} replication connections (max_wal_senders), ${sendersUsed} are in use, and a copy needs ${sendersNeeded}`,
+      what: `it allows ${senders} replication connections (max_wal_senders), ${sendersUsed} are in use, and a standby needs ${sendersNeeded}`,
       command: set("max_wal_senders", sendersUsed + sendersNeeded + 6),
     });
   if (!isOurs && slots <= slotNames.length)
     found.push({
-      what: `all its ${slots} replication slots are in use (max_replication_slots), and a copy needs one, so that no WAL is removed too early`,
+      what: `all its ${slots} replication slots are in use (max_replication_slots), and a standby needs one, so that no WAL is removed too early`,
       command: set("max_replication_slots", slots + 6),
     });
   if (hasRole && role !== roleComment)
@@ -299,7 +299,7 @@ async function findLocalObstacles(
   const found: Obstacle[] = [...(await findHostObstacles(member, null, account))];
   await findBinaries({ account, major }).catch((error: Error) =>
     found.push({
-      what: `a copy of PostgreSQL ${major} needs its programs on this host: ${error.message}`,
+      what: `a standby of PostgreSQL ${major} needs that version's binaries on this host: ${error.message}`,
       command: `apt-get install postgresql-${major}`,
     }),
   );
@@ -327,7 +327,7 @@ function notesOn({ keepsAll, logicalSlots }: Facts, psql: string): readonly stri
   if (!keepsAll) return slots;
   return [
     ...slots,
-    `while a copy is away, the old primary keeps all WAL for it, until its disk is full; to limit that: ${psql} -c "alter system set max_slot_wal_keep_size = '10GB'" -c 'select pg_reload_conf()'`,
+    `while a standby is disconnected, the old primary keeps all WAL for it, until its disk is full; to limit that: ${psql} -c "alter system set max_slot_wal_keep_size = '10GB'" -c 'select pg_reload_conf()'`,
   ];
 }
 
@@ -341,7 +341,7 @@ export async function noteOnConsumers(client: Client): Promise<readonly string[]
 function notesOnSlots(slots: readonly LogicalSlot[]): readonly string[] {
   if (slots.length === 0) return [];
   return [
-    `logical replication slots do not go along (${slots.map(({ name }) => name).join(", ")}): leave their consumers connected until the handover, so that they get everything. Afterwards each needs a new slot, through an edge, and a new copy of its tables, because a new slot lacks what was written before it`,
+    `logical replication slots are not carried over (${slots.map(({ name }) => name).join(", ")}): leave their consumers connected until the handover, so that they get everything. Afterwards each needs a new slot, through an edge, and a new copy of its tables, because a new slot lacks what was written before it`,
     ...slots.map(({ name, database, plugin, consumer, address }) => {
       const who =
         consumer === null

@@ -19,7 +19,9 @@ export function notesOn(
   const { sessions, openForMs, tls, standbys, slots, logical, archiver, archiverFails, checksums } = counted;
   const notes: string[] = [];
   if (0 < sessions)
-    notes.push(`open sessions end (${sessions} now): connection pools have to open new ones at an edge`);
+    notes.push(
+      `open sessions are closed (${sessions} now): connection pools have to open new ones at an edge`,
+    );
   if (openForMs !== null && longMs < openForMs)
     notes.push(
       `the oldest transaction has been open for ${describeSpan(openForMs)}: if it is a backup or a report that has to finish, wait for it`,
@@ -27,14 +29,14 @@ export function notesOn(
   if (0 < tls) notes.push(`${tls} of these use TLS with the server: their TLS will end at the edge`);
   if (isElsewhere) {
     if (slots?.some((name) => !isOurSlot(name)))
-      notes.push("its replication slots do not go along: their consumers have to start again");
+      notes.push("its replication slots are not carried over: their consumers have to start again");
   } else if (0 < standbys)
     notes.push(
       `its current standbys (${standbys}) are disconnected: Holdfast makes its own. Stop them, and what would promote them, such as repmgrd`,
     );
   if (slots !== null && !isElsewhere)
     notes.push(
-      `its physical replication slots (${slots.join(", ")}) go along to each new primary, and keep WAL on its disk while they have no consumer: drop unused ones with pg_drop_replication_slot()`,
+      `its physical replication slots (${slots.join(", ")}) are carried over to each new primary, and keep WAL on its disk while they have no consumer: drop unused ones with pg_drop_replication_slot()`,
     );
   if (logical !== null && !isElsewhere)
     notes.push(
@@ -46,7 +48,8 @@ export function notesOn(
   }
   if (!checksums)
     notes.push("it has no page checksums: damage on its disk stays unnoticed until a query fails");
-  if (0 < tablespaces) notes.push("copies in other regions keep their tablespaces beside their data folder");
+  if (0 < tablespaces)
+    notes.push("standbys in other regions keep their tablespaces beside their data directory");
   if (databases.some(({ locale }) => locale !== "C" && locale !== "POSIX"))
     notes.push(
       "the hosts of its standbys need the same release of the operating system, so that text sorts the same",
@@ -54,7 +57,7 @@ export function notesOn(
   const extensions = [...new Set(databases.flatMap((one) => one.extensions))];
   if (0 < extensions.length)
     notes.push(
-      `the hosts of its standbys need the packages of its extensions (${extensions.toSorted().join(", ")}): a copy follows without them, and fails queries that use them once it is the primary`,
+      `the hosts of its standbys need the packages of its extensions (${extensions.toSorted().join(", ")}): a standby replicates without them, and fails queries that use them once it is the primary`,
     );
   const unlogged = databases.filter((one) => 0 < one.unlogged);
   if (0 < unlogged.length)
@@ -89,5 +92,5 @@ const backupTools = /pgbackrest|wal-g|barman/i;
 function noteOnArchive(archiver: string, { address, dataDir }: Member): string {
   const [tool] = backupTools.exec(archiver) ?? [];
   const where = `port ${address.port} and the socket in ${dataDir}.holdfast/socket`;
-  return `${tool ?? "its archive_command"} goes on archiving WAL, on whichever member is the primary: set it up on the hosts of all members, or WAL fills the disk of one that lacks it${tool === undefined ? "" : `. On this host ${tool} finds the server at ${where} from then on`}`;
+  return `${tool ?? "its archive_command"} continues archiving WAL, on whichever member is the primary: set it up on the hosts of all members, or WAL fills the disk of one that lacks it${tool === undefined ? "" : `. On this host ${tool} finds the server at ${where} from then on`}`;
 }

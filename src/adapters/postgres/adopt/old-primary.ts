@@ -22,7 +22,7 @@ export function parseOldPrimary(url: string, environment: NodeJS.ProcessEnv = pr
   const addresses = hosts.split(",").map((each): Address => {
     const [, six, host = six, port = "5432"] = /^(?:\[([^\]]+)\]|([^:]+))(?::(\d+))?$/.exec(each) ?? [];
     if (host === undefined || 65535 < Number(port) || Number(port) < 1)
-      throw new RangeError(`${each} in --from is no host with a port, ${example}`);
+      throw new RangeError(`${each} in --from is not a host with a port, ${example}`);
     return { host, port: Number(port) };
   });
   const [user = "", password] = /^([^:]*)(?::(.*))?$/.exec(login ?? "")?.slice(1) ?? [];
@@ -30,7 +30,9 @@ export function parseOldPrimary(url: string, environment: NodeJS.ProcessEnv = pr
   const parameters = [...new URLSearchParams(query)];
   const [strange] = parameters.find(([name]) => !known.includes(name)) ?? [];
   if (strange !== undefined)
-    throw new RangeError(`--from has a parameter ${strange}; there is: ${known.join(", ")}`);
+    throw new RangeError(
+      `--from has an unknown parameter ${strange}; supported parameters: ${known.join(", ")}`,
+    );
   return {
     addresses,
     user: decode(user) || environment.PGUSER || "postgres",

@@ -49,7 +49,7 @@ export async function takeWrites(
 ): Promise<Incarnation> {
   const { incarnation, member, unfinished } = file.state;
   if (incarnation === null || unfinished !== "" || !server.hasData())
-    throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no copy yet that could take over`);
+    throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no standby yet that could take over`);
   const handover = orderOf(copy);
   if (!server.hasProcesses()) {
     // A copy that has never run has only the label of its backup.
@@ -112,7 +112,7 @@ async function endOld(
   const seen = await lookAtOld(from);
   if (stop === "gone") {
     if (seen.kind === "ended" || seen.kind === "silent") return await copy.carryOut();
-    const because = `${where} is not gone: a server answers there`;
+    const because = `${where} is still running: a server responds at that address`;
     if (phase === "ready") return goBack(copy, handover, because);
     if (seen.kind === "writes") return giveUp(copy, handover, seen, 0, because);
   }
@@ -152,7 +152,7 @@ async function giveUpFencing(
   if (!runsNothing.includes(error.code ?? "")) throw error;
   // The file may be there all the same.
   await withWriter(handover.from, (client) => runThere(client, "allow")).catch(() => undefined);
-  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, see to it that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   return goBack(copy, handover, because);
 }
 
@@ -205,7 +205,7 @@ async function giveUp(
   handover: Handover,
   seen: OldState,
   end: Lsn,
-  failure = `nothing has stopped it within ${endsWithinMs / 1000} s`,
+  failure = `the old primary did not stop within ${endsWithinMs / 1000} s`,
 ): Promise<never> {
   const where = addressesOf(handover.from);
   if (seen.kind === "writes") {
@@ -216,11 +216,11 @@ async function giveUp(
   }
   const because =
     seen.kind === "reads"
-      ? "it accepts no writes any more, but has some that the copy lacks"
-      : `it did not shut down in order, and may have writes that the copy lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+      ? "the old primary no longer accepts writes, but has writes that the standby lacks"
+      : `it did not shut down cleanly, and may have writes that the standby lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
   throw new DatabaseError(
     "HOLDFAST_PG_UPSTREAM",
-    `${where}: ${because} (the copy ends at ${formatLsn(end)})`,
+    `${where}: ${because} (the standby's WAL ends at ${formatLsn(end)})`,
     {
       retryable: true,
     },
@@ -256,7 +256,7 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
         if (giveUpAt < performance.now())
           throw new DatabaseError(
             "HOLDFAST_PG_UPSTREAM",
-            `the copy is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; at most ${nearBytes} can be caught up within the pause`,
+            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; at most ${nearBytes} can be caught up within the pause`,
             { retryable: true },
           );
         return undefined;

@@ -132,7 +132,7 @@ export async function requireNewest(
     if ((await place.get(record, signal)) !== null) return;
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
-      `${record} in ${place.title} is missing, and the WAL of that timeline is there`,
+      `${record} in ${place.title} is missing, although the WAL of that timeline exists`,
     );
   }
 }

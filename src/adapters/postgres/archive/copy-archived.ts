@@ -86,7 +86,7 @@ async function copyArchived(
     await sink.abandon();
     signal.throwIfAborted();
     const because = error instanceof Error ? error.message : String(error);
-    throw new DatabaseError("HOLDFAST_PG_SEED", `the copy out of ${place.title} failed: ${because}`, {
+    throw new DatabaseError("HOLDFAST_PG_SEED", `the restore from ${place.title} failed: ${because}`, {
       retryable: true,
       cause: error,
     });

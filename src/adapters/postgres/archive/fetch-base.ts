@@ -72,7 +72,7 @@ async function fetchPiece(
   if (piece === null || createHash("sha256").update(piece).digest("hex") !== sum)
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
-      `${name} in ${place.title} ${piece === null ? "is missing" : "has another content than the backup had"}`,
+      `${name} in ${place.title} ${piece === null ? "is missing" : "differs from its content at the time of the backup"}`,
     );
   return piece;
 }

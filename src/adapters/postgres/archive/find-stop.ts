@@ -101,7 +101,7 @@ export async function findStop(
   if (at !== null && !isEndOfWal(source, at, end))
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
-      `the WAL in ${place.title} cannot be read from ${formatLsn(at)} on, and goes on up to ${formatLsn(end)}; the last commit before it is from ${lastCommitAt ?? "earlier"}`,
+      `the WAL in ${place.title} cannot be read from ${formatLsn(at)} on, although it continues up to ${formatLsn(end)}; the last commit before it is from ${lastCommitAt ?? "earlier"}`,
     );
   if (last === null)
     throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${place.title} has no WAL that can be read`);

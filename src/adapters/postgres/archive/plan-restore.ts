@@ -97,7 +97,7 @@ function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: Re
   if (after === undefined) return;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: take another place, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
+    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: use another archive destination, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
   );
 }
 
@@ -142,11 +142,11 @@ async function planOnWay(
   if (early.length > 0)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${place.title} has a base backup, and not yet the WAL that was written while it was taken: try again in a minute`,
+      `${place.title} has a base backup, but not yet the WAL that was written while it was taken: try again in a minute`,
     );
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${place.title} can restore from ${new Date(first.endedAt).toISOString()} on, and not to ${new Date(to ?? 0).toISOString()}`,
+    `${place.title} can restore from ${new Date(first.endedAt).toISOString()} on, but not to ${new Date(to ?? 0).toISOString()}`,
   );
 }
 

@@ -101,9 +101,12 @@ async function checkMarks(
   if (!(await isThere(before)))
     found.push({
       file: "",
-      because: `transaction ${before} was committed before that moment, and is missing`,
+      because: `transaction ${before} was committed before the recovery target, but is missing`,
     });
   if (await isThere(after))
-    found.push({ file: "", because: `transaction ${after} was begun after that moment, and is there` });
+    found.push({
+      file: "",
+      because: `transaction ${after} began after the recovery target, but is in the restored data`,
+    });
   return found;
 }

@@ -86,7 +86,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   if (barrier !== null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `user ${account.name} cannot reach ${folder}: it may not enter ${barrier}; run "chmod o+x ${barrier}", or name another folder`,
+      `user ${account.name} cannot reach ${folder}: it may not enter ${barrier}; run "chmod o+x ${barrier}", or name another directory`,
     );
   await makePrivateDirectory(folder, account);
   const dataDir = join(folder, "data");
@@ -185,7 +185,7 @@ async function requireOwn(folder: string): Promise<void> {
   if (names.length === 0 || names.includes(journalName)) return;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${folder} has files, and no restore has made it: name another folder`,
+    `${folder} is not empty, and was not created by a restore: name another directory`,
   );
 }
 
@@ -216,7 +216,7 @@ async function copyBase(
   if (existsSync(dataDir) && before === null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${dataDir} is there already, and no restore of this version has made it: name another folder`,
+      `${dataDir} already exists, and was not created by a restore of this version: name another directory`,
     );
   // Neither the copy nor the recovery is durable.
   const isSameLife = isSame && before.boot === fresh.boot && fresh.boot !== "";

@@ -112,7 +112,7 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   const at = new Date(clock.wall()).toISOString().replace(/[-:.]/g, "");
   const to = from?.plan.to ?? null;
   const what =
-    to === null ? "what the last restore had set aside" : `its data of ${new Date(to).toISOString()}`;
+    to === null ? "the data that the last restore set aside" : `its data of ${new Date(to).toISOString()}`;
   const mark = (phase: Phase, data: string) => {
     const next: Restored = {
       ...{ schema: 1, request, phase, what, data },
@@ -205,7 +205,7 @@ async function recoverKept(
   if (data === undefined || control === null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${member.name} has no data that the last restore has set aside: "holdfast incidents" names the member that carried it out, hand over to it first`,
+      `${member.name} has no data that the last restore has set aside: "holdfast incidents" names the member that performed the restore; switch over to that member first`,
     );
   await killTree(treePathsOf(data), signal);
   const major = Number(await readFile(join(data, "PG_VERSION"), "utf8"));
@@ -256,7 +256,7 @@ export async function beginWithRestoredBeside(
   const found = readRestored(stateDir);
   const isUnderWay = file.state.unfinished === "initialize" && found?.phase !== "begun";
   if (found === null || (found.phase !== "ready" && !isUnderWay))
-    throw new DatabaseError("HOLDFAST_PG_STATE", `${conf.member.name} has no restored data to begin with`);
+    throw new DatabaseError("HOLDFAST_PG_STATE", `${conf.member.name} has no restored data to start from`);
   let { phase } = found;
   const enter = async (next: Phase) => {
     phase = next;

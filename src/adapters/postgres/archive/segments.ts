@@ -67,7 +67,7 @@ export async function segmentsFrom(
         });
       if (end < at + segmentBytes) {
         const isLast = next === undefined && ![...parts.keys()].some((begin) => at < begin);
-        const what = `${place.title} lacks the WAL from ${formatLsn(end)} on in ${folder}, and has what comes after it`;
+        const what = `${place.title} lacks the WAL from ${formatLsn(end)} on in ${folder}, but has later WAL`;
         return { segments: found, gap: isLast ? null : new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", what) };
       }
     }
@@ -100,7 +100,7 @@ export async function readArchived(
   if (!isWalOf(bytes.subarray(0, end - begin), begin))
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
-      `${name} in ${place.title} has the content of another`,
+      `${name} in ${place.title} has the content of another WAL segment`,
     );
   return bytes;
 }

@@ -145,7 +145,7 @@ export class WalShipper {
     if (agoMs < quietMs)
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_PLACE",
-        `${place.title} has the archive of another cluster, which wrote there ${describeSpan(Math.max(0, agoMs))} ago (${other.member} of ${other.store}, system ${other.systemId}): give each installation a folder, a bucket or a prefix of its own. If that one is gone for good, empty the place`,
+        `${place.title} has the archive of another cluster, which wrote there ${describeSpan(Math.max(0, agoMs))} ago (${other.member} of ${other.store}, system ${other.systemId}): give each installation a directory, a bucket or a prefix of its own. If that one is gone for good, empty the archive destination`,
       );
   }
 
@@ -267,7 +267,7 @@ export class WalShipper {
     if (outcome === "differs")
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_DAMAGED",
-        `${name} in ${place.title} has another content than the WAL of this data store: another cluster may write there, or the object was altered`,
+        `${name} in ${place.title} differs from the WAL of this data store: another cluster may write there, or the object was altered`,
       );
   }
 

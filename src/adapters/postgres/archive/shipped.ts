@@ -45,7 +45,7 @@ export async function leave(
   }
   throw new HoldfastError(
     "HOLDFAST_ARCHIVE_DAMAGED",
-    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: give the place another name in the topology, and it begins anew`,
+    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: rename the archive destination in the topology to start a new archive`,
   );
 }
 
@@ -75,7 +75,7 @@ export async function originOf(
 export function lossOf({ title }: Objects): HoldfastError {
   return new HoldfastError(
     "HOLDFAST_ARCHIVE_PLACE",
-    `${title} has lost what it had: mount its disk again, or, if it was emptied on purpose, give the place another name in the topology`,
+    `${title} has lost its archived data: mount its disk again, or, if it was emptied on purpose, rename the archive destination in the topology`,
   );
 }
 

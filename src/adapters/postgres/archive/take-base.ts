@@ -175,7 +175,7 @@ class PieceSink implements BackupSink {
       .put(name, piece, this.#signal)
       .then((outcome) => {
         this.#isShared ||= outcome === "differs";
-        if (outcome === "differs") throw new Error(`${name} is there already, with another content`);
+        if (outcome === "differs") throw new Error(`${name} already exists with different content`);
       })
       .catch((error: unknown) => {
         this.#failure ??= error;

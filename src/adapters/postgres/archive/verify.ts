@@ -118,7 +118,7 @@ export async function verifyArchive(
     if (!isWhole || isReplaced || storedAt < since) continue;
     await check(file, async () => {
       await pause(settlesWithinMs, undefined, { signal });
-      if ((await place.get(file, signal)) === null) throw damage("it is missing, and its pieces are there");
+      if ((await place.get(file, signal)) === null) throw damage("it is missing, although its pieces exist");
     });
   }
   const wal = new Map<string | undefined, Segment>();

@@ -22,7 +22,8 @@ export function readManifest(bytes: Buffer): Manifest {
   if (told !== sum) throw new RangeError("it has changed: its own checksum does not match");
   const text = JSON.parse(bytes.toString("utf8")) as Written;
   const version = text["PostgreSQL-Backup-Manifest-Version"];
-  if (version !== 1 && version !== 2) throw new RangeError(`it is of version ${version}; 1 and 2 are known`);
+  if (version !== 1 && version !== 2)
+    throw new RangeError(`the manifest has version ${version}; only 1 and 2 are supported`);
   return {
     files: text.Files.map((file) => ({
       path: file.Path ?? Buffer.from(file["Encoded-Path"] ?? "", "hex").toString("utf8"),

@@ -92,7 +92,7 @@ async function examine(request: TestRequest, signal: AbortSignal): Promise<Findi
   if (barrier !== null)
     throw new DatabaseError(
       "HOLDFAST_BACKUP_UNTESTED",
-      `user ${account.name} cannot reach ${scratch}: it may not enter ${barrier}; run "chmod o+x ${barrier}" or name another folder with --scratch`,
+      `user ${account.name} cannot reach ${scratch}: it may not enter ${barrier}; run "chmod o+x ${barrier}" or name another directory with --scratch`,
     );
   await clearUnfinished(scratch, signal);
   requireRoom(scratch, record.bytes + recoveryBytes);
@@ -141,7 +141,10 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
       `PostgreSQL cannot start on this machine: ${because}`,
     );
   if (because !== "")
-    return { ...known, damages: [{ file: "", because: `PostgreSQL does not start from it: ${because}` }] };
+    return {
+      ...known,
+      damages: [{ file: "", because: `PostgreSQL does not start from the backup: ${because}` }],
+    };
   const restoreMs = Math.round(clock.now() - begin);
   say(`restored and consistent after ${restoreMs} ms; reading every table`);
   const checked = await checkRestored(server, dataDir, signal);
@@ -177,7 +180,7 @@ async function findBinariesOf(
     const because = cause instanceof Error ? cause.message : String(cause);
     throw new DatabaseError(
       "HOLDFAST_BACKUP_UNTESTED",
-      `to test this backup, install PostgreSQL ${major}, or name the folder of its programs with --pg-bin: ${because}`,
+      `to test this backup, install PostgreSQL ${major}, or name the directory of its programs with --pg-bin: ${because}`,
       { cause },
     );
   });

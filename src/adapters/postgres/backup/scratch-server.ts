@@ -120,7 +120,7 @@ export class ScratchServer implements AsyncDisposable {
         if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined)
           return (
             readLogTail(this.#logFile, logFrom) ||
-            `it ended (${child.signalCode ?? `exit ${child.exitCode}`})`
+            `it exited (${child.signalCode ?? `exit ${child.exitCode}`})`
           );
         const status = await readFile(statusFile, "utf8").catch(() => "");
         return status.split("\n")[7]?.trim() === "ready" ? "" : undefined;

@@ -70,7 +70,7 @@ export async function saveLostRows(
   try {
     if (output.account.switches) await file.chown(output.account.uid, output.account.gid);
     await write(
-      `-- Rows that this member had, and the next primary had not; not all of them need have been acknowledged.\n-- As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Nothing that is there by now changes: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
+      `-- Rows that this member had and the next primary lacked. Some may never have been acknowledged.\n-- As a role that may write these tables: psql "$DATABASE_URL" -f THIS-FILE\n-- Existing rows are not changed: rows whose key is taken are listed. Rows that were deleted are not in here.\nbegin;\n`,
     );
     const foreignKeys = await session.query<{ from: number; to: number }>(
       foreignKeysQuery,

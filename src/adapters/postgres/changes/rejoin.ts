@@ -273,7 +273,7 @@ async function seed(
     warnOfVersionMismatch(server, upstream, upstreamVersion, onProgress);
     await slotConnection.reserveWal().catch((error: Error) => {
       signal.throwIfAborted();
-      onProgress(`${upstream.member} keeps no WAL for the new copy: ${error.message}`);
+      onProgress(`${upstream.member} keeps no WAL for the new standby: ${error.message}`);
     });
     const source = await slotConnection.identify();
     const { systemId } = source;

@@ -87,7 +87,7 @@ async function preRestoreDiagnostic(directories: readonly string[]): Promise<Rem
     .then((text) => JSON.parse(text).isUndone === true)
     .catch(() => false);
   const [what, back] = isUndone
-    ? ['the data that "restore --back" replaced', "once more would bring that data back"]
+    ? ['the data that "restore --back" replaced', "again would restore that data"]
     : ["its data from before a restore", "undoes the last restore only"];
   return {
     key: "before-restore",

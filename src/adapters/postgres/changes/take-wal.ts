@@ -113,7 +113,7 @@ export async function takeWal(
         const known = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
         const piece = known.length > 0 ? known : (await request.read(at, chunkBytes, signal)).bytes;
         const bytes = piece.subarray(0, Math.min(end, goal) - at);
-        if (bytes.length === 0) throw refuse(`the copy ends at ${formatLsn(at)}`);
+        if (bytes.length === 0) throw refuse(`the WAL copy ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);
         at += bytes.length;
       }

@@ -144,7 +144,7 @@ function adviceFor(code: string | undefined): string {
   if (code === "ENOSPC") return "; free space on that disk";
   // PostgreSQL verifies each page that it sends, and reports failures at the end: data_corrupted.
   if (code === "XX001")
-    return "; pages of the upstream are damaged: move the primary to an undamaged copy, or restore a backup";
+    return "; pages of the upstream are damaged: move the primary to an undamaged standby, or restore a backup";
   return "";
 }
 
@@ -302,7 +302,7 @@ export class DirectorySink implements BackupSink {
     if (!path.startsWith(`${this.#directory}/`) && path !== this.#directory)
       throw new DatabaseError(
         "HOLDFAST_PG_SEED",
-        `the base backup names ${name}, which lies outside of its folder`,
+        `the base backup names ${name}, which lies outside of its directory`,
       );
     return path;
   }

@@ -188,7 +188,7 @@ export class Slots {
   }
 
   close(): void {
-    this.#closing.abort(new Error("the agent lets go of the member"));
+    this.#closing.abort(new Error("the agent is releasing the member"));
   }
 
   async #reconcile(state: EpochState, timeoutMs: number): Promise<void> {

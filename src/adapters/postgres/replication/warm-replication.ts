@@ -379,7 +379,7 @@ export class WarmReplication {
   }
 
   #require(bytes: Buffer | null): Buffer {
-    if (bytes === null) throw new Error("the upstream has not said it");
+    if (bytes === null) throw new Error("the upstream has not responded");
     return bytes;
   }
 }

@@ -117,7 +117,7 @@ async function createDeclared(
         // This happens when "holdfast init" declared a database, and a cluster with other role names was adopted afterwards.
         if (!exists && (error as { code?: string }).code === "42704")
           problems.push(
-            `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or take it out there if you do not need it`,
+            `cannot create database ${name}: there is no role ${owner}; name its owner in spec.databases, or remove it there if you do not need it`,
           );
         else recordError(`cannot create database ${name}`)(error);
       }
@@ -175,7 +175,7 @@ async function createRoles(
     }
     if (password === undefined && (find(name)?.verifier ?? null) === null)
       problems.push(
-        `role ${name} has no password yet: write {"${name}": "..."} into roles.json of the secrets folder, the same in all regions`,
+        `role ${name} has no password yet: write {"${name}": "..."} into roles.json of the secrets directory, the same in all regions`,
       );
   }
 }

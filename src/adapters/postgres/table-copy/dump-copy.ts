@@ -122,7 +122,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   for (const { name } of tables)
     await target
       .query(`analyze ${name}`)
-      .catch((error: Error) => remarks.push(`Not done: analyze ${name} (${error.message})`));
+      .catch((error: Error) => remarks.push(`Failed: analyze ${name} (${error.message})`));
   return { tables: tables.length, remarks };
 }
 
@@ -134,7 +134,7 @@ async function findDumpPrograms(source: Client, binDir: string | undefined): Pro
   const binaries = await findBinaries({ binDir, account: findOsUser(undefined), major: rows[0].major });
   if (["pg_dump", "pg_restore"].every((name) => existsSync(join(binaries.binDir, name)))) return binaries;
   throw refusal(
-    `${binaries.binDir} lacks pg_dump or pg_restore: install the client programs of PostgreSQL ${binaries.major} and name their folder with --pg-bin, or copy the tables with --table`,
+    `${binaries.binDir} lacks pg_dump or pg_restore: install the client programs of PostgreSQL ${binaries.major} and name their directory with --pg-bin, or copy the tables with --table`,
   );
 }
 

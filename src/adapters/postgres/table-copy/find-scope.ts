@@ -47,7 +47,7 @@ export async function findSchema(
   const [found, ...others] = narrowed(inDatabase, ({ database }) => database !== "postgres");
   const titles = (some: readonly FoundScope[]) => some.map(({ title }) => title).join(", ");
   if (found === undefined)
-    throw refusal(`the restored data has no schema ${text}, but ${titles(all)}. ${earlier}`);
+    throw refusal(`the restored data has no schema ${text}; it has ${titles(all)}. ${earlier}`);
   if (others.length > 0)
     throw refusal(`several databases have that schema; name one: ${titles([found, ...others])}`);
   return found;
@@ -60,7 +60,7 @@ export async function findDatabase(
 ): Promise<FoundScope> {
   const all = await databasesOf(server, signal);
   if (!all.includes(name))
-    throw refusal(`the restored data has no database ${name}, but ${all.join(", ")}. ${earlier}`);
+    throw refusal(`the restored data has no database ${name}; it has ${all.join(", ")}. ${earlier}`);
   using client = await openRestored(server, name, signal);
   const { rows } = await client.query<FoundScope>(
     `select datname as database, null as schema, format('database %I', datname) as title, owner, owner as "databaseOwner"

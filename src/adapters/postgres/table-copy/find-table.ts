@@ -53,7 +53,7 @@ export async function findTable(
   if (found === undefined)
     throw refusal(
       0 < all.length
-        ? `the restored data has no table ${text}, but ${titles(all)}`
+        ? `the restored data has no table ${text}; it has ${titles(all)}`
         : `the restored data has no table ${text} in any of its databases (${databases.join(", ")}). If it was dropped before that moment, restore an earlier one`,
     );
   if (0 < others.length)

@@ -97,6 +97,6 @@ export async function openPrimary(urls: readonly string[], signal: AbortSignal):
     }
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `cannot log in at the primary (${[...failures.values()].join("; ")}). To go another way, give --into postgres://ROLE@HOST:PORT/DATABASE, with the password in PGPASSWORD`,
+    `cannot log in at the primary (${[...failures.values()].join("; ")}). To use another connection, pass --into postgres://ROLE@HOST:PORT/DATABASE, with the password in PGPASSWORD`,
   );
 }

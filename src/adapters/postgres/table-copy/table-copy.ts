@@ -104,7 +104,7 @@ export async function copyTables(
     signal.throwIfAborted();
     if (error instanceof HoldfastError) throw error;
     const others = tables.length > 1 ? ", like the other tables" : "";
-    const outcome = isCommitting ? "may have been copied or not, look at the primary" : "was not copied";
+    const outcome = isCommitting ? "may or may not have been copied; check the primary" : "was not copied";
     const advice =
       (error as DatabaseError).code === "42501" ? [`Log in as ${current.owner}, with --into`] : [];
     throw new HoldfastError(
@@ -232,12 +232,14 @@ async function makeNeeds({ target, shape, remarks }: Work, needs: readonly Need[
   for (const need of needs) {
     if (!(await isMissing(target, need))) continue;
     const refusal = need.create === null ? null : await attempt(target, need.create);
-    if (need.create === null) remarks.push(`${lacks} ${need.title}: create it as the restored copy has it`);
+    if (need.create === null)
+      remarks.push(`${lacks} ${need.title}: create it with its definition from the restored copy`);
     else if (refusal !== null) remarks.push(`${lacks} ${need.title} (${reasonOf(refusal)}): ${need.create}`);
     else made.push(need);
   }
   const others = made.filter(({ sequence }) => !shape.sequences.some(({ name }) => name === sequence));
-  if (0 < others.length) remarks.push(`Made again with it: ${others.map(({ title }) => title).join(", ")}`);
+  if (0 < others.length)
+    remarks.push(`Recreated with the table: ${others.map(({ title }) => title).join(", ")}`);
   return made;
 }
 
@@ -327,7 +329,7 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   const children = shape.children.filter((name) => !namesOf(copies).includes(name));
   if (children.length > 0)
     remarks.push(
-      `It has its own rows alone. Copy the tables that inherit from it one by one: ${children.join(", ")}`,
+      `Only the table's own rows were copied. Copy the tables that inherit from it one by one: ${children.join(", ")}`,
     );
   if (!isOwnName) {
     remarks.push(
@@ -336,12 +338,12 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
     return;
   }
   if (shape.attach !== null && !shape.inherits)
-    remarks.push(`Its parent shows its rows after: ${shape.attach}`);
+    remarks.push(`To make its rows visible in the parent table, run: ${shape.attach}`);
   for (const one of all.filter(({ isOwn }) => !isOwn)) {
     const statement = [one.create, one.validate].filter(Boolean).join("; ");
     if (await isMissing(target, one))
       remarks.push(
-        `${lacks} ${one.title}, which used it: ${statement || "create it as the restored copy has it"}`,
+        `${lacks} ${one.title}, which used it: ${statement || "create it with its definition from the restored copy"}`,
       );
   }
 }

@@ -238,7 +238,7 @@ class WalCopyDatabase implements Database {
     this.#memory = nothing;
     this.#folder = await WalFolder.open(this.#path, segmentBytes);
     note(
-      `${this.#path} had the WAL of another cluster, as of an earlier installation or PostgreSQL version: it is in ${aside} now, and nothing needs it; remove it when you do not need it either`,
+      `${this.#path} had the WAL of another cluster, such as that of an earlier installation or PostgreSQL version: it was moved to ${aside}; Holdfast does not need it, so you can remove it`,
     );
   }
 
@@ -291,7 +291,7 @@ class WalCopyDatabase implements Database {
         connection = await ReplicationConnection.open(target, "physical", signal);
         const now = await connection.identify();
         if (now.timeline !== timeline || now.position < this.#folder.end)
-          throw new Error(`${upstream.member} has another history by now`);
+          throw new Error(`the timeline history of ${upstream.member} has changed`);
         this.#receiver = new WalReceiver(connection, this.#folder);
         await this.#receiver.run(parseHistory(timeline, history));
       } catch (error) {
@@ -315,7 +315,7 @@ class WalCopyDatabase implements Database {
   }
 
   seal({ basis }: { readonly basis: number }, signal: AbortSignal) {
-    this.#operations.abort("a seal came in between", ["follow", "rejoin"]);
+    this.#operations.abort("the member was sealed in the meantime", ["follow", "rejoin"]);
     return this.#operations.run("seal", signal, () => this.#seal(basis));
   }
 
@@ -364,7 +364,7 @@ class WalCopyDatabase implements Database {
   };
 
   async end(): Promise<Outcome<object>> {
-    this.#operations.abort("it was ended");
+    this.#operations.abort("the WAL copy was stopped");
     await this.#rest();
     this.#isUp = false;
     return { kind: "succeeded" };

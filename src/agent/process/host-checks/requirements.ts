@@ -83,7 +83,8 @@ async function check(
     case "postgres": {
       const { major } = requirement;
       if (installed(major)) return null;
-      if (major === undefined) return { text: `${host.name} lacks PostgreSQL`, advice: "install it there" };
+      if (major === undefined)
+        return { text: `${host.name} lacks PostgreSQL`, advice: "install it on that host" };
       return {
         text: `${host.name} lacks PostgreSQL ${major}, which ${name} needs`,
         advice: packageAdvice(major),
@@ -117,7 +118,9 @@ async function check(
       if (await canAccess(name, "-r", host)) return null;
       return {
         text: `${host.name} cannot read ${name}, which an archive needs`,
-        advice: existsSync(name) ? `chown ${user()} ${name}` : `put it there, for ${user()}`,
+        advice: existsSync(name)
+          ? `chown ${user()} ${name}`
+          : `copy the file to that host, readable by ${user()}`,
       };
     case "tool":
       if (findProgram(name) !== null) return null;

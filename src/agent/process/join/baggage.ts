@@ -55,7 +55,7 @@ export function writeBaggage(secretsDir: string, files: Readonly<Record<string, 
     const path = join(secretsDir, name);
     if (normalize(name) !== name || name.startsWith("..") || name.startsWith("/"))
       throw new Error(
-        `the answer has a file ${JSON.stringify(name)}, which is outside of the secrets folder`,
+        `the answer has a file ${JSON.stringify(name)}, which is outside of the secrets directory`,
       );
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     replaceFile(path, text, isPublic(name) ? 0o644 : 0o600);

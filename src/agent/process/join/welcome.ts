@@ -57,7 +57,7 @@ const etcdWithinMs = 1500;
 export function welcomeGuests({ every, signal }: Runtime, host: Host): void {
   let server: Server | null = null;
   let at = "";
-  every("keeping etcd of this host from starting without its data", lookEveryMs, () => {
+  every("preventing this host's etcd from starting without its data", lookEveryMs, () => {
     const member = ownMember(host.topology, host.region);
     if (member === null) return;
     const settings = join(dirname(host.secretsDir), "etcd");
@@ -82,7 +82,7 @@ async function listen(host: Host, address: Address): Promise<Server> {
       response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(answer));
     };
     if (bytesMax < Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)) {
-      reply(413, { kind: "refused", because: "this is no question of a host that was invited" });
+      reply(413, { kind: "refused", because: "this is not a valid join request" });
       return;
     }
     text(request)
@@ -99,7 +99,7 @@ async function listen(host: Host, address: Address): Promise<Server> {
         reply(200, { ...said, ...(needs && { needs }), ...(etcdVersion && { etcdVersion }) });
       })
       .catch((error: Error) => {
-        host.log("warning", "an invited host got no answer", { error: error.message });
+        host.log("warning", "could not respond to a joining host", { error: error.message });
         // It went away while it was sent a load. A second head would throw, and end the agent.
         if (response.headersSent) return void response.destroy();
         reply(500, {

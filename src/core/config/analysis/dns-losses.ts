@@ -26,8 +26,8 @@ function unanswered({ name, domain, servers }: DnsZone, lost: RegionName): Diagn
     "names-one-region",
     `DnsZone/${name}`,
     "warning",
-    `without ${lost} no name server answers for ${domain}, so clients cannot find the other regions`,
-    "add an edge of another region to servers, or a copy with a name to secondaries",
+    `without ${lost} no DNS server answers for ${domain}, so clients cannot find the other regions`,
+    "add an edge of another region to servers, or a named server to secondaries",
     { servers: servers.length },
   );
 }
@@ -37,7 +37,7 @@ function unwritten({ name, domain }: DnsZone, lost: RegionName): Diagnostic {
     "names-one-region",
     `DnsZone/${name}`,
     "warning",
-    `without ${lost} no edge changes the names of ${domain}, so they keep pointing there`,
+    `without ${lost} no edge updates the DNS records of ${domain}, so they keep pointing there`,
     "add an edge of another region to edges",
     { regions: 1 },
   );

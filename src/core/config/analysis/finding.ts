@@ -19,7 +19,7 @@ export const findingCodes = {
     "After the loss of one region, no allowed region remains for requests with a sovereignty limit.",
   "data-unreachable": "After the loss of one region, no remaining member may become primary.",
   "names-one-region":
-    "Edges of only one region answer for a domain, or change its names: after its loss clients cannot find the others.",
+    "Edges of only one region serve DNS for a domain, or update its records: after its loss clients cannot find the others.",
   "stack-apart": "A data store may get its primary in a region where none of its services runs.",
   "edge-missing": "Clients reach the services of a region only through another region.",
   "shared-domain": "Regions fail together.",
@@ -40,7 +40,7 @@ export const findingCodes = {
     "Downtime and data loss when the region of a primary fails, where regions have several members.",
   "copy-single": "A data store has only one member.",
   "backup-none": "A data store has no backups.",
-  "tables-get-column": "Tables that every region writes get a column and triggers.",
+  "tables-get-column": "Tables with active-active replication get an extra column and triggers.",
   "members-together": "A region holds several members of one data store.",
   "store-fast-but-far": "The control store is too far away for the lease profile fast.",
   "store-sites": "An etcd cluster has fewer than three members, or an even number.",

@@ -97,7 +97,7 @@ export function fitDrift(profile: LeaseProfile, ratio: number, errorRatio: numbe
     return {
       fit: Math.abs(ratio) < Math.max(limit, errorRatio) ? "ok" : "warning",
       fits,
-      advice: "the error is too large to judge its speed: measure longer (--for 1m)",
+      advice: "the measurement error is too large to determine clock drift: measure longer (--for 1m)",
     };
   return {
     fit: "problem",
@@ -149,7 +149,7 @@ export function fitPeer(profile: LeaseProfile, p99Ms: SpanMs): Verdict {
 
 /** `needed`: bytes a second that copies have to receive at most. */
 export function fitBandwidth(perSecond: number, needed: number): Verdict {
-  const fits = `twice the ${rate(needed)} of changes that were written in the busiest moment, so that a copy that was away catches up`;
+  const fits = `twice the ${rate(needed)} of changes that were written at peak load, so that a disconnected standby can catch up`;
   if (2 * needed <= perSecond) return { fit: "ok", fits, advice: "" };
   return {
     fit: needed <= perSecond ? "warning" : "problem",
@@ -167,12 +167,12 @@ export function fitSpace(freeBytes: number, bytes: number): Verdict {
 
 /** `others`: of a host that serves already. */
 export function fitCores(cores: number, others: number): Verdict {
-  const fits = `as many cores as the host that answers, ${others}: after its loss this one may have to carry as much`;
+  const fits = `as many cores as the inviting host, ${others}: after its loss this one may have to handle the same load`;
   if (others <= cores) return { fit: "ok", fits, advice: "" };
   return {
     fit: "warning",
     fits,
-    advice: "take a larger host, or let services degrade (docs/concepts/routing.md)",
+    advice: "use a larger host, or let services degrade (docs/concepts/routing.md)",
   };
 }
 

@@ -154,7 +154,7 @@ function publishing(store: DataStore, { roundTripMs }: Assumptions): readonly Di
       "rpo-too-short",
       `DataStore/${name}`,
       "warning",
-      `the RPO of ${describeSpan(rpoMs)} is too short: writes would often wait, because it takes ${describeSpan(publishedMs)} to record which writes a copy has, more than half of the RPO`,
+      `the RPO of ${describeSpan(rpoMs)} is too short: writes would often wait, because it takes ${describeSpan(publishedMs)} to record which writes a standby has, more than half of the RPO`,
       `set replication.${store.replication}.rpo of ${name} to ${2 * publishedMs}ms or more, or make it synchronous`,
       { rpoMs, publishedMs },
     ),
@@ -236,7 +236,7 @@ function additions({ shared, members }: DataStore): readonly Diagnostic[] {
       `DataStore/${shared.of}`,
       "info",
       `Holdfast adds triggers and a column "holdfast", which "select *" shows, to ${tables.join(", ")}`,
-      "name the columns in insert and select, and tell your ORM to leave this one",
+      "name the columns in insert and select, and tell your ORM to ignore this one",
       { tables: tables.length },
     ),
   ];

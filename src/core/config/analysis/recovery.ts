@@ -77,7 +77,7 @@ function silence({ profile, store }: Topology, roundTripMs: SpanMs): readonly Re
   const leaseMs = profile.leaseMs * (1 + profile.maxClockDriftRatio);
   const drift = `${profile.maxClockDriftRatio * 100} % clock drift`;
   // The next leader of etcd may commit a renewal that was on its way, and observers see it only then. The length of an election is unknown.
-  const election = store.kind === "etcd" ? "; an election of etcd comes on top" : "";
+  const election = store.kind === "etcd" ? "; an etcd election adds to that" : "";
   return [
     {
       name: "lease",
@@ -96,7 +96,7 @@ function crash(roundTripMs: SpanMs): readonly RecoveryStep[] {
       worstMs: fenceMs,
       because: "all processes are killed, and the agent checks that they are gone",
     },
-    { name: "vacate", worstMs: roundTripMs, because: "the agent gives the lease up at once" },
+    { name: "vacate", worstMs: roundTripMs, because: "the agent releases the lease immediately" },
   ];
 }
 

@@ -183,7 +183,7 @@ function pairsOf(scope: Scope, here: Spot, fits: string, depth = 0): readonly Pa
     for (const source of sources) {
       if (--scope.nodesLeft < 0) break;
       const from = { ...merge, path: here.path, node: scope.document.resolve(source) };
-      for (const pair of pairsOf(scope, from, "a mapping where << is", depth + 1) ?? [])
+      for (const pair of pairsOf(scope, from, "a mapping as the value of <<", depth + 1) ?? [])
         if (!pairs.has(pair.key)) pairs.set(pair.key, pair);
     }
   }
@@ -261,7 +261,7 @@ function visitScalar(scope: Scope, shape: ScalarShape, here: Spot): unknown {
       scope.doubtful.push({
         at: here.at,
         path: here.path,
-        message: `${word} means ${outcome.value}, because a point begins the decimals`,
+        message: `${word} means ${outcome.value}, because the dot is a decimal point`,
         hint: `write ${word.replace(".", "")} or ${outcome.value}`,
         absent: false,
       });
@@ -278,7 +278,7 @@ function tell(scope: Scope, here: Spot, message: string, hint: string, absent = 
 /** Tells that something else stands here than `fits`. */
 function tellFound(scope: Scope, here: Spot, fits: string): void {
   const hint = isAlias(here.node)
-    ? "write the value itself: an anchor is known only after its place, and until the next ---"
+    ? "write the value itself: an anchor is valid only after its definition, and until the next ---"
     : fits;
   tell(scope, here, `found ${describe(here.node)}`, hint);
 }

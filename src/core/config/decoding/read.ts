@@ -156,7 +156,7 @@ function explain(code: string, message: string, found: string): readonly [messag
     case "MISSING_CHAR":
       if (!message.includes("quote"))
         return [message, "close all brackets and braces before the next document"];
-      return ["this quote is never closed", "close it, or leave both out"];
+      return ["this quote is never closed", "close the quote, or remove both quotes"];
     case "BLOCK_AS_IMPLICIT_KEY":
       return [message, 'put text that contains ": " in quotes'];
     default:

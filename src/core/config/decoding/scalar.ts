@@ -34,7 +34,7 @@ export function readScalar(shape: ScalarShape, value: unknown, source: string, n
 /** As shells, Ansible, Helm and Terraform write them. */
 export const variable = /\$\{\w+[^}]*\}|\{\{.*\}\}/;
 export const variableHint =
-  "Holdfast fills in no variables: let your template tool, or envsubst, write the file first";
+  "Holdfast does not expand variables: let your template tool, or envsubst, write the file first";
 
 /** The value as YAML reads it without quotes, for shapes that are not text. */
 function yamlValue({ kind }: ScalarShape, word: string): unknown {
@@ -146,35 +146,35 @@ export function offer(word: string, known: readonly string[], label: string): st
 export function fitting(shape: ScalarShape): string {
   switch (shape.kind) {
     case "value":
-      return `it takes a value, such as ${shape.example}`;
+      return `expected a value, such as ${shape.example}`;
     case "name":
       return "a name is lower-case letters, digits and hyphens, 63 at most, such as eu-west";
     case "reference":
-      return `it takes the name of a ${shape.to}`;
+      return `expected the name of a ${shape.to}`;
     case "text":
-      return `it takes ${shape.fits}, such as ${shape.example}`;
+      return `expected ${shape.fits}, such as ${shape.example}`;
     case "choice":
       return shape.values.length === 1
         ? `write ${shape.values[0]}`
         : `write one of ${shape.values.join(", ")}`;
     case "integer":
-      return `it takes a whole number from ${shape.min} to ${shape.max}`;
+      return `expected a whole number from ${shape.min} to ${shape.max}`;
     case "count":
-      return `it takes a whole number from ${shape.min} to ${shape.max}, or ${shape.or}`;
+      return `expected a whole number from ${shape.min} to ${shape.max}, or ${shape.or}`;
     case "number":
-      return `it takes a number from ${shape.min} to ${shape.max}`;
+      return `expected a number from ${shape.min} to ${shape.max}`;
     case "boolean":
       return "write true or false";
     case "duration":
-      return `it takes a duration from ${formatDuration(shape.minMs)} to ${formatDuration(shape.maxMs)}, such as ${shape.example}`;
+      return `expected a duration from ${formatDuration(shape.minMs)} to ${formatDuration(shape.maxMs)}, such as ${shape.example}`;
     case "share":
-      return `it takes a share from 0 to 1 or a percentage, such as ${shape.example}`;
+      return `expected a share from 0 to 1 or a percentage, such as ${shape.example}`;
     case "address":
-      return `it takes host:port with a port from 1 to 65535, such as ${shape.example}`;
+      return `expected host:port with a port from 1 to 65535, such as ${shape.example}`;
     case "origin":
-      return `it takes scheme, host and port, such as ${shape.example}`;
+      return `expected scheme, host and port, such as ${shape.example}`;
     case "path":
-      return `it takes a path, relative to the file or absolute, such as ${shape.example}`;
+      return `expected a path, relative to the file or absolute, such as ${shape.example}`;
     default:
       return shape satisfies never;
   }

@@ -16,7 +16,7 @@ const table = {
 export const sharedFields = {
   writes: optional(
     choice("everywhere"),
-    "`everywhere`: each member that is no standby is the primary of its region, takes writes without waiting for the others, and sends them to the others afterwards. Absent: one member at a time takes writes.",
+    "`everywhere`: each member that is not a standby is the primary of its region, accepts writes without waiting for the others, and sends them to the others afterwards. Absent: one member at a time accepts writes.",
   ),
   tables: optional(
     map(
@@ -31,7 +31,7 @@ export const sharedFields = {
         columns: byDefault(
           map(column("quantity"), choice("counter", "set", "larger")),
           "{}",
-          "Columns with a rule of their own. `counter`: the steps of all regions add up. `set`: an array that keeps each element that no region removed. `larger`: the value never falls.",
+          "Columns with a rule of their own. `counter`: the increments of all regions add up. `set`: an array that keeps each element that no region removed. `larger`: the value never decreases.",
         ),
         decide: optional(
           {

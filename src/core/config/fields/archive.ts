@@ -45,11 +45,11 @@ export const archiveKind = object({
                   "the name of a bucket alone (a path in it is the `prefix`)",
                   "acme-archive",
                 ),
-                "Bucket of a store that speaks S3. Every region with a member writes there, whichever is alive.",
+                "Bucket of an S3-compatible object store. Any running region with a member can write to it.",
               ),
               jurisdiction: required(
                 { kind: "name" },
-                "Jurisdiction in which the bucket legally is, such as `eu`. `sovereignty` binds it as it binds members.",
+                "Jurisdiction in which the bucket legally is, such as `eu`. `sovereignty` applies to it as it does to members.",
               ),
               region: byDefault(
                 text("^[a-z0-9-]+$", "the name of a region", "eu-central-1"),
@@ -71,7 +71,7 @@ export const archiveKind = object({
                   "holdfast",
                 ),
                 '""',
-                "What the names of all objects begin with.",
+                "Prefix of all object names.",
               ),
               credentialsFile: optional(
                 path("secrets/archive-s3"),
@@ -79,7 +79,7 @@ export const archiveKind = object({
               ),
             }),
           }),
-          "Where it is.",
+          "Location of the archive destination.",
         ),
       }),
       1,

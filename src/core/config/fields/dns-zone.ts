@@ -26,7 +26,7 @@ const label = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?";
 const domain = {
   kind: "text",
   pattern: `^(?=.{1,200}$)(${label}\\.)*${label}$`,
-  fits: "a domain name in small letters, without a dot at its end, and other letters than a to z in their xn-- form",
+  fits: "a domain name in lower-case letters, without a dot at its end, and non-ASCII labels in their xn-- form",
   example: "shop.example.com",
 } as const;
 const below = {
@@ -49,7 +49,7 @@ export const dnsZoneKind = object({
         ),
         addresses: required(
           list(ip, 1),
-          "Addresses at which resolvers reach it: the glue records of the parent zone.",
+          "Addresses at which resolvers reach this server: the glue records of the parent zone.",
         ),
       }),
     ),
@@ -75,7 +75,7 @@ export const dnsZoneKind = object({
   aliases: optional(
     map(below, {
       ...domain,
-      fits: "a whole name, without a dot at its end",
+      fits: "a fully qualified name, without a dot at its end",
       example: "shop.cdn.example.net",
     }),
     "DNS records with the addresses of an external host, which are resolved periodically. For the domain itself (`@`), which can have no CNAME.",
@@ -101,14 +101,14 @@ export const dnsZoneKind = object({
       }),
       1,
     ),
-    "Preferred regions by network; the first entry that fits decides. Absent: all regions that serve, by weight.",
+    "Preferred regions by network; the first entry that matches decides. Absent: all regions that serve, by weight.",
   ),
   file: optional(path("shop.zone"), "Zone file on the machines of its servers with all other records."),
   secondaries: optional(
     list(
       object({
         name: optional(
-          { ...domain, fits: "a whole name, without a dot at its end", example: "ns.example.net" },
+          { ...domain, fits: "a fully qualified name, without a dot at its end", example: "ns.example.net" },
           "Name for its NS record. Absent: the server is a secondary, but the zone has no NS record for it.",
         ),
         address: required(address("198.51.100.53:53"), "Address that receives a NOTIFY after each change."),

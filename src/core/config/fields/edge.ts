@@ -37,7 +37,7 @@ const acme = optional(
         {
           kind: "text",
           pattern: "^(?!.*\\.[0-9]+$)([0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?\\.)+[0-9A-Za-z-]{1,63}$",
-          fits: "a full host name without a wildcard, which an authority would confirm only by DNS",
+          fits: "a full host name without a wildcard, which a CA would validate only by DNS",
           example: "shop.example.com",
         },
         1,
@@ -107,7 +107,7 @@ export const servingFields = {
       most: byDefault(
         limit(512),
         "512",
-        "Highest limit: requests at one upstream at once, however fast it responds.",
+        "Highest limit of concurrent requests to one upstream, however fast it responds.",
       ),
     }),
     "Bounds of the concurrency limit that the edge learns for each upstream.",

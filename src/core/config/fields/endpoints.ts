@@ -24,7 +24,10 @@ export const endpointFields = {
   endpoints: required(
     list(
       object({
-        region: required({ kind: "reference", to: "Region" }, "Region in which it runs: an allowed region."),
+        region: required(
+          { kind: "reference", to: "Region" },
+          "Region in which the instance runs. It must be allowed to serve the service.",
+        ),
         url: required(
           { kind: "origin", example: "http://10.1.0.7:8080" },
           "Scheme, host and port, without a path.",
@@ -49,16 +52,16 @@ export const endpointFields = {
         ),
         version: optional(
           { kind: "value", example: "2.1" },
-          "What runs there. Entries with another version than the first of their region get requests only when a [plan](../guide/canary-releases.md) or an operator routes them there.",
+          "Version of the service that runs there. Entries with another version than the first of their region get requests only when a [plan](../guide/canary-releases.md) or an operator routes them there.",
         ),
       }),
       1,
     ),
-    "Its instances. Entries with the same region and version [share that region's requests](../guide/multiple-instances.md). Of several versions in a region the first is in use.",
+    "Instances of the service. Entries with the same region and version [share that region's requests](../guide/multiple-instances.md). Of several versions in a region the first is in use.",
   ),
   protocol: optional(
     choice("http1", "http2", "grpc"),
-    "What edges speak to the instances. `http2`: also without TLS, for an `http://` URL. `grpc`: HTTP/2 with [gRPC health checks](../guide/grpc.md). Absent: `http1`.",
+    "Protocol between edges and the instances. `http2`: also without TLS, for an `http://` URL. `grpc`: HTTP/2 with [gRPC health checks](../guide/grpc.md). Absent: `http1`.",
   ),
   grpc: optional(
     object({

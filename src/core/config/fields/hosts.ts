@@ -16,7 +16,7 @@ export const hostsField = optional(
         name,
         "Availability zone, room or rack. Hosts of this region with the same zone fail together.",
       ),
-      agent: required({ kind: "address", example: "10.1.0.5:7400" }, "Where its agent listens."),
+      agent: required({ kind: "address", example: "10.1.0.5:7400" }, "Listen address of the host's agent."),
     }),
     1,
   ),

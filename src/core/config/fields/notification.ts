@@ -31,7 +31,7 @@ export const notificationKind = object({
   urgency: byDefault(
     choice("page", "look", "note"),
     "page",
-    "Lowest urgency that causes a notification. `page`: customers are hurt, or the next fault would hurt them. `look`: within working hours. `note`: everything.",
+    "Lowest urgency that causes a notification. `page`: customers are affected, or the next fault would affect them. `look`: within working hours. `note`: everything.",
   ),
   to: required(
     variant({
@@ -77,7 +77,7 @@ export const notificationKind = object({
           "Mail server that relays for the agents.",
         ),
         from: required(mailbox, "Sender."),
-        recipients: required(list(mailbox, 1), "Who gets it."),
+        recipients: required(list(mailbox, 1), "Recipients of the mail."),
         user: optional(
           { kind: "text", fits: "a name", example: "holdfast" },
           "Login at the mail server. Absent: none.",

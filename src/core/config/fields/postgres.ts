@@ -54,11 +54,15 @@ export const postgresFields = {
     list(
       object({
         name: required(identifier("shop"), "Its name."),
-        owner: byDefault(identifier("shop"), defaultRole, "Role that may create schemas and tables in it."),
+        owner: byDefault(
+          identifier("shop"),
+          defaultRole,
+          "Role that may create schemas and tables in the database.",
+        ),
         extensions: byDefault(
           list(identifier("pg_trgm")),
           "[]",
-          "Extensions that Holdfast creates in it. They must be installed on every host.",
+          "Extensions that Holdfast creates in the database. They must be installed on every host.",
         ),
       }),
     ),
@@ -76,11 +80,11 @@ export const postgresFields = {
         memberOf: byDefault(
           list(identifier("pg_read_all_data")),
           "[]",
-          "Roles whose rights it gets, such as `pg_read_all_data`.",
+          "Roles that this role is a member of, such as `pg_read_all_data`.",
         ),
         connectionsMax: optional(
           { kind: "integer", min: 1, max: 262_143, example: 50 },
-          "Most connections that it has at a time, so that one service cannot take those of the others. Absent: as many as PostgreSQL has.",
+          "Maximum concurrent connections of this role, so that one service cannot exhaust them. Absent: only PostgreSQL's own limit applies.",
         ),
       }),
     ),
@@ -103,7 +107,7 @@ export const postgresFields = {
         "For `builtin`: `C.UTF-8` or, from PostgreSQL 18 on, `PG_UNICODE_FAST`. For `icu`: such as `de-AT`. For `libc`: such as `de_AT.UTF-8`.",
       ),
     }),
-    "Locale of new clusters; an existing cluster keeps its own. Absent: `C.UTF-8`, which knows upper and lower case of all letters and sorts by code point.",
+    "Locale of new clusters; an existing cluster keeps its own. Absent: `C.UTF-8`, which converts the case of all letters and sorts by code point.",
   ),
 } as const;
 

@@ -41,7 +41,7 @@ const pathPattern = {
 const flagName = {
   kind: "text",
   pattern: "^[a-z][a-z0-9_.-]{0,62}$",
-  fits: "small letters, digits, _, - and .",
+  fits: "lower-case letters, digits, _, - and .",
   example: "recommendations",
 } as const;
 const mediaType = {
@@ -140,20 +140,28 @@ export const serviceKind = object({
       rto: required(duration("15s"), "Recovery time objective."),
       rpo: required(duration("0s", 0), "Recovery point objective; `0s`: nothing acknowledged may be lost."),
     }),
-    "What you promise to its users.",
+    "Service level objectives.",
   ),
-  dataStores: byDefault(list(dataStore), "[]", "Data stores that its unsafe requests write to."),
+  dataStores: byDefault(
+    list(dataStore),
+    "[]",
+    "Data stores that the service's unsafe requests (such as POST) write to.",
+  ),
   sovereignty: byDefault(
     object({
-      regions: byDefault(list(region), "[]", "Regions that may serve it; empty: any."),
-      jurisdictions: byDefault(list(jurisdiction), "[]", "Jurisdictions that may serve it; empty: any."),
+      regions: byDefault(list(region), "[]", "Regions that may serve the service; empty: any."),
+      jurisdictions: byDefault(
+        list(jurisdiction),
+        "[]",
+        "Jurisdictions that may serve the service; empty: any.",
+      ),
       requests: optional(
         requestLimits,
         "Further limits for some of its requests, by header, host, path or network.",
       ),
     }),
     "{}",
-    "Hard limit on where it is served. A region must pass both lists.",
+    "Hard limit on where the service is served. A region must pass both lists.",
   ),
   demand: byDefault(
     object({
@@ -164,7 +172,7 @@ export const serviceKind = object({
       ),
     }),
     "{}",
-    "Load that the service brings.",
+    "Expected load of the service.",
   ),
   routes: routesField,
   ...endpointFields,
@@ -202,7 +210,7 @@ export const serviceKind = object({
         name: required(name, "Unique within the service."),
         url: required(origin("https://api.payments.example"), "Scheme, host and port, without a path."),
         path: byDefault(httpPath, "/", "Path and query. Any status below 500 shows that it is up."),
-        every: byDefault(duration("60s", 1000), "60s", "How often each region checks it."),
+        every: byDefault(duration("60s", 1000), "60s", "How often each region checks the dependency."),
         timeout: byDefault(duration("5s"), "5s", "Time limit for the response."),
       }),
       1,
@@ -219,12 +227,12 @@ export const serviceKind = object({
       holdMaxCount: byDefault(
         integer(0, 1_000_000, 1000),
         "1000",
-        "Most requests that one edge holds at once.",
+        "Maximum number of requests that one edge holds at once.",
       ),
       tryTimeout: byDefault(
         duration("2s"),
         "2s",
-        "How long an endpoint may show no sign of life before edges leave it and retry its requests elsewhere. Edges wait for a slower request while its endpoint responds to other requests, or at its health path.",
+        "How long an endpoint may be unresponsive before edges stop using it and retry its requests elsewhere. Edges wait for a slower request while its endpoint responds to other requests, or at its health path.",
       ),
       answerTimeout: optional(
         duration("10m"),
@@ -233,7 +241,7 @@ export const serviceKind = object({
       retryBudget: byDefault(
         { kind: "share", example: "20%" },
         "20%",
-        "Most retries, as a share of the requests.",
+        "Maximum retries, as a share of the requests.",
       ),
       staleMax: byDefault(
         duration("1m", 0),

@@ -35,7 +35,7 @@ const path = (example: string) =>
 export const host = {
   kind: "text",
   pattern: "^(\\*\\.)?[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$",
-  fits: "a host name in lower case, or *. and one",
+  fits: "a lower-case host name, optionally with a leading *.",
   example: "eu.example.com",
 } as const;
 const cidr = {
@@ -72,12 +72,12 @@ export const requestLimits = object({
         regions: byDefault(
           list({ kind: "reference", to: "Region" } as const),
           "[]",
-          "Regions that may serve them; empty: any.",
+          "Regions that may serve these requests; empty: any.",
         ),
         jurisdictions: byDefault(
           list({ kind: "reference", to: "Jurisdiction" } as const),
           "[]",
-          "Jurisdictions that may serve them; empty: any. Each limit names regions, jurisdictions or both.",
+          "Jurisdictions that may serve these requests; empty: any. Each limit names regions, jurisdictions or both.",
         ),
       }),
       1,
@@ -103,7 +103,7 @@ export const trafficFields = {
       pick: byDefault(
         choice("weight", "latency"),
         "weight",
-        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that responds sooner, counting requests under way. With `shared`, regions far from the primary come last.",
+        "`weight`: by weight alone. `latency`: the edge draws two upstreams by weight and takes the one that responds sooner, counting requests in progress. With `shared`, regions far from the primary come last.",
       ),
       overprovisioning: byDefault(
         { kind: "number", min: 1, max: 10, example: 1.4 } as const,
@@ -134,11 +134,11 @@ export const trafficFields = {
       }),
       client: object({}),
     }),
-    "What keeps requests on one upstream, from every edge. Sovereignty and health take precedence.",
+    "Session affinity: what keeps requests on one upstream, from every edge. Sovereignty and health take precedence.",
   ),
   slowStart: optional(
     duration("30s"),
-    "How long a returned upstream takes to reach its full share; it begins with a tenth.",
+    "How long a recovered upstream takes to reach its full share; it begins with a tenth.",
   ),
   outliers: optional(
     object({
@@ -204,9 +204,9 @@ export const trafficFields = {
         "Connections to the upstream, those of event streams too.",
       ),
       pending: byDefault(integer(0, 1_000_000, 100), "1024", "Requests that wait for a connection."),
-      requests: byDefault(integer(1, 1_000_000, 200), "512", "Requests under way."),
+      requests: byDefault(integer(1, 1_000_000, 200), "512", "Requests in progress."),
     }),
-    "Most that one edge asks of one upstream at once. Absent: the concurrency limit that the edge learns, and 512 connections. Bodies that are streamed (events, uploads, downloads) do not count towards these two.",
+    "Concurrency limits of one edge for one upstream. Absent: the concurrency limit that the edge learns, and 512 connections. Bodies that are streamed (events, uploads, downloads) do not count towards these two.",
   ),
   deadline: optional(
     duration("5s", 10),
@@ -217,10 +217,10 @@ export const trafficFields = {
       after: byDefault(
         share("95%"),
         "95%",
-        "The second try starts after the time in which this share of responses usually arrives.",
+        "The hedged request starts after the time in which this share of responses usually arrives.",
       ),
     }),
-    "A second try at another upstream when the first takes longer than usual. Safe methods only, within the retry budget.",
+    "Hedging: a second attempt at another upstream when the first takes longer than usual. Safe methods only, within the retry budget.",
   ),
   trafficFailover: optional(
     object({
@@ -239,13 +239,21 @@ export const trafficFields = {
         "3",
         "A region is worse when requests take this many times as long as in the next region, and longer than `slowAbove`.",
       ),
-      slowAbove: byDefault(duration("100ms"), "100ms", "Requests that take less never count as slow."),
+      slowAbove: byDefault(
+        duration("100ms"),
+        "100ms",
+        "Requests that take less time than this never count as slow.",
+      ),
       holdDown: byDefault(
         duration("2m", 5000),
         "2m",
         "How long traffic stays away before it begins to return, and how long after a move the service leaves no other region.",
       ),
-      movesPerDay: byDefault(integer(1, 100, 4), "4", "Most evacuations of the service in 24 hours."),
+      movesPerDay: byDefault(
+        integer(1, 100, 4),
+        "4",
+        "Maximum number of evacuations of the service in 24 hours.",
+      ),
     }),
     "When traffic leaves a region that serves users worse than another ([guide](../guide/gray-failures.md)). Absent: on, with these defaults.",
   ),

@@ -41,19 +41,27 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
     if (name !== undefined && taken.has(name))
       tell(
         ["metadata", "name"],
-        `${quote(name)} is a plan that Holdfast makes itself`,
+        `${quote(name)} is the name of a built-in plan`,
         name === "rehearse" || name === "verify"
           ? "choose another name"
-          : `choose another name, and do its steps with "${name}: {}"`,
+          : `choose another name, and include its steps with "${name}: {}"`,
       );
     const seen = new Set<string>();
     for (const [at, step] of (spec.steps ?? []).entries()) {
       const path = ["spec", "steps", at] as const;
       if (step?.name !== undefined && seen.has(step.name))
-        tell([...path, "name"], `the step ${quote(step.name)} is there twice`, "give each one its own name");
+        tell(
+          [...path, "name"],
+          `the step ${quote(step.name)} is defined twice`,
+          "give each one its own name",
+        );
       if (step?.name !== undefined) seen.add(step.name);
       if (at === 0 && step?.together === true)
-        tell([...path, "together"], "no step is before the first one", "remove together from it");
+        tell(
+          [...path, "together"],
+          "the first step has no previous step to run with",
+          'remove "together" from this step',
+        );
       const act = step?.do;
       if (act?.kind === "leave" || act?.kind === "return" || act?.kind === "plan")
         for (const [field, isThere] of [
@@ -65,7 +73,7 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
           if (isThere)
             tell(
               [...path, field],
-              `${act.kind} stands for several steps, and ${field} is of one`,
+              `${act.kind} expands to several steps, but ${field} applies to a single step`,
               field === "until" ? "wait for it in a step of its own, after this one" : "remove it",
             );
       if (act?.kind === "plan" && act.name !== undefined && name !== undefined) {
@@ -98,13 +106,14 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
         tell(
           [...path, "do", act.kind, "region"],
           `${quote(act.region ?? "")} only votes`,
-          "no requests and no primary leave a witness",
+          "a witness has no requests or primaries to move",
         );
       if (act?.kind === "drain" && act.toVersion != null) {
         const { toVersion } = act;
         const versions = around.services.get(act.service ?? "")?.versions;
         const where = [...path, "do", "drain", "toVersion"];
-        if (act.service == null) tell(where, "a version is of one service", "add service beside it");
+        if (act.service == null)
+          tell(where, "a version needs the service that it belongs to", 'add "service" to this step');
         else if (versions && !versions.includes(toVersion))
           tell(
             where,
@@ -125,7 +134,7 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
           tell(
             [...path, "do", "degrade", "level"],
             `${act.service} has no level ${act.level}`,
-            `its highest is ${service.levels}`,
+            `its highest level is ${service.levels}`,
           );
       }
       for (const [where, condition] of [
@@ -137,12 +146,16 @@ export function planBreaches(plans: readonly RoughPlan[], around: PlanSurroundin
           if (journeys && condition.name !== undefined && !journeys.includes(condition.name))
             tell(
               [...path, ...where, "journey", "name"],
-              `${condition.service} has no journey ${quote(condition.name)}`,
+              `${condition.service} has no synthetic check ${quote(condition.name)}`,
               offer(condition.name, journeys, "journey"),
             );
         }
         if (condition?.kind === "prometheus" && condition.atLeast === null && condition.atMost === null)
-          tell([...path, ...where, "prometheus"], "any answer would be good", "add atLeast or atMost");
+          tell(
+            [...path, ...where, "prometheus"],
+            "this check would accept any value",
+            "add atLeast or atMost",
+          );
       }
     }
     return found;

@@ -8,19 +8,19 @@ const moment = (example: string) =>
   ({
     kind: "text",
     pattern: "^\\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\\d|3[01])(T([01]\\d|2[0-3]):[0-5]\\dZ)?$",
-    fits: "a day, or a minute in UTC that ends in Z",
+    fits: "a date, or a UTC time to the minute that ends in Z",
     example,
   }) as const;
 
 export const guardrailKind = object({
   about: required(
     { kind: "text", fits: "text", example: "the shops are full" },
-    "Why it is there. Each refusal says it.",
+    "Reason for the guardrail, shown in each refusal.",
   ),
   acts: byDefault(
     list(choice(...guardedActs)),
     "[]",
-    "Planned changes that it is about; empty: all of them. A plan is judged by what its steps do.",
+    "Planned changes that the guardrail applies to; empty: all of them. A plan is judged by what its steps do.",
   ),
   regions: byDefault(list(region), "[]", "Only changes of these regions; empty: any."),
   services: byDefault(
@@ -37,25 +37,25 @@ export const guardrailKind = object({
     variant({
       always: object({}),
       between: object({
-        from: required(moment("2026-12-20"), "First day, or minute, of the frozen time, in UTC."),
-        until: required(moment("2027-01-02T06:00Z"), "First day, or minute, that is free again, in UTC."),
+        from: required(moment("2026-12-20"), "Start of the change freeze: a day or minute in UTC."),
+        until: required(moment("2027-01-02T06:00Z"), "First day or minute after the change freeze, in UTC."),
       }),
       fewerRegions: object({
         than: required(
           { kind: "integer", min: 1, max: 100, example: 2 },
-          "So many regions must be able to take each data store over afterwards.",
+          "Minimum number of regions that must be able to take over each data store after the change.",
         ),
       }),
       outside: object({
         jurisdictions: required(list(jurisdiction, 1), "Where primaries may be moved to."),
       }),
     }),
-    "When such a change is refused. `always`: unless a second user lifts it.",
+    "When such a change is refused. `always`: unless a second user overrides the guardrail.",
   ),
   liftedBy: byDefault(
     choice("approver", "admin", "nobody"),
     "admin",
-    "Role of the second user who may let a change pass. An emergency access passes too, unless it is `nobody`.",
+    "Role of the second user who may override the guardrail. Emergency access overrides it too, unless this is `nobody`.",
   ),
 });
 

@@ -32,19 +32,19 @@ const ofService = optional(service, "Only requests to this service. Absent: all.
 
 const outside = {
   command: object({
-    run: required(name, "Name under which the host allows it, in its `/etc/holdfast/commands.yaml`."),
+    run: required(name, "Name of the command in the host's `/etc/holdfast/commands.yaml`."),
     region: optional(
       region,
-      "Whose host runs it. Absent: any that allows it, but not one in the region that is left.",
+      "Region whose host runs the command. Absent: any host that allows it, outside the region that is being left.",
     ),
     repeatable: byDefault(
       flag,
       "false",
-      "Whether it may run twice. If not, and its agent dies meanwhile, an operator decides whether it was done.",
+      "Whether the command may run twice. If not, and its agent dies meanwhile, an operator decides whether it was done.",
     ),
   }),
   request: object({
-    url: required(url("https://api.example.com/failovers"), "Where it goes."),
+    url: required(url("https://api.example.com/failovers"), "URL of the request."),
     method: byDefault(choice("POST", "PUT", "PATCH", "DELETE", "GET", "HEAD"), "POST", "HTTP method."),
     headers: byDefault(
       map(
@@ -52,7 +52,7 @@ const outside = {
         { kind: "text", pattern: "^[\\x20-\\x7e\\t]*$", fits: "printable characters", example: "text/plain" },
       ),
       "{}",
-      "Headers. `Idempotency-Key` is added, the same in each repetition.",
+      "Headers. `Idempotency-Key` is added, the same in each retry.",
     ),
     body: optional(text('{"region":"eu-west"}'), "Body. Absent: none."),
     expectStatus: optional(integer(100, 599, 202), "Status that means success. Absent: 200 to 299."),
@@ -63,7 +63,7 @@ const outside = {
     repeatable: byDefault(
       flag,
       "false",
-      "Whether the receiver takes the same `Idempotency-Key` once. GET, HEAD, PUT and DELETE may be repeated in any case.",
+      "Whether the receiver deduplicates requests by `Idempotency-Key`. GET, HEAD, PUT and DELETE may be retried in any case.",
     ),
   }),
   person: object({ text: required(text("call the payment provider"), "What an operator does by hand.") }),
@@ -73,9 +73,9 @@ const question = {
   database: optional(text("shop"), "Database. Absent: the first that the topology names."),
   query: required(
     text("select count(*) from orders where total < 0"),
-    "Query with one value as its answer. It may take 5 seconds.",
+    "Query that returns a single value. Its time limit is 5 seconds.",
   ),
-  expect: required({ kind: "value", example: "0" }, "Answer that is good."),
+  expect: required({ kind: "value", example: "0" }, "Expected result."),
 };
 
 const condition = variant({
@@ -88,34 +88,37 @@ const condition = variant({
     requests: byDefault(
       integer(1, 1_000_000_000, 500),
       "50",
-      "Answers from the region that it takes. With fewer, nothing is decided.",
+      "Minimum number of responses from the region. With fewer, the comparison is inconclusive.",
     ),
     worseBy: byDefault(
       { kind: "share", example: "0.5%" },
       "1%",
-      "Difference of the shares of failures that does not matter.",
+      "Tolerated difference between the error rates.",
     ),
-    during: byDefault(duration("10m", 0), "1m", "How long both are compared, at least."),
+    during: byDefault(duration("10m", 0), "1m", "Minimum duration of the comparison."),
   }),
   journey: object({
-    service: required(service, "Service of the journey."),
-    name: required(name, "Name of the journey. It must pass through the edge of the region that looks."),
+    service: required(service, "Service of the synthetic check."),
+    name: required(
+      name,
+      "Name of the synthetic check. It must pass through the edge of the region that runs it.",
+    ),
   }),
   copies: object({
     dataStore: required(dataStore, "Data store of which every standby must stream."),
     lagBytesMax: optional(
       integer(0, 1e12, 1_000_000),
-      "How far each standby may be behind the primary. Absent: any distance.",
+      "How far each standby may be behind the primary. Absent: any lag.",
     ),
   }),
   prometheus: object({
-    url: required(url("http://10.1.0.9:9090"), "Address of a Prometheus, or of what speaks like one."),
-    query: required(text('sum(up{job="orders"})'), "Query with one number as its answer."),
-    atLeast: optional(figure, "Smallest number that is good. Absent: any."),
-    atMost: optional(figure, "Largest number that is good. Absent: any."),
+    url: required(url("http://10.1.0.9:9090"), "URL of Prometheus, or of a server with a compatible API."),
+    query: required(text('sum(up{job="orders"})'), "Query that returns a single number."),
+    atLeast: optional(figure, "Lowest value that passes. Absent: no minimum."),
+    atMost: optional(figure, "Highest value that passes. Absent: no maximum."),
   }),
   rows: object({
-    dataStore: required(dataStore, "Data store whose primary is asked, in a transaction that can only read."),
+    dataStore: required(dataStore, "Data store whose primary is queried, in a read-only transaction."),
     ...question,
   }),
 });
@@ -123,15 +126,15 @@ const condition = variant({
 /** Of a DataStore. */
 export const dataChecks = optional(
   map(name, object(question)),
-  "Queries by name that its primary must answer as expected at the end of every plan, and after every failover. Absent: none.",
+  "Named queries that must return the expected result on the primary at the end of every plan, and after every failover. Absent: none.",
 );
 
 export const planKind = object({
-  about: byDefault(text("what we do when a region is lost"), "''", "What it is for."),
+  about: byDefault(text("what we do when a region is lost"), "''", "Purpose of the plan."),
   afterFailover: byDefault(
     flag,
     "false",
-    "Whether it also begins by itself when a data store has failed over: for the region that lost the primary.",
+    "Whether the plan also starts automatically when a data store has failed over: for the region that lost the primary.",
   ),
   steps: required(
     list(
@@ -139,12 +142,12 @@ export const planKind = object({
         name: required(name, "Unique within the plan."),
         only: optional(
           choice("planned", "unplanned"),
-          "`planned`: only if the region that is left answers. `unplanned`: only if it does not. Absent: in both cases.",
+          "`planned`: only if the region that is being left is reachable. `unplanned`: only if it is not. Absent: in both cases.",
         ),
-        together: byDefault(flag, "false", "Whether it begins with the step before it, and not after it."),
+        together: byDefault(flag, "false", "Whether the step runs in parallel with the previous step."),
         within: optional(
           duration("5m", 1000),
-          "Longest time, after which an operator is asked. Absent: 10 minutes; manual steps have no limit.",
+          "Time limit of the step, after which an operator is asked. Absent: 10 minutes; manual steps have no limit.",
         ),
         do: required(
           variant({
@@ -153,10 +156,10 @@ export const planKind = object({
             drain: object({
               region: optional(region, ofPlan),
               service: ofService,
-              percent: byDefault(integer(1, 100, 90), "100", "Share of the requests that leaves."),
+              percent: byDefault(integer(1, 100, 90), "100", "Share of the requests to drain."),
               toVersion: optional(
                 { kind: "value", example: "2.1" },
-                "Version of the service in the same region that they go to. Absent: they go to other regions.",
+                "Version of the service in the same region that receives the drained requests. Absent: they go to other regions.",
               ),
             }),
             undrain: object({ region: optional(region, ofPlan), service: ofService }),
@@ -169,7 +172,7 @@ export const planKind = object({
               to: optional(region, "Region of the new primary. Absent: that of the first promotable member."),
             }),
             degrade: object({
-              service: required(service, "Service that gives features up."),
+              service: required(service, "Service to degrade."),
               level: required(integer(0, 9, 1), "Level; 0: everything is on."),
             }),
             ...outside,
@@ -179,24 +182,27 @@ export const planKind = object({
                 "What a user other than the one who started the plan has to approve.",
               ),
             }),
-            wait: object({ for: required(condition, "What must be true.") }),
+            wait: object({ for: required(condition, "Condition to wait for.") }),
             plan: object({
-              name: required(name, "Plan whose steps are done here."),
-              region: optional(region, `Region that those steps are about. ${ofPlan}`),
+              name: required(name, "Plan whose steps are included here."),
+              region: optional(region, `Region that those steps apply to. ${ofPlan}`),
             }),
           }),
-          "What is done.",
+          "The action of the step.",
         ),
         until: optional(
           condition,
-          "What must be true when it is done. It also tells whether it was done if its agent died meanwhile.",
+          "Condition that must hold after the step. It also shows whether the step completed if its agent died meanwhile.",
         ),
         otherwise: byDefault(
           choice("ask", "undo"),
           "ask",
-          "What happens when it fails. `ask`: it waits for an operator. `undo`: everything that has begun is rolled back at once.",
+          "What happens when the step fails. `ask`: it waits for an operator. `undo`: everything that has begun is rolled back at once.",
         ),
-        undo: optional(variant(outside), "What rolls it back. Holdfast's own actions need none."),
+        undo: optional(
+          variant(outside),
+          "Action that rolls the step back. Holdfast's own actions need none.",
+        ),
       }),
       1,
     ),

@@ -12,7 +12,7 @@ export function sharedBreaches(drafts: Drafts): readonly Breach[] {
       return [...ofStore(draft, drafts), ...ofStandbys(draft), ...ofTables(draft)];
     const found = (draft.spec.members ?? []).flatMap((member, index): readonly Breach[] => {
       const path = ["spec", "members", index, "standbyOf"];
-      const message = "every member of this data store is a standby of the one that writes";
+      const message = "every member of this data store is a standby of the primary";
       return member?.standbyOf == null ? [] : [{ draft, path, message, hint: 'remove "standbyOf"' }];
     });
     if (draft.spec.tables == null) return found;
@@ -37,7 +37,7 @@ function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
     ];
     const writer = writers.find((one) => one?.name === of);
     const names = writers.flatMap((one) => one?.name ?? []).join(", ");
-    if (!writer) return breach("standbyOf", `${quote(of)} is no member that writes`, `name one of: ${names}`);
+    if (!writer) return breach("standbyOf", `${quote(of)} is not a writable member`, `name one of: ${names}`);
     if (members.findIndex((one) => one?.standbyOf === of) < index)
       return breach("standbyOf", `${quote(of)} has a standby already`, "remove one of them");
     if (member.region !== undefined && writtenHost(member) === writtenHost(writer))
@@ -57,32 +57,46 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
     if (region !== undefined && places.indexOf(region) < index)
       tell(
         ["members", index, "region"],
-        `${quote(region)} has a member that writes already, and each region has one`,
+        `${quote(region)} already has a writable member, and a region can have only one`,
         `remove one of them, or make it a standby with "standbyOf"; ${ownRegion}`,
       );
   if (new Set(regions).size === 1)
+    tell(["members"], "only one region accepts writes", 'add a member in another region, or remove "writes"');
+  if (31 < regions.length)
     tell(
       ["members"],
-      "there is only one region to write",
-      'add a member in another region, or remove "writes"',
+      `there are ${regions.length} regions`,
+      "at most 31 regions can write to one data store",
     );
-  if (31 < regions.length)
-    tell(["members"], `there are ${regions.length} regions`, "31 can write one data store");
   const isPlain =
     replication === undefined ||
     (replication.kind === "synchronous" && replication.acknowledgements === 1 && !replication.strict);
-  if (!isPlain) tell(["replication"], "no region waits for another one", 'remove "replication"');
-  if (draft.spec.walCopy != null) tell(["walCopy"], "no region waits for another one", 'remove "walCopy"');
+  if (!isPlain)
+    tell(
+      ["replication"],
+      "with active-active replication, commits do not wait for other regions",
+      'remove "replication"',
+    );
+  if (draft.spec.walCopy != null)
+    tell(
+      ["walCopy"],
+      "with active-active replication, commits do not wait for other regions",
+      'remove "walCopy"',
+    );
   if (readLagMax != null)
     tell(["readLagMax"], "clients always read in their own region", 'remove "readLagMax"');
   if (1 < (databases?.length ?? 0))
     tell(
       ["databases", 1],
-      "the tables of one database are shared",
+      "active-active replication covers the tables of one database only",
       "give each database a DataStore of its own",
     );
   if (draft.spec.tables == null)
-    tell(["writes"], "it shares no table", "name its tables in spec.tables, such as carts: {}");
+    tell(
+      ["writes"],
+      "the data store replicates no table",
+      "name its tables in spec.tables, such as carts: {}",
+    );
   const parts = regions.map((region) => partName(draft.name ?? "", region));
   const taken = drafts.DataStore.find(({ name }) => name !== undefined && parts.includes(name));
   const tooLong = parts.find((name) => 63 < name.length);
@@ -92,7 +106,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
       ...{
         draft,
         path,
-        message: `its part in a region is called ${quote(taken.name ?? "")}, as another data store`,
+        message: `its regional part is named ${quote(taken.name ?? "")}, which is the name of another data store`,
       },
       hint: "give one of them another name",
       first: { draft: taken, path, label: "the other one" },
@@ -101,7 +115,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
     found.push({
       draft,
       path,
-      message: `its part ${quote(tooLong)} has more than 63 letters`,
+      message: `its part ${quote(tooLong)} has more than 63 characters`,
       hint: "use a shorter name",
     });
   for (const edge of drafts.Edge)
@@ -110,7 +124,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
         ...{
           draft: edge,
           path: ["spec", "tcpReads", draft.name],
-          message: `${draft.name} is read where it is written`,
+          message: `${draft.name} is active-active, so clients read from the member that they write to`,
         },
         hint: 'clients read and write at the address in "tcp": remove this one',
       });
@@ -142,7 +156,7 @@ function ofTables(draft: Draft<"DataStore">): readonly Breach[] {
         draft,
         path: ["spec", "tables", name],
         message: isHome
-          ? "it is not said which region a row belongs to"
+          ? "no column specifies the home region of a row"
           : `"home" has no meaning with ${rule.rule}`,
         hint: isHome
           ? "name the column in home, such as home: region"

@@ -17,8 +17,8 @@ export function archiveBreaches(drafts: Drafts): readonly Breach[] {
         found.push({
           draft,
           path: [...at, "name"],
-          message: `there are two places named ${quote(place.name)}`,
-          hint: "give each place a name of its own",
+          message: `there are two archive destinations named ${quote(place.name)}`,
+          hint: "give each destination a name of its own",
         });
       const to = place?.to;
       if (to === undefined) return found;
@@ -31,14 +31,14 @@ export function archiveBreaches(drafts: Drafts): readonly Breach[] {
         found.push({
           draft,
           path: [...at, "to", "folder", "region"],
-          message: `the folder is in ${quote(region)}, but the data store has no member there`,
-          hint: `its agent copies from the member beside it: choose one of ${[...new Set(members)].join(", ")}`,
+          message: `the directory is in ${quote(region)}, but the data store has no member there`,
+          hint: `an agent archives from the member on its own host: choose one of ${[...new Set(members)].join(", ")}`,
         });
       if (jurisdiction !== undefined && limits.length > 0 && !limits.includes(jurisdiction))
         found.push({
           draft,
           path: [...at, "to", ...(to.kind === "s3" ? ["s3", "jurisdiction"] : ["folder", "region"])],
-          message: `the place ${quote(place?.name ?? String(index))} is in jurisdiction ${quote(jurisdiction)}`,
+          message: `the archive destination ${quote(place?.name ?? String(index))} is in jurisdiction ${quote(jurisdiction)}`,
           hint: `its rows may be in ${limits.join(", ")} only`,
           first: { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" },
         });

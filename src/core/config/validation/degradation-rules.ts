@@ -90,8 +90,8 @@ function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
       if (treatment === "stale" && rules?.staleMax === 0)
         tell(
           at("classes", name),
-          `edges keep no answers of ${quote(draft.name ?? "this service")}`,
-          "set rules.staleMax to the highest age at which a kept answer may be served",
+          `edges cache no responses of ${quote(draft.name ?? "this service")}`,
+          "set rules.staleMax to the highest age at which a cached response may be served",
         );
     }
     for (const flag of Object.keys(step?.flags ?? {}))
@@ -107,7 +107,7 @@ function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
     if (step?.saves !== undefined && step.saves !== null && step.saves < saves)
       tell(
         at("saves"),
-        `${level} saves less than the one below`,
+        `${level} saves less load than the level below`,
         "the value is the share of the load at level 0, so it cannot decrease",
       );
     saves = step?.saves ?? saves;
@@ -116,6 +116,6 @@ function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
 }
 
 function flagHint(flag: string, known: readonly string[]): string {
-  if (known.length === 0) return `say under levels.flags what it is at level 0: "${flag}: true"`;
-  return `${offer(flag, known, "flag")}; levels.flags says what each is at level 0`;
+  if (known.length === 0) return `set its value for level 0 under levels.flags: "${flag}: true"`;
+  return `${offer(flag, known, "flag")}; levels.flags defines the value of each flag at level 0`;
 }

@@ -103,9 +103,14 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
   }
   const ofTheSystem = all.flatMap(({ draft, path, folder }): readonly Breach[] => {
     if (path.at(-1) !== "dataDir" || !systemFolder.test(folder)) return [];
-    const message = `${folder} is a system folder, but PostgreSQL needs a data folder of its own`;
+    const message = `${folder} is a system directory, but PostgreSQL needs a data directory of its own`;
     return [
-      { draft, path, message, hint: `use a folder below it, such as ${absolutePath(folder, "holdfast/db")}` },
+      {
+        draft,
+        path,
+        message,
+        hint: `use a directory below it, such as ${absolutePath(folder, "holdfast/db")}`,
+      },
     ];
   });
   const shared = all.flatMap((later, index): readonly Breach[] => {
@@ -116,10 +121,10 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
     const same = first.folder === later.folder;
     const on = later.machine?.host ? ` on ${later.machine.host}` : "";
     const message = same
-      ? `the folder ${later.folder}${on} is used twice`
-      : `one of the folders ${later.folder} and ${first.folder}${on} contains the other`;
+      ? `the directory ${later.folder}${on} is used twice`
+      : `one of the directories ${later.folder} and ${first.folder}${on} contains the other`;
     const hint =
-      "each member, each edge and the backups of each data store need a separate folder: copying the primary replaces everything in the member's folder";
+      "each member, each edge and the backups of each data store need a separate directory: copying the primary replaces everything in the member's directory";
     return [{ draft: later.draft, path: later.path, message, hint, first: { ...first, label: "the first" } }];
   });
   return [...ofTheSystem, ...shared];

@@ -31,15 +31,15 @@ function misread(draft: Draft<"DnsZone">): readonly Breach[] {
   const networks = (near ?? []).flatMap((rule, at): readonly Breach[] => {
     if (rule?.network === undefined || parseNetwork(rule.network)) return [];
     const hint = "write an address, or a network such as 10.2.0.0/16 or 2001:db8::/32";
-    const message = `${quote(rule.network)} is no network`;
+    const message = `${quote(rule.network)} is not a network`;
     return [{ draft, path: ["spec", "near", at, "network"], message, hint }];
   });
   return [
     ...wrong.map(([path, ip]) => ({
       draft,
       path,
-      message: `${quote(ip ?? "")} is no IP address`,
-      hint: "an answer carries addresses, such as 203.0.113.8 or 2001:db8::8",
+      message: `${quote(ip ?? "")} is not an IP address`,
+      hint: "DNS records need IP addresses, such as 203.0.113.8 or 2001:db8::8",
     })),
     ...networks,
   ];
@@ -48,7 +48,8 @@ function misread(draft: Draft<"DnsZone">): readonly Breach[] {
 function unserved(draft: Draft<"DnsZone">): readonly Breach[] {
   const { servers, updates, providers } = draft.spec;
   if (servers === undefined || servers.length > 0 || updates !== null || providers !== null) return [];
-  const hint = "name edges that answer (servers), or others that take their names (updates, providers)";
+  const hint =
+    "list edges that serve DNS (servers), or external DNS servers that edges update (updates, providers)";
   return [{ draft, path: ["spec"], message: "no DNS server serves this domain", hint }];
 }
 
@@ -56,7 +57,7 @@ function silentServers(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach
   return (draft.spec.servers ?? []).flatMap((server, at): readonly Breach[] => {
     const edge = drafts.Edge.find(({ name }) => name !== undefined && name === server?.edge);
     if (edge === undefined || edge.spec.dns !== null) return [];
-    const message = `${quote(edge.name ?? "")} does not listen for questions`;
+    const message = `${quote(edge.name ?? "")} does not listen for DNS queries`;
     const hint = 'give that Edge a line such as "dns: { listen: 10.1.0.8:53 }"';
     const first = { draft: edge, path: ["metadata", "name"], label: "the edge" };
     return [{ draft, path: ["spec", "servers", at, "edge"], message, hint, first }];
@@ -69,11 +70,11 @@ function takenNames(draft: Draft<"DnsZone">): readonly Breach[] {
   const aliased = twice.map((label): Breach => {
     const message = `${quote(label)} is an alias and a service at once`;
     const first = { draft, path: ["spec", "names", label], label: "the service" };
-    return { draft, path: ["spec", "aliases", label], message, hint: "take one of them out", first };
+    return { draft, path: ["spec", "aliases", label], message, hint: "remove one of them", first };
   });
   const serving = (servers ?? []).flatMap((server, at): readonly Breach[] => {
     if (server?.name === undefined || !Object.hasOwn(names ?? {}, server.name)) return [];
-    const message = `${quote(server.name)} is a name server and a service at once`;
+    const message = `${quote(server.name)} is a DNS server and a service at once`;
     const first = { draft, path: ["spec", "names", server.name], label: "the service" };
     return [
       { draft, path: ["spec", "servers", at, "name"], message, hint: "give it a name of its own", first },

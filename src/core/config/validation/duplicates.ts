@@ -72,7 +72,13 @@ function domainsOf(drafts: Drafts): readonly Unique[] {
 
 function second(drafts: Drafts, draft: Draft<"Topology">): Breach {
   const first = { draft: drafts.Topology[0]!, path: ["kind"], label: "the first Topology" };
-  return { draft, path: ["kind"], message: "found a second Topology", hint: "one file describes one", first };
+  return {
+    draft,
+    path: ["kind"],
+    message: "found a second Topology",
+    hint: "a file describes exactly one topology",
+    first,
+  };
 }
 
 function urlsOf(draft: Draft<"Service">): readonly Unique[] {

@@ -9,13 +9,13 @@ export function servingBreaches(drafts: Drafts): readonly Breach[] {
     const { trustedProxies, concurrency } = draft.spec;
     for (const [index, network] of (trustedProxies ?? []).entries()) {
       if (network === undefined || parseNetwork(network)) continue;
-      const message = `${quote(network)} is no network`;
+      const message = `${quote(network)} is not a network`;
       const hint = "write an address, or a network such as 10.2.0.0/16 or 2001:db8::/32";
       found.push({ draft, path: ["spec", "trustedProxies", index], message, hint });
     }
     const { least, most } = concurrency ?? {};
     if (least !== undefined && most !== undefined && most < least) {
-      const message = `least ${least} is above most ${most}`;
+      const message = `"least" (${least}) is greater than "most" (${most})`;
       const hint = "the edge adjusts its limit between these two values";
       found.push({ draft, path: ["spec", "concurrency", "least"], message, hint });
     }
@@ -30,7 +30,7 @@ function certificates(draft: Draft<"Edge">): readonly Breach[] {
     const { acme } = listener;
     if (part === "tls" && acme === null && listener.certificates === null) {
       const message = `${part} has no certificate`;
-      const hint = "name the files of one (certificates), or an authority that issues one (acme)";
+      const hint = "name certificate files (certificates), or a CA that issues one (acme)";
       return [{ draft, path: ["spec", part], message, hint }];
     }
     if (!acme) return [];
@@ -38,10 +38,10 @@ function certificates(draft: Draft<"Edge">): readonly Breach[] {
     const twice = names.flatMap((name, index): readonly Breach[] => {
       if (name === undefined || names.indexOf(name) === index) return [];
       const path = ["spec", part, "acme", "names", index];
-      return [{ draft, path, message: `${quote(name)} is there twice`, hint: "remove one of the two" }];
+      return [{ draft, path, message: `${quote(name)} is listed twice`, hint: "remove one of the two" }];
     });
     if (draft.spec.http !== null) return twice;
-    const message = "the authority could not confirm these names: the edge has no listener for plain HTTP";
+    const message = "the CA could not validate these names: the edge has no listener for plain HTTP";
     const hint = "add one to the edge, such as http: 0.0.0.0:80";
     return [...twice, { draft, path: ["spec", part, "acme"], message, hint }];
   });

@@ -27,7 +27,7 @@ function discoveryBreaches(draft: Draft<"Service">): readonly Breach[] {
       report("nameservers", "nameservers has no effect without discover", "add discover: addresses or srv");
     for (const server of nameservers ?? [])
       if (server?.host !== undefined && parseIp(server.host) === null)
-        report("nameservers", `the DNS server ${server.host} is no IP address`, "write its IP address");
+        report("nameservers", `the DNS server ${server.host} is not an IP address`, "write its IP address");
   }
   return found;
 }

@@ -29,9 +29,9 @@ function settings(draft: Draft<"DataStore">): readonly Breach[] {
     const unwritable = whyUnwritable(name, value);
     const because = whyOwned(name, value);
     if (names.has(plain))
-      tell(`${name} is there twice`, "PostgreSQL reads names without regard to case: keep one");
+      tell(`${name} is listed twice`, "setting names are case-insensitive in PostgreSQL: keep one");
     else if (plain === "shared_preload_libraries")
-      tell(`${name} has a place of its own`, `write it as spec.preload: [${value.replaceAll(/["']/g, "")}]`);
+      tell(`${name} has its own field`, `write it as spec.preload: [${value.replaceAll(/["']/g, "")}]`);
     else if (unwritable !== "") tell(`${name} cannot be set: ${unwritable}`, "leave it out, or correct it");
     else if (because !== "") tell(`${name} cannot be set to ${quote(value)}`, `${because}: leave it out`);
     names.add(plain);
@@ -49,13 +49,16 @@ function names(draft: Draft<"DataStore">, room: "databases" | "roles"): readonly
     if (name === undefined) continue;
     const tell = (message: string, hint: string) =>
       found.push({ draft, path: ["spec", room, index, "name"], message, hint });
-    if (seen.has(name)) tell(`${quote(name)} is there twice`, "keep one of the two");
+    if (seen.has(name)) tell(`${quote(name)} is listed twice`, "keep one of the two");
     else if (room === "databases" && ofPostgres.includes(name))
-      tell(`${quote(name)} is PostgreSQL's own`, "give the database another name");
+      tell(`${quote(name)} is reserved by PostgreSQL`, "give the database another name");
     else if (room === "roles" && ownRoles.includes(name))
-      tell(`${quote(name)} is a role of Holdfast's own`, "give yours another name");
+      tell(`${quote(name)} is a role reserved by Holdfast`, "give your role another name");
     else if (room === "roles" && name.startsWith("pg_"))
-      tell(`${quote(name)} begins with pg_, as only roles of PostgreSQL do`, "give it another name");
+      tell(
+        `${quote(name)} begins with pg_, which is reserved for PostgreSQL's own roles`,
+        "give it another name",
+      );
     seen.add(name);
   }
   return found;
@@ -67,7 +70,7 @@ function owners(draft: Draft<"DataStore">): readonly Breach[] {
     const owner = database?.owner;
     if (owner === undefined || known.includes(owner) || known.includes(undefined)) return [];
     const path = ["spec", "databases", index, "owner"];
-    const hint = `add it to spec.roles, or take one of ${known.join(", ")}`;
+    const hint = `add it to spec.roles, or use one of ${known.join(", ")}`;
     return [{ draft, path, message: `unknown role ${quote(owner)}`, hint }];
   });
 }
@@ -76,7 +79,7 @@ function rules(draft: Draft<"DataStore">): readonly Breach[] {
   return (draft.spec.hba ?? []).flatMap((line, index) => {
     const because = line === undefined ? "" : whyNoHbaRule(line);
     if (because === "") return [];
-    const message = `${quote(line ?? "")} is no rule of pg_hba.conf: ${because}`;
+    const message = `${quote(line ?? "")} is not a rule of pg_hba.conf: ${because}`;
     const hint = "write it as in host all reporting samehost scram-sha-256";
     return [{ draft, path: ["spec", "hba", index], message, hint }];
   });

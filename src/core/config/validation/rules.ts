@@ -58,7 +58,7 @@ function emptyTimes({ Guardrail }: Drafts): readonly Breach[] {
     if (refuse?.kind !== "between" || !refuse.from || !refuse.until || refuse.from < refuse.until) return [];
     const path = ["spec", "refuse", "between", "until"];
     const message = `${refuse.until} is not after ${refuse.from}`;
-    return [{ draft, path, message, hint: "write the first day that is free again" }];
+    return [{ draft, path, message, hint: "write the first day after the change freeze" }];
   });
 }
 
@@ -110,7 +110,7 @@ function unverifiable(drafts: Drafts): readonly Breach[] {
     (draft.spec.endpoints ?? []).flatMap((endpoint, index) => {
       if (!/^https:\/\/(\[|[0-9.]+(:|$))/.test(endpoint?.url ?? "")) return [];
       const path = ["spec", "endpoints", index, "url"];
-      const message = `${router.spec.plane?.kind ?? "another data plane"} cannot verify the certificate of an address`;
+      const message = `${router.spec.plane?.kind ?? "another data plane"} cannot verify the certificate of an IP address`;
       const hint = "use the name in its certificate, such as https://orders.example.org:8443";
       return [{ draft, path, message, hint, first }];
     }),
@@ -178,7 +178,7 @@ function withoutAgent(drafts: Drafts): readonly Breach[] {
       draft,
       path: ["spec", "region"],
       message: `${quote(draft.name ?? "this router")} is in ${quote(region.name ?? "")}, which has no agent`,
-      hint: "it gets its routing tables from an agent on the same machine: give the region one (spec.agent), or use an Edge",
+      hint: "a Router gets its routing tables from an agent on the same machine: give the region one (spec.agent), or use an Edge",
       first: { draft: region, path: ["metadata", "name"], label: "no spec.agent" },
     })),
   ];
@@ -235,7 +235,7 @@ function services(drafts: Drafts): readonly Breach[] {
         continue;
       const path = ["spec", "journeys", index, "timeout"];
       const message = `timeout ${formatDuration(journey.timeout)} is longer than every ${formatDuration(journey.every)}`;
-      found.push({ draft, path, message, hint: "a journey must end before its next run" });
+      found.push({ draft, path, message, hint: "a synthetic check must end before its next run" });
     }
   }
   return found;

@@ -16,7 +16,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Breach | null 
   if (survive !== "zone" && rpo)
     return {
       ...at("rpo"),
-      message: "commits that survive a region have no RPO",
+      message: "an RPO does not apply when commits survive the loss of a region",
       hint: 'add "survive: zone", or remove "rpo"',
     };
   if (writes === "everywhere")
@@ -75,7 +75,7 @@ function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Breach | null 
     return {
       ...at("survive"),
       message: "other regions follow asynchronously, and need an RPO",
-      hint: 'add the most that the loss of a region may cost, such as "rpo: 5s"',
+      hint: 'add the maximum data loss for a region failure, such as "rpo: 5s"',
     };
   return null;
 }

@@ -24,7 +24,7 @@ export function requestLimitBreaches(
     const regions = (limit.regions ?? []).filter((name) => name !== undefined);
     const jurisdictions = (limit.jurisdictions ?? []).filter((name) => name !== undefined);
     if (limit.when?.kind === "network" && limit.when.cidr !== undefined && !parseNetwork(limit.when.cidr)) {
-      const message = `${quote(limit.when.cidr)} is no network`;
+      const message = `${quote(limit.when.cidr)} is not a network`;
       found.push({
         draft,
         path: [...path, "when", "network", "cidr"],

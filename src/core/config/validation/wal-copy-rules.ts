@@ -30,26 +30,30 @@ export function walCopyBreaches(drafts: Drafts): readonly Breach[] {
     if (at && lacksAgent(at))
       tell(
         ["walCopy", "region"],
-        `${quote(walCopy.region)} has no agent, which would keep it`,
+        `${quote(walCopy.region)} has no agent to run the WAL copy`,
         "give the region an agent, or name another one",
       );
     if (jurisdiction !== undefined && limits.length > 0 && !limits.includes(jurisdiction))
       found.push({
         draft,
         path: ["spec", "walCopy", "region"],
-        message: `WAL has rows, and ${quote(walCopy.region)} is in jurisdiction ${quote(jurisdiction)}`,
+        message: `WAL contains row data, and ${quote(walCopy.region)} is in jurisdiction ${quote(jurisdiction)}`,
         hint: `its rows may be in ${limits.join(", ")} only`,
         first: { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" },
       });
     if (replication?.kind === "asynchronous")
       tell(
         ["walCopy"],
-        "no commit waits for it with asynchronous replication",
+        "no commit waits for the WAL copy with asynchronous replication",
         'remove "walCopy", or make the replication synchronous',
       );
     const name = walCopyName(draft.name ?? "");
     if (members.some((member) => member?.name === name))
-      tell(["walCopy"], `it would be named ${quote(name)}, like a member`, "give that member another name");
+      tell(
+        ["walCopy"],
+        `the WAL copy would be named ${quote(name)}, like a member`,
+        "give that member another name",
+      );
     return found;
   });
 }

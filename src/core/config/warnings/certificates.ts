@@ -16,7 +16,7 @@ function challengesElsewhere(draft: Draft<"Edge">): readonly Doubt[] {
       cause: "challenges elsewhere",
       draft,
       path: ["spec", "http"],
-      message: `the authority of acme asks at port 80, and this edge listens on ${http.port}`,
+      message: `the ACME CA connects to port 80, but this edge listens on ${http.port}`,
       hint: "use http: 0.0.0.0:80, or have port 80 forwarded here",
     },
   ];
@@ -53,7 +53,7 @@ function tooManyAlike(drafts: Drafts): readonly Doubt[] {
             draft,
             path,
             message: `Let's Encrypt would issue ${alikeMax} of these ${same.length} certificates within seven days, since all have the same names`,
-            hint: "give some of the edges one name more than the others, or files of your own (certificates)",
+            hint: "give some of the edges an additional host name, or your own certificate files (certificates)",
           }),
         ),
   );

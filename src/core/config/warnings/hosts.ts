@@ -14,7 +14,10 @@ export function troubleWith(host: string): HostTrouble | null {
   if (!/^[0-9.]+$/.test(host)) {
     // RFC 1123, section 2.1.
     if (/\.[0-9]+$/.test(host))
-      return { message: `${host} is not a valid host name, since none ends in a number`, instead: null };
+      return {
+        message: `${host} is not a valid host name, since a host name cannot end in a number`,
+        instead: null,
+      };
     const isName = host.split(".").every((label) => 0 < label.length && label.length <= 63);
     return isName
       ? null

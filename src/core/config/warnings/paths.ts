@@ -17,8 +17,8 @@ function doubtOf(path: string): readonly [cause: string, message: string, hint: 
   if (/^~[A-Za-z0-9_-]*(\/|$)/.test(path))
     return [
       "tilde",
-      `${quote(path)} means a folder named ${path.split("/")[0]} beside this file, because only shells expand it to a home folder`,
-      `write the whole path, such as /home/you${path.replace(/^~[^/]*/, "")}, or ./${path} if you mean that folder`,
+      `${quote(path)} means a directory named ${path.split("/")[0]} beside this file, because only shells expand it to a home directory`,
+      `write the whole path, such as /home/you${path.replace(/^~[^/]*/, "")}, or ./${path} if you mean that directory`,
     ];
   if (/\$[A-Za-z_{(]|%[A-Za-z_]+%|\{\{/.test(path))
     return [
@@ -54,8 +54,8 @@ function volatile(
   if (folder === undefined || draft.kind === "Router" || !lasting.includes(String(path.at(-1)))) return null;
   return [
     "volatile",
-    `the system removes what lies in ${folder}: at each start of the host, or after some days`,
-    `use a folder that lasts, such as /var/lib/holdfast${written.slice(written.lastIndexOf("/"))}`,
+    `the system removes files in ${folder}: at each start of the host, or after some days`,
+    `use a persistent directory, such as /var/lib/holdfast${written.slice(written.lastIndexOf("/"))}`,
   ];
 }
 

@@ -26,7 +26,7 @@ export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
         cause: "locale",
         draft,
         path: ["spec", "locale", "name"],
-        message: `PostgreSQL has no locale ${quote(name)} of its own`,
+        message: `PostgreSQL has no builtin locale ${quote(name)}`,
         hint: `to take it from the operating system, write { provider: libc, name: ${name} }; the same on every host: ${builtin.join(", ")}`,
       });
     for (const [at, role] of (roles ?? []).entries())
@@ -87,7 +87,7 @@ function notPreloaded(draft: Draft<"DataStore">): readonly Doubt[] {
               draft,
               path: ["spec", "databases", at, "extensions", place],
               message: `${name} works only if PostgreSQL loads it when it starts`,
-              hint: `write preload: [${[...preload, name].join(", ")}] into the spec; where members run already, "holdfast restart" follows`,
+              hint: `write preload: [${[...preload, name].join(", ")}] into the spec; if members are already running, then run "holdfast restart"`,
             },
           ],
     ),
@@ -109,7 +109,7 @@ function rulesForClients(draft: Draft<"DataStore">): readonly Doubt[] {
         cause: `hba ${cidr}`,
         draft,
         path: ["spec", "hba", at],
-        message: `this rule fits no client of an edge while the primary is at ${[...new Set(outside)].join(" or ")}`,
+        message: `this rule matches no client of an edge while the primary is at ${[...new Set(outside)].join(" or ")}`,
         hint: `PostgreSQL sees the address of its gate, and not the client's: write samehost for ${cidr}, and keep networks out with a firewall`,
       },
     ];

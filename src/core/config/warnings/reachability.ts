@@ -30,7 +30,7 @@ export function unreachable(drafts: Drafts): readonly Doubt[] {
           cause: `reach ${isAnyAddress(host)}`,
           draft,
           path,
-          message: `${who} connect to this address, but ${host} means their own host to each of them`,
+          message: `${who} connect to this address, but ${host} refers to the local host for each of them`,
           hint,
         },
       ];

@@ -88,7 +88,7 @@ function limitsOnPaths(draft: Draft<"Service">): readonly Doubt[] {
       "?": "the comparison ignores the query of a URL",
       "#": "browsers do not send the part after #",
     }[sign];
-    const hint = `${because ?? "a path is compared as it reads without escapes and detours"}: write ${plain === "" ? "/" : plain}`;
+    const hint = `${because ?? "paths are compared after decoding escapes and resolving dot segments"}: write ${plain === "" ? "/" : plain}`;
     return [{ severity: "error", cause: `prefix ${draft.name} ${index}`, draft, path, message, hint }];
   });
 }
@@ -108,7 +108,7 @@ function availability(draft: Draft<"Service">): readonly Doubt[] {
   if (share === 1) {
     const message = "an availability of 100% leaves no budget for errors, so there are no alerts on it";
     const path = ["spec", "objectives", "availability"];
-    const hint = "write what you can keep, such as 99.99%";
+    const hint = "write an achievable objective, such as 99.99%";
     return [{ severity: "warning", cause: `availability ${draft.name}`, draft, path, message, hint }];
   }
   if (share === undefined || 0.5 <= share) return [];
@@ -144,7 +144,7 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly Doubt[] {
       if (!isFound)
         add(
           "path",
-          `edges cannot tell that ${step.path} belongs to ${quote(draft.name)}, because there are several services: this journey would fail`,
+          `edges cannot tell that ${step.path} belongs to ${quote(draft.name)}, because there are several services: this synthetic check would fail`,
           `start the path with /${draft.name}, or add a Host header that starts with ${draft.name}.`,
         );
     }
@@ -206,7 +206,7 @@ function hostsThatAreNone(drafts: Drafts): readonly Doubt[] {
       const { message, instead } = trouble;
       const hint =
         instead === null
-          ? "write its address, or a name of it"
+          ? "write its IP address or host name"
           : `write ${formatAddress({ ...address, host: instead })}`;
       return [{ severity: "error", cause: message, draft, path, message, hint }];
     },
@@ -325,7 +325,7 @@ function withoutEffect(drafts: Drafts): readonly Doubt[] {
   for (const draft of drafts.Topology) {
     const { mode, stableFor, perDayMax } = draft.spec.failback ?? {};
     const { mode: policy } = draft.spec;
-    const hint = 'a person gives a region its role back, with "holdfast failback"';
+    const hint = 'an operator moves the primary back, with "holdfast failback"';
     const when = "with failback.mode: manual";
     if (mode === "auto" && policy !== undefined && policy !== "auto")
       add(draft, ["spec", "failback", "mode"], hint, `in mode ${policy}`);
@@ -339,13 +339,13 @@ function withoutEffect(drafts: Drafts): readonly Doubt[] {
   for (const draft of drafts.Service) {
     const { rules, levels } = draft.spec;
     if (rules?.ttl !== undefined && rules.ttl !== 5000)
-      add(draft, ["spec", "rules", "ttl"], "there is no DNS of Holdfast's");
+      add(draft, ["spec", "rules", "ttl"], "Holdfast serves no DNS in this topology");
     const isWritten = levels?.page || (levels?.flags && Object.keys(levels.flags).length > 0);
     if (isWritten && levels?.steps?.length === 0)
       add(draft, ["spec", "levels"], "flags and the page need a level: add one under steps");
   }
   for (const draft of drafts.Edge)
     if (draft.spec.cache && drafts.Service.every(({ spec }) => spec.rules?.staleMax === 0))
-      add(draft, ["spec", "cache"], "no service keeps answers: set rules.staleMax of a service above 0");
+      add(draft, ["spec", "cache"], "no service caches responses: set rules.staleMax of a service above 0");
   return found;
 }

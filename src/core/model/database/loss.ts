@@ -39,7 +39,7 @@ export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "r
   const order = `holdfast settle ${id} --reason ...`;
   if (folder === undefined) return `bring back ${member}; if it is lost for good: ${order}`;
   const [first] = rows;
-  return `${first === undefined ? "" : `${reapplyCommand(first)} enters their rows again; `}when you have dealt with them: ${order}`;
+  return `${first === undefined ? "" : `${reapplyCommand(first)} inserts their rows again; `}when you have dealt with the lost writes: ${order}`;
 }
 
 /** The command that reapplies saved rows. It needs a role that may write their tables. */

@@ -92,31 +92,31 @@ export interface PendingSetting {
 
 /** Settings that users may not change, each with the reason: safety depends on them, or the topology determines them. */
 const owned: Readonly<Record<string, string>> = {
-  listen_addresses: "it follows from the member's address in the topology",
-  port: "it follows from the member's address in the topology",
-  unix_socket_directories: "its agent finds it there",
+  listen_addresses: "the value is derived from the member's address in the topology",
+  port: "the value is derived from the member's address in the topology",
+  unix_socket_directories: "the agent expects it at that location",
   unix_socket_permissions: "only its agent may use the socket",
   cluster_name: "it is the member's name",
   data_directory: "it is the member's dataDir in the topology",
-  config_file: "Holdfast writes it",
-  hba_file: "Holdfast writes it",
-  ident_file: "Holdfast writes it",
-  include: "Holdfast writes the file: name the settings themselves",
-  include_dir: "Holdfast writes the file: name the settings themselves",
-  include_if_exists: "Holdfast writes the file: name the settings themselves",
-  fsync: "without it a power cut destroys the copy",
-  full_page_writes: "without it a power cut destroys the copy",
-  synchronous_commit: "a write would be acknowledged before another copy has it",
-  synchronous_standby_names: "whom commits wait for changes with the copies that there are",
-  hot_standby: "a standby that accepts no connections cannot be asked what it has",
-  restart_after_crash: "its agent decides what comes after a crash",
-  primary_conninfo: "whom a standby follows changes with the primary",
-  primary_slot_name: "whom a standby follows changes with the primary",
+  config_file: "Holdfast generates this file",
+  hba_file: "Holdfast generates this file",
+  ident_file: "Holdfast generates this file",
+  include: "Holdfast writes the file: list the individual settings instead",
+  include_dir: "Holdfast writes the file: list the individual settings instead",
+  include_if_exists: "Holdfast writes the file: list the individual settings instead",
+  fsync: "without it a power cut corrupts the member's data",
+  full_page_writes: "without it a power cut corrupts the member's data",
+  synchronous_commit: "a write would be acknowledged before a standby has it",
+  synchronous_standby_names: "the synchronous standbys change with the available members",
+  hot_standby: "the agent cannot query a standby that accepts no connections",
+  restart_after_crash: "the agent decides whether to restart after a crash",
+  primary_conninfo: "a standby's upstream changes with the primary",
+  primary_slot_name: "a standby's upstream changes with the primary",
   wal_retrieve_retry_interval: "a change of primary waits for it",
   ...Object.fromEntries(
     ["", "_inclusive", "_lsn", "_name", "_time", "_timeline", "_xid", "_action"].map((end) => [
       `recovery_target${end}`,
-      "a standby would stop there, and follow no longer",
+      "a standby would stop replicating at that target",
     ]),
   ),
 };
@@ -126,16 +126,16 @@ export function whyOwned(name: string, value = ""): string {
   const plain = name.toLowerCase();
   if (Object.hasOwn(owned, plain)) return `Holdfast sets it: ${owned[plain]}`;
   return plain === "wal_level" && value.toLowerCase() === "minimal"
-    ? "no standby could follow: take replica or logical"
+    ? "no standby could replicate: use replica or logical"
     : "";
 }
 
 /** Returns why the setting would break the configuration file's syntax, or an empty string. */
 export function whyUnwritable(name: string, value: string): string {
-  if (/\p{Cc}/u.test(value)) return "its value holds a control character, such as a line feed";
+  if (/\p{Cc}/u.test(value)) return "its value contains a control character, such as a line feed";
   if (/^[a-z_][\w$]*(\.[a-z_][\w$]*)*$/i.test(name)) return "";
   const written = name.replaceAll("-", "_");
-  return written === name ? "this is no name of a setting" : `write it as ${written}`;
+  return written === name ? "this is not a valid setting name" : `write it as ${written}`;
 }
 
 const hbaTypes = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"];
@@ -159,7 +159,8 @@ const hbaMethods = [
 
 /** Returns the syntax error in a `pg_hba.conf` line, which would prevent startup, or an empty string. */
 export function whyNoHbaRule(line: string): string {
-  if (/\p{Cc}/u.test(line.replaceAll("\t", " "))) return "it holds a control character, such as a line feed";
+  if (/\p{Cc}/u.test(line.replaceAll("\t", " ")))
+    return "it contains a control character, such as a line feed";
   if ((line.match(/"/g)?.length ?? 0) % 2 !== 0) return "a quote is never closed";
   const fields = line
     .replace(/"[^"]*"/g, (quoted) => quoted.replace(/[\s,#]/g, "_"))
@@ -177,8 +178,9 @@ export function whyNoHbaRule(line: string): string {
   const addressFields = hasMask ? 2 : 1;
   const method = fields[isLocal ? 3 : 3 + addressFields];
   if (user === undefined || method === undefined)
-    return `it is short of a field: ${type} DATABASE USER ${isLocal ? "" : "ADDRESS "}METHOD`;
-  if (!hbaMethods.includes(method)) return `${method} is no method: write one of ${hbaMethods.join(", ")}`;
+    return `a field is missing: ${type} DATABASE USER ${isLocal ? "" : "ADDRESS "}METHOD`;
+  if (!hbaMethods.includes(method))
+    return `${method} is not an authentication method: write one of ${hbaMethods.join(", ")}`;
   const address = fields[3] ?? "";
   if (!isLocal && !hasMask && /^[0-9.]+$|^[0-9a-f]*:[0-9a-f:]*$/i.test(address))
     return `${address} lacks its mask: write ${address}/${address.includes(":") ? 128 : 32}`;

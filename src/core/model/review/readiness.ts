@@ -8,10 +8,10 @@ export const grades = ["proven", "unproven", "weak", "down"] as const;
 export type Grade = (typeof grades)[number];
 
 const gradeTexts: Readonly<Record<Grade, string>> = {
-  proven: "Ready: what the topology names was survived before, and nothing has changed much since.",
-  unproven: "Nothing is wrong, but not everything was proven, or not lately.",
-  weak: "Something is missing, and the next failure would cost more than it has to.",
-  down: "Not ready: one more failure could stop customers until an operator acts.",
+  proven: "Ready: every failure that the topology covers was survived before, and little has changed since.",
+  unproven: "Nothing is wrong, but some failures were never tested, or not recently.",
+  weak: "Some protection is missing, so the next failure would have more impact than necessary.",
+  down: "Not ready: one more failure could cause an outage until an operator acts.",
 };
 
 /** Summarizes the grade. Findings under `outlook/` and `names/` concern a hypothetical loss, not a current failure. */

@@ -64,7 +64,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         "writes-elsewhere",
         name,
         "warning",
-        `${store.members[0]?.region} takes no writes to ${store.partOf}: its clients write in another region`,
+        `${store.members[0]?.region} accepts no writes to ${store.partOf}: its clients write in another region`,
       ),
     );
   else if (lacksPrimary({ primary, phase }))
@@ -124,8 +124,8 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
         `${name} is not protected: ${worst.text}`,
         view.regions.some((one) => !["heard", "none"].includes(livenessOf(one)))
-          ? "bring back the agents and standbys that are missing, unless they are on their way"
-          : "after a start or a change of primary, wait until the copies stream again; else bring them back",
+          ? "bring back the agents and standbys that are missing, unless they are already starting"
+          : "after a start or a change of primary, wait until the standbys stream again; else bring them back",
         region === undefined ? {} : { region },
       ),
     );
@@ -187,7 +187,7 @@ export function ofMember(
 }
 
 /** The replay that it lets go on may cancel the statement itself. */
-const resumeMayFail = 'a "conflict with recovery" in answer to the next command does no harm';
+const resumeMayFail = 'a "conflict with recovery" error from the next command is harmless';
 
 /** What is wrong, which is the title of an alarm, and what to do about it. */
 function apart(name: string, { code, text, params }: Diagnostic): readonly [string, string] {
@@ -225,8 +225,8 @@ export function ofWalCopy(
   if (freePercent === null || lowFreePercent <= freePercent) return [];
   return tell(
     "disk",
-    `${walCopy.name} keeps only the newest WAL, with ${freePercent} % of its disk free: a member that is away cannot take the rest from there`,
-    `free space on the disk of its folder, on the host of ${walCopy.region}`,
+    `${walCopy.name} keeps only the newest WAL, with ${freePercent} % of its disk free: a member that is offline cannot catch up from it`,
+    `free space on the disk of its directory, on the host of ${walCopy.region}`,
   );
 }
 
@@ -273,8 +273,8 @@ export function ofArchives(view: StatusView): readonly Diagnostic[] {
           archivePageMs < (behindMs ?? 0) ? "error" : "warning",
           `${where} stands still: ${problem}`,
           archive.by !== "" && isSilent(view, archive.by)
-            ? `bring back the agent of ${archive.by}, or give the archive another place in the topology`
-            : "remove the cause, or give the archive another place in the topology",
+            ? `bring back the agent of ${archive.by}, or give the archive another destination in the topology`
+            : "remove the cause, or give the archive another destination in the topology",
           { hurtsInMs: archivePageMs },
         ),
       );
@@ -289,7 +289,7 @@ export function ofArchives(view: StatusView): readonly Diagnostic[] {
           "archive",
           `${subject}/proof`,
           "warning",
-          `${where} could not be restored on trial: ${proof.problem}`,
+          `${where} failed its trial restore: ${proof.problem}`,
           `holdfast restore ${dataStore} --verify --from ${place}`,
         ),
       );
@@ -300,7 +300,7 @@ export function ofArchives(view: StatusView): readonly Diagnostic[] {
           `${subject}/time`,
           "warning",
           `a restore from ${where} would take ${describeSpan(restoreMs)}, longer than the objective of ${describeSpan(restoreWithinMs)}`,
-          "use a faster disk or place, or a longer restoreWithin",
+          "use a faster disk or archive destination, or a longer restoreWithin",
         ),
       );
     return found;

@@ -44,7 +44,7 @@ export function ofPeople(view: StatusView): readonly Diagnostic[] {
       ),
     ),
     ...breakGlass.map(({ id, by, why }) =>
-      diagnostic("emergency-access", id, "warning", `${by} may do everything, alone: ${why}`),
+      diagnostic("emergency-access", id, "warning", `${by} has emergency admin access: ${why}`),
     ),
     ...proposals.map(({ id, act, by, why }) =>
       diagnostic(
@@ -68,8 +68,8 @@ export function ofTrust({ certificates = [], revocationLists = [] }: StatusView)
           "certificate-ended",
           process,
           "warning",
-          `the certificate of ${process} has ended: the process lives, and is refused`,
-          'see its log for what keeps it from the next one, and "holdfast trust"',
+          `the certificate of ${process} has expired: the process is running, but its connections are refused`,
+          'check its log for why the renewal fails, and run "holdfast trust"',
           // An edge gets no new routing table, and would send clients to a primary that has gone.
           { hurtsInMs: 0 },
         ),
@@ -96,6 +96,6 @@ export function tellRevocationList(authority: string, lateMs: SpanMs, region?: R
   return `the list of revoked certificates of "${authority}"${where} ${tellEnd(lateMs)}: ${lateMs <= 0 ? "no new connection between processes is accepted" : "after that no new connection between processes is accepted"}`;
 }
 
-export const revocationListAdvice = "put the authority's newest list into trust/revoked.pem on each host";
+export const revocationListAdvice = "put the CA's newest revocation list into trust/revoked.pem on each host";
 
-const tellEnd = (lateMs: SpanMs) => (lateMs <= 0 ? "has ended" : `ends in ${describeSpan(lateMs)}`);
+const tellEnd = (lateMs: SpanMs) => (lateMs <= 0 ? "has expired" : `expires in ${describeSpan(lateMs)}`);

@@ -64,7 +64,7 @@ export function ofRegions(view: StatusView): readonly Diagnostic[] {
           "link",
           `${a}/${b}`,
           "warning",
-          `${a} and ${b} have not reached each other lately, and both are heard elsewhere`,
+          `${a} and ${b} have not reached each other lately, although other regions reach both`,
           adviceOnLink,
         ),
       ),
@@ -80,12 +80,12 @@ function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusV
       name,
       unlessPlanned(view, region, "warning"),
       `${name} does not answer the agent of ${region}, so clients that connect to it may fail`,
-      'restart it; "holdfast routers" says why it is not reached',
+      'restart it; "holdfast routers" says why it is unreachable',
     ),
   );
 }
 
-const adviceOnLink = "look at the network between their hosts";
+const adviceOnLink = "check the network between their hosts";
 
 /** Pairs of regions of which one finds services of the other down that answer there. */
 function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionName])[] {
@@ -104,11 +104,11 @@ function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionNa
 /** `agent`: URL of the agent. */
 export function adviceOnSilent(agent = ""): string {
   const host = hostIn(agent);
-  return `see whether its host${host && `, ${host},`} runs and reaches the other regions; there: systemctl status holdfast-agent`;
+  return `check that its host${host && `, ${host},`} runs and reaches the other regions; there: systemctl status holdfast-agent`;
 }
 
 export function tellAwaits(region: RegionName, process: string, fields: readonly string[]): string {
-  return `${process} takes its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
+  return `${process} applies its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 
 export function ofControl(view: StatusView): readonly Diagnostic[] {
@@ -120,7 +120,7 @@ export function ofControl(view: StatusView): readonly Diagnostic[] {
           "",
           "warning",
           `the next failure will page no operator: ${unsent.join("; ")}`,
-          'repair one of them, and try it: "holdfast notify NAME"',
+          'repair one of them, and test it: "holdfast notify NAME"',
           { hurtsInMs: 0 },
         ),
       ]

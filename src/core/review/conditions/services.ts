@@ -21,7 +21,7 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
           name,
           "error",
           `${name} ${failsEverywhere(1)}, but responds to its users, so traffic follows their responses`,
-          `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its path responds nowhere"}`,
+          `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its health check path responds in no region"}`,
         ),
       ];
     if (isDown)
@@ -33,7 +33,7 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
           `${name} ${failsEverywhere(1)}`,
           down.length > 0 && down.every(({ region }) => isSilent(view, region))
             ? "bring back its regions: their agents are silent too"
-            : `look at the service itself: ${healthProblemOf(service, view.region) ?? "its health path answers nowhere"}`,
+            : `check the service itself: ${healthProblemOf(service, view.region) ?? "its health check fails in every region"}`,
         ),
       ];
     // Before the first table an agent does not know where requests go.
@@ -55,7 +55,7 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
           `${name}/${region}`,
           unlessPlanned(view, region, "warning"),
           `${name} is down in ${region}, reported by ${seenBy.length > namedMax ? `${seenBy.length} regions` : seenBy.join(", ")}`,
-          problem === undefined ? "" : `look at the service there: ${problem}`,
+          problem === undefined ? "" : `check the service there: ${problem}`,
           { region },
         ),
       );
@@ -110,7 +110,7 @@ export function ofJourneys(view: StatusView): readonly Diagnostic[] {
         "journey",
         `${service}/${name}/${region}`,
         "warning",
-        `the journey ${name} of ${service} fails in ${region}: ${problem}`,
+        `the synthetic check ${name} of ${service} fails in ${region}: ${problem}`,
       ),
     );
 }
@@ -135,9 +135,9 @@ export function ofClientCertificates({
       `${edge}/${file}`,
       leftMs <= 0 ? "error" : "warning",
       leftMs <= 0
-        ? `the certificate ${file} of ${edge} has ended: clients that get it refuse it`
-        : `the certificate ${file} of ${edge} ends in ${describeSpan(leftMs)}`,
-      `renew it on the host of ${region}, and look at those of the other regions; for one that the edge orders, its log says what fails`,
+        ? `the certificate ${file} of ${edge} has expired: clients reject it`
+        : `the certificate ${file} of ${edge} expires in ${describeSpan(leftMs)}`,
+      `renew it on the host of ${region}, and check those of the other regions; for an ACME certificate, the edge's log has the error`,
       { hurtsInMs: leftMs },
     );
   });
@@ -161,7 +161,7 @@ export function ofDependencies({ dependencies = [], region }: StatusView): reado
         "certificate-ends",
         `${service}/${name}`,
         "warning",
-        `${service} depends on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
+        `${service} depexpires on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
         "",
         { hurtsInMs: (certificateEndsAt ?? at) - at },
       ),

@@ -66,7 +66,7 @@ function ofEvacuations({ regions }: StatusView): readonly Diagnostic[] {
         percent === 100
           ? `traffic of ${service} has left ${name}`
           : `${percent} % of the traffic of ${service} has left ${name}`;
-      const advice = `it returns by itself once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
+      const advice = `traffic returns automatically once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
       return [diagnostic("evacuated", `${service}/${name}`, "warning", `${action}: ${why}`, advice)];
     }),
   );

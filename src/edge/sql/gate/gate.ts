@@ -184,7 +184,8 @@ export class MemberGate implements GateControl {
     }
     const { state } = this.writers;
     if (epoch < state.epoch) return `epoch ${epoch} is below ${state.epoch}, which was seen`;
-    if (this.writers.verdict() !== "cut") return "its clients write: it is the gate of a primary";
+    if (this.writers.verdict() !== "cut")
+      return "clients write through this gate, because its member is the primary";
     this.#readers.order({ epoch: 0, mode: leave ? "hold" : "open", holdAt: until, cutAt: until });
     if (leave) void this.#readers.drain(0);
     return "";

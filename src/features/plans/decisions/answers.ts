@@ -23,15 +23,15 @@ export function answersTo(run: Run, id: string): readonly RunAnswer[] {
 /** The run after the answer of a person; a sentence: why it is not taken. */
 export function answered(run: Run, given: GivenAnswer): Run | string {
   const { step: id, answer, by, why, at } = given;
-  if (run.ended !== null) return `it is over: ${run.ended.because}`;
+  if (run.ended !== null) return `the run has finished: ${run.ended.because}`;
   const told = { ...run, answers: [...run.answers, given].slice(-answersMax) };
   const said = `${by}${why && `: ${why}`}`;
   if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
   if (answer === "undo")
     return run.isBack ? "its steps are being rolled back already" : takenBack(told, said, at);
   const may = isWaiting(run.progress[id]) ? ["skip"] : answersTo(run, id);
-  if (may.length === 0) return `the step ${id} asks nothing`;
-  if (!may.includes(answer)) return `the step ${id} takes ${may.join(", ")}`;
+  if (may.length === 0) return `the step ${id} is not waiting for an operator`;
+  if (!may.includes(answer)) return `the step ${id} accepts ${may.join(", ")}`;
   const before = run.progress[id] as StepProgress;
   const facts = { self: before.by, wall: at };
   const isOrder = run.steps.some((step) => step.id === id && step.act.kind === "approve");
@@ -48,7 +48,7 @@ export function answered(run: Run, given: GivenAnswer): Run | string {
     );
   }
   const isOther = before.question === "failed";
-  const next = withProgress(told, id, { state: "ready", because: `wanted by ${said}` }, facts);
+  const next = withProgress(told, id, { state: "ready", because: `requested by ${said}` }, facts);
   return isOther
     ? {
         ...next,

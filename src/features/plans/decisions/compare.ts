@@ -83,7 +83,7 @@ function judgeTimes(here: Answers, others: Answers): readonly Comparison[] {
   const [seconds, count] = usual;
   const slow = here.answered - (here.within?.find(([bound]) => bound === seconds)?.[1] ?? here.answered);
   const late = others.answered - count;
-  const because = `${slow} of ${here.answered} answers took longer than ${seconds * 1000} ms, elsewhere ${late} of ${others.answered}`;
+  const because = `${slow} of ${here.answered} responses took longer than ${seconds * 1000} ms, elsewhere ${late} of ${others.answered}`;
   const [mine, theirs] = [
     { answered: here.answered, failed: slow },
     { answered: others.answered, failed: late },

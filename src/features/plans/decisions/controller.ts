@@ -43,7 +43,7 @@ export function decideRun(facts: ControllerFacts): Decision<StoredRun, StepTask>
   });
   for (const [stop, { effect, isRunning, report }] of tasks) {
     if (isRunning || effect.run.id !== id) continue;
-    const outcome = report ?? { kind: "unknown", because: `it failed in the agent of ${facts.region}` };
+    const outcome = report ?? { kind: "unknown", because: `the step failed in the agent of ${facts.region}` };
     const next =
       seen?.record.isKnown && withEffect(seen.record.run, effect.step, facts.self, outcome, facts.wall);
     return { ...(next && write(next)), stop };

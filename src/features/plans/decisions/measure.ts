@@ -83,7 +83,7 @@ export function whyPaused(act: StepAct, view: StatusView): string {
   const tried = isShift ? act : act.kind === "wait" && act.for.kind === "sound" ? act.for : null;
   const drain = tried && drainOf(view, tried);
   return drain?.isPaused
-    ? `it waits: version ${drain.version} gets no requests while a region of ${drain.service} is lost or drained`
+    ? `the step is waiting: version ${drain.version} gets no requests while a region of ${drain.service} is lost or drained`
     : "";
 }
 
@@ -91,7 +91,7 @@ export function whyPaused(act: StepAct, view: StatusView): string {
 function whyNotLed(view: StatusView, dataStore: string, to: string | null, from: Scope | null): string {
   const store = view.dataStores.find(({ name }) => name === dataStore);
   const primary = store?.phase === "committed" && !store.frozen ? store.primary : null;
-  if (!primary) return `${dataStore} has no primary that takes writes`;
+  if (!primary) return `${dataStore} has no primary that accepts writes`;
   const isGood =
     to === null ? !isInScope(from ?? "", primary) : to === primary.region || to === primary.member;
   return isGood ? "" : `${dataStore} has its primary in ${primary.region}`;
@@ -120,10 +120,10 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
   const { region, service = null } = drained;
   const { drains = {}, waitsFor = [] } = view.routing ?? {};
   if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
-    return "no routing table follows it yet";
+    return "no routing table includes the change yet";
   // Its own edges may be dead, and get nobody's requests.
   const late = waitsFor.filter((name) => name !== regionOfScope(region));
-  return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} do not follow yet`;
+  return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} have not applied the change yet`;
 }
 
 /** A new version is tried while all others are there to carry everything. */
@@ -134,7 +134,7 @@ function whyNotWhole({ regions, dataStores }: StatusView, besides: string): stri
     if (name !== besides && drains.some(({ version, percent }) => version === undefined || percent < 100))
       return drains.some(({ version }) => version === undefined)
         ? `${name} is drained`
-        : `${name} tries a version`;
+        : `${name} is running a canary version`;
   }
   const unled = dataStores.find(({ primary, phase }) => primary === null && phase !== "released");
   return unled ? `${unled.name} has no primary` : "";
@@ -147,7 +147,7 @@ function whyNotServed(view: StatusView): string {
   );
   if (unled) return `writes to ${unled.name} are not served`;
   const down = services.find(({ isDown }) => isDown);
-  if (down) return `${down.name} answers nowhere`;
+  if (down) return `${down.name} responds in no region`;
   const failing = journeys.find(({ failed }) => failed > 0);
-  return failing ? `the journey ${failing.name} of ${failing.service} fails: ${failing.problem}` : "";
+  return failing ? `the synthetic check ${failing.name} of ${failing.service} fails: ${failing.problem}` : "";
 }

@@ -36,7 +36,7 @@ export function planText(
 ): string {
   const steps = stepsIn(plan, now).flatMap((step, at, all) => [
     "",
-    `${at + 1}. ${step.text}${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (it is so now)" : ""}`,
+    `${at + 1}. ${step.text}${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (already true)" : ""}`,
     ...(step.command === "" ? [] : [`     ${step.command}`]),
     `   done when  ${step.until}`,
     ...(step.undo === null ? [] : [`   undo       ${step.undo}`]),
@@ -70,15 +70,15 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
       "",
       ...stepsIn(plan, now).flatMap(stepLines),
     ]),
-    "## If no command answers, or no region takes over",
+    "## If no agent responds, or no region takes over",
     "",
     ...rescueSteps(view).map((step, at) => `${at + 1}. ${step}`),
     "",
-    "## Where things are",
+    "## Hosts and directories",
     "",
     ...view.places.map(
       ({ region, hasVote, parts }) =>
-        `- **${region}**${hasVote ? "" : " (no vote)"}: ${parts.join("; ") || "nothing of Holdfast"}`,
+        `- **${region}**${hasVote ? "" : " (no vote)"}: ${parts.join("; ") || "no Holdfast processes"}`,
     ),
     "",
   ].join("\n");
@@ -88,17 +88,17 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
 export function rescueSteps(view: PlansView): readonly string[] {
   const voters = view.places.filter(({ hasVote }) => hasVote).length;
   return [
-    "Log in on a host of any region that lives. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast break-glass --reason 'REASON'` first.",
+    "Log in on a host of any running region. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast break-glass --reason 'REASON'` first.",
     "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
     `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
-    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a host that runs prints what to type there. Never run two agents for one region.",
+    "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a running host prints what to type there. Never run two agents for one region.",
     "If the control store has lost its majority for good, restore it first: see `docs/guide/etcd-recovery.md` in the package.",
   ];
 }
 
 function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[]): readonly string[] {
   return [
-    `${at + 1}. [ ] **${step.text}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (it was so when this was written)" : ""}`,
+    `${at + 1}. [ ] **${step.text}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (already true when this was written)" : ""}`,
     "",
     ...(step.command === "" ? [] : [`   \`${step.command}\``, ""]),
     `   - Done when ${step.until}.`,

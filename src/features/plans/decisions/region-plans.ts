@@ -67,7 +67,7 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
 
 export function leaveEffects({ view, shortWithout }: PlanFacts, region: string): readonly string[] {
   const hosts =
-    "its hosts may still be needed for copies and votes: before you switch them off, run " +
+    "its hosts may still be needed for standbys and votes: before you switch them off, run " +
     `"holdfast maintenance ${region} --begin --reason 'WHY'"`;
   const short = shortWithout?.(region) ?? null;
   return [
@@ -96,7 +96,8 @@ export function returnSteps({ topology }: PlanFacts, region: string): readonly P
 
 export function returnEffects({ topology, view }: PlanFacts, region: string): readonly string[] {
   const names = homeStores(topology, region);
-  if (names.length === 0) return [`no primary belongs to ${region}: those of now stay where they are`];
+  if (names.length === 0)
+    return [`${region} is not the home region of any primary: the current primaries stay where they are`];
   return [
     `writes to ${describeNames(names)} pause for a moment`,
     ...view.dataStores.filter(({ name }) => names.includes(name)).flatMap(lostByChange),
@@ -126,7 +127,7 @@ export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
 export function rehearseEffects(facts: PlanFacts): readonly string[] {
   return [
     ...ledStores(facts).map(
-      ({ dataStore, from }) => `writes to ${dataStore} pause twice: it leaves ${from} and returns`,
+      ({ dataStore, from }) => `writes to ${dataStore} pause twice: the primary leaves ${from} and returns`,
     ),
     ...facts.view.dataStores.flatMap(lostByChange),
   ];
@@ -182,7 +183,7 @@ function requestEffects({ services }: StatusView, region: string): readonly stri
       ? [`requests to ${describeNames(moving.map(({ name }) => name))} go to ${describeNames([...to])}`]
       : []),
     ...(staying.length > 0
-      ? [`no other region answers for ${describeNames(staying)}: its requests stay in ${region}`]
+      ? [`no other region serves ${describeNames(staying)}: its requests stay in ${region}`]
       : []),
   ];
 }

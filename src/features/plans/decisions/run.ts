@@ -61,13 +61,13 @@ const showsWithinMs: SpanMs = 30_000;
 const tellEveryMs: SpanMs = 10_000;
 
 /** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
-export const alreadyDone = { code: "already-done", because: "it was so already" } as const;
+export const alreadyDone = { code: "already-done", because: "the condition was already met" } as const;
 
 export function wasAlreadyDone({ code, because }: StepProgress): boolean {
   return code === undefined ? because === alreadyDone.because : code === alreadyDone.code;
 }
 
-const beingMeasured = "it is being measured";
+const beingMeasured = "the condition is being checked";
 
 const rest = { kind: "rest" } as const;
 
@@ -128,7 +128,7 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunMove | null {
   // The agent that measures it knows the reason, so it goes first.
   const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : nobodyAfterMs);
   if (isLost || limitMs <= facts.seenForMs(id))
-    return asking(run, step, "failed", isMeasured ? why : "no agent could measure it", facts);
+    return asking(run, step, "failed", isMeasured ? why : "no agent could check the condition", facts);
   const now = run.progress[id] as StepProgress;
   const quietMs = now.waitsFor ? Math.abs(facts.wall - now.waitsFor.at) : facts.seenForMs(id);
   if (!isMeasured || why === now.waitsFor?.because || quietMs < tellEveryMs) return null;
@@ -167,7 +167,8 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
   // It was written, nobody said so in time, and it has not begun. An earlier drain does not prove that maintenance was ordered.
   if (now.by === facts.self || "maintenance" in step.act) return performing(run, step, facts);
   const why = whyNotYet(step, facts);
-  if (why === "") return write(run, step, { state: "done", because: "it was found done" }, facts);
+  if (why === "")
+    return write(run, step, { state: "done", because: "a check found the step complete" }, facts);
   if (isRepeatable(step.act)) return performing(run, step, facts);
   if (step.until !== undefined && facts.seenForMs(step.id) < showsWithinMs) return null;
   const [region] = now.by.split("/");
@@ -226,7 +227,7 @@ function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts,
   if (step.otherwise === "stop" && !run.isBack)
     return { ...asks, ended: { how: "stopped", at: facts.wall, because } };
   return step.otherwise === "undo" && !run.isBack
-    ? takenBack(asks, `its own rule, since ${step.id} failed: ${because}`, facts.wall)
+    ? takenBack(asks, `the plan's failure policy, since ${step.id} failed: ${because}`, facts.wall)
     : asks;
 }
 
@@ -291,7 +292,7 @@ export function takenBack(run: Run, said: string, wall: WallMs): Run {
     .filter((step) => !isOver(run.progress[step.id]) && !isDoing(step))
     .reduce(
       (next, { id }) =>
-        withProgress(next, id, { state: "skipped", because: `taken back by ${said}` }, { self: "", wall }),
+        withProgress(next, id, { state: "skipped", because: `rolled back by ${said}` }, { self: "", wall }),
       run,
     );
   return { ...skipped, isBack: true, steps: [...run.steps, ...back] };

@@ -41,7 +41,7 @@ function actWords(act: StepAct, reason: string): StepWords {
         return {
           text: `Route ${what} in ${region} to version ${version}`,
           command: drain,
-          until: `the edges of ${region} send them there`,
+          until: `the edges of ${region} send the requests to that version`,
           undo: undrain,
           who: who("drain"),
         };
@@ -49,14 +49,14 @@ function actWords(act: StepAct, reason: string): StepWords {
         ? {
             text: `Route ${what} out of ${region}`,
             command: drain,
-            until: `edges and names send ${share === "" ? "no requests" : "so many fewer"} there`,
+            until: `edges and DNS records send ${share === "" ? "no requests" : "correspondingly fewer"} there`,
             undo: undrain,
             who: who("drain"),
           }
         : {
-            text: `Let ${what} into ${region} again`,
+            text: `Route ${what} to ${region} again`,
             command: undrain,
-            until: `edges and names send requests to ${region} again`,
+            until: `edges and DNS records send requests to ${region} again`,
             undo: drain,
             who: who("drain"),
           };
@@ -92,7 +92,7 @@ function actWords(act: StepAct, reason: string): StepWords {
       return {
         text:
           act.level === 0
-            ? `Turn everything of ${act.service} on`
+            ? `Turn all features of ${act.service} on`
             : `Run ${act.service} at level ${act.level}`,
         command:
           act.level === 0 ? off : `holdfast degrade ${act.service} --level ${act.level} --reason ${reason}`,
@@ -110,7 +110,7 @@ function actWords(act: StepAct, reason: string): StepWords {
         until:
           act.kind === "person"
             ? "an operator confirms it"
-            : `it ends ${act.kind === "command" ? "with exit code 0" : `with status ${act.expectStatus ?? "200 to 299"}`}`,
+            : `it finishes ${act.kind === "command" ? "with exit code 0" : `with status ${act.expectStatus ?? "200 to 299"}`}`,
         undo: null,
         who: who("run-plan"),
       };
@@ -184,9 +184,9 @@ function waitText(condition: Condition): string {
     case "led-elsewhere":
       return `Wait until another region has taken ${condition.dataStore} over, by itself`;
     case "back":
-      return `Wait until ${condition.region} is whole again`;
+      return `Wait until ${condition.region} is healthy again`;
     case "served":
-      return "See that customers are served";
+      return "Check that customers are served";
     case "rows":
       return `Check the data of ${condition.dataStore}`;
     default:
@@ -199,15 +199,15 @@ export function conditionText(condition: Condition): string {
     case "led-elsewhere":
       return ledText(condition.dataStore, null, condition.from);
     case "back":
-      return `the agent of ${condition.region} is heard, its copies stream, and its services answer`;
+      return `the agent of ${condition.region} reports, its standbys stream, and its services respond`;
     case "served":
-      return "every data store takes writes, every service answers, and no journey fails";
+      return "every data store accepts writes, every service answers, and no synthetic check fails";
     case "whole":
       return `every region answers, and none besides ${condition.besides} is drained`;
     case "sound":
-      return `what ${condition.region} tries of ${condition.service} fails no more often and is no slower than the rest, in ${condition.requests} requests and ${describeSpan(condition.forMs)}`;
+      return `the canary version of ${condition.service} in ${condition.region} fails no more often and is no slower than the rest, in ${condition.requests} requests and ${describeSpan(condition.forMs)}`;
     case "journey":
-      return `the journey ${condition.name} of ${condition.service} passes`;
+      return `the synthetic check ${condition.name} of ${condition.service} passes`;
     case "copies":
       return `every standby of ${condition.dataStore} streams${condition.lagBytesMax === null ? "" : `, at most ${condition.lagBytesMax} bytes behind`}`;
     case "prometheus": {

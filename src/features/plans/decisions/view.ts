@@ -48,7 +48,7 @@ export function whyStuck(view: StatusView, majority: number): string {
   if (view.isStoreLost)
     return `the agent of ${view.region} does not reach the control store, so no step may work`;
   const alive = view.regions.filter(({ agentAlive }) => agentAlive).length;
-  return alive < majority ? `only ${alive} of the agents are heard, so no region may take over` : "";
+  return alive < majority ? `only ${alive} of the agents respond, so no region may take over` : "";
 }
 
 /** As far as the status tells. */

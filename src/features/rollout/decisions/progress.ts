@@ -174,16 +174,16 @@ export function watchRollout(
   if (lasting)
     return end(
       "taken-back",
-      `${facts.troubles[lasting[0]]} since ${region} ${runs ? "took the topology" : "was to take the topology"}`,
+      `${facts.troubles[lasting[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
     );
   if (watch.runsSince === null) {
     if (facts.because !== "" && watch.since + saysWhyAfterMs <= now)
-      return end("taken-back", `${region} did not take it: ${facts.because}`);
+      return end("taken-back", `${region} did not apply it: ${facts.because}`);
     const isLate = watch.since + takeWithinMs <= now;
     return isLate
       ? end(
           "taken-back",
-          `${region} did not take it within ${takeWithinMs / 1000} s: ${whyLate(facts.agents[region])}`,
+          `${region} did not apply it within ${takeWithinMs / 1000} s: ${whyLate(facts.agents[region])}`,
         )
       : { watch, write: null };
   }
@@ -201,10 +201,10 @@ export function watchRollout(
 
 /** The agent itself has not said why. */
 function whyLate(agent: HeardAgent | undefined): string {
-  if (agent === undefined) return "its agent was never heard";
+  if (agent === undefined) return "its agent has never reported";
   const { record, silentForMs } = agent;
   if (silentAfterMs <= silentForMs)
-    return `nothing was heard of its agent for the last ${Math.round(silentForMs / 1000)} s`;
+    return `its agent has not reported for the last ${Math.round(silentForMs / 1000)} s`;
   const theirs = record.version ?? firstVersion;
   return `${theirs === version ? "" : `its agent has version ${theirs}, and others ${version}; `}see the log of its agent`;
 }

@@ -28,10 +28,10 @@ test("an address names hosts, a user, a password and TLS, and what it leaves out
 test("an address that cannot be meant is refused with an example", () => {
   for (const [url, said] of [
     ["10.1.0.7:5432", /such as postgres:/],
-    ["postgres://db:0", /no host with a port/],
-    ["postgres://db:5432:1", /no host with a port/],
+    ["postgres://db:0", /not a host with a port/],
+    ["postgres://db:5432:1", /not a host with a port/],
     ["postgres://postgres:100%@db", /has to be written as %25; PGPASSWORD takes/],
-    ["postgres://db/?host=other", /has a parameter host; there is: sslmode/],
+    ["postgres://db/?host=other", /has an unknown parameter host; supported parameters: sslmode/],
   ] as const)
     assert.throws(() => parseOldPrimary(url, none), said, url);
 });

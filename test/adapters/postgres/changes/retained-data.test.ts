@@ -49,7 +49,7 @@ test("after a restore is undone, the diagnostic warns that a second undo brings 
   );
   assert.match(
     await remarkAfter("2", { epoch: 3, isUndone: true }),
-    /--back" replaced is kept in 2, older data in 1; .* bring that data back/,
+    /--back" replaced is kept in 2, older data in 1; .* restore that data/,
   );
   rmSync(root, { recursive: true });
 });

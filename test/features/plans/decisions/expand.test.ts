@@ -179,8 +179,11 @@ spec: { region: west, plane: { haproxy: { http: "127.0.0.1:9999", stateDir: ./ha
 test("what can never work is refused at its place", () => {
   const step = (act: string, more = "") => `  steps:\n    - { name: one, do: { ${act} }${more} }\n`;
   const refusals: readonly (readonly [string, RegExp])[] = [
-    [head("leave") + step("person: { text: x }"), /"leave" is a plan that Holdfast makes itself/],
-    [head("a") + step("person: { text: x }", ", together: true"), /no step is before the first one/],
+    [head("leave") + step("person: { text: x }"), /"leave" is the name of a built-in plan/],
+    [
+      head("a") + step("person: { text: x }", ", together: true"),
+      /the first step has no previous step to run with/,
+    ],
     [head("a") + step("plan: { name: b }"), /there is no plan "b"/],
     [head("a") + step("plan: { name: b }") + head("b") + step("plan: { name: a }"), /"b" refers back to "a"/],
     [
@@ -192,7 +195,7 @@ test("what can never work is refused at its place", () => {
       head("a") + step("drain: { service: orders, toVersion: 2 }"),
       /no endpoint of orders has the version "2"/,
     ],
-    [head("a") + step("drain: { toVersion: 2 }"), /a version is of one service/],
+    [head("a") + step("drain: { toVersion: 2 }"), /a version needs the service that it belongs to/],
     [
       `${head("a")}${step("drain: { service: orders, toVersion: 2 }")}---\n${haproxy}`,
       /haproxy-west is an HAProxy, which cannot share requests between two versions of a service/,
@@ -200,15 +203,18 @@ test("what can never work is refused at its place", () => {
     [head("a") + step("degrade: { service: orders, level: 3 }"), /orders has no level 3/],
     [
       head("a") + step("wait: { for: { journey: { service: orders, name: none } } }"),
-      /has no journey "none"/,
+      /has no synthetic check "none"/,
     ],
     [
       head("a") + step('wait: { for: { prometheus: { url: "http://p:9090", query: up } } }'),
-      /any answer would be good/,
+      /this check would accept any value/,
     ],
-    [head("a") + step("leave: {}", ", within: 1h"), /leave stands for several steps, and within is of one/],
-    [head("a") + step("return: {}", ", until: { served: {} }"), /and until is of one/],
-    [head("a") + step("leave: {}", ", otherwise: undo"), /and otherwise is of one/],
+    [
+      head("a") + step("leave: {}", ", within: 1h"),
+      /leave expands to several steps, but within applies to a single step/,
+    ],
+    [head("a") + step("return: {}", ", until: { served: {} }"), /and until applies to a single step/],
+    [head("a") + step("leave: {}", ", otherwise: undo"), /and otherwise applies to a single step/],
     [head("a") + step("command: { run: rm -rf / }"), /found "rm -rf \/"/],
   ];
   for (const [text, expected] of refusals) {

@@ -64,7 +64,7 @@ test("the agent that compares says why a bake has run out, and others wait for i
   const undecided = after(run, { trial: "on" }, "undecided: 3 of 50 requests were answered", withinMs);
   assert.match(undecided.progress.bake?.because ?? "", /bake failed: undecided: 3 of 50/);
   const silent = after(run, { trial: "on" }, null, 2 * withinMs);
-  assert.match(silent.progress.bake?.because ?? "", /no agent could measure it/);
+  assert.match(silent.progress.bake?.because ?? "", /no agent could check the condition/);
 });
 
 test("a step that waits says what for, in few writes, and a person may skip it before its time is over", () => {
@@ -77,7 +77,10 @@ test("a step that waits says what for, in few writes, and a person may skip it b
   assert.equal(viewRun(after(told, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
   const given = { step: "bake", by: "lead", why: "it is a hotfix", at: 1 };
   assert.equal(answered(told, { ...given, answer: "done" }), "the step bake takes skip");
-  assert.equal(answered(told, { ...given, step: "all", answer: "skip" }), "the step all asks nothing");
+  assert.equal(
+    answered(told, { ...given, step: "all", answer: "skip" }),
+    "the step all is not waiting for an operator",
+  );
   const skipped = answered(told, { ...given, answer: "skip" }) as Run;
   assert.deepEqual(statesOf(after(skipped, { trial: "on" }, few(4))), ["skipped", "begun"]);
 });

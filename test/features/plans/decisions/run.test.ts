@@ -275,7 +275,7 @@ test("what is taken back is taken back last first, and a run that is stopped sta
     "stopped by lead: false alarm",
   );
   const unasked = answered(runOf(), { step: "stop", answer: "again", by: "lead", why: "", at: 2 });
-  assert.match(typeof unasked === "string" ? unasked : "", /asks nothing/);
+  assert.match(typeof unasked === "string" ? unasked : "", /is not waiting for an operator/);
 });
 
 test("who was taken for gone still settles what nobody else knows", () => {
@@ -357,5 +357,5 @@ test("a rollback skips a step that changed nothing, by its code or by the text t
   };
   assert.equal(undone({ because: "" }), true);
   assert.equal(undone({ because: "any other wording", code: "already-done" }), false);
-  assert.equal(undone({ because: "it was so already" }), false);
+  assert.equal(undone({ because: "the condition was already met" }), false);
 });

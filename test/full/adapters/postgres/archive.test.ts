@@ -136,7 +136,7 @@ for (const { name, binDir } of places)
     rmSync(join(folder, "orders-db"), { recursive: true });
     await using again = await Lab.make(binDir, []);
     const fresh = await lab.open("pg-b");
-    await assert.rejects(ship(fresh, place, upTo, second), /has lost what it had/);
+    await assert.rejects(ship(fresh, place, upTo, second), /has lost its archived data/);
     assert.deepEqual(await place.list("", within(5000)), []);
     assert.ok(again);
     assert.equal(await b.wal?.keepFrom(null), 0);

@@ -118,7 +118,7 @@ test("whose upstream falls silent on the way is free for the next one within sec
   assert.equal((await b.inspect(1000)).state, "standby");
   const following = b.follow({ upstream, promotedAt: 1e15 }, within(60_000));
   ok(await b.seal({ basis: 7 }, within(5000)));
-  assert.match(becauseOf(await following), /a seal came in between/);
+  assert.match(becauseOf(await following), /the member was sealed in the meantime/);
 });
 
 /** A transaction with more savepoints than PostgreSQL tells standbys of is open, over a checkpoint, when the server dies. */

@@ -32,7 +32,7 @@ test("a process gets its certificate when its host has an authority, and keeps i
   await trust.look();
   await trust.look();
   assert.equal(shown() === first, true);
-  assert.deepEqual([notes.length, /authority\.pem\) holds no/.test(notes[0] ?? "")], [1, true]);
+  assert.deepEqual([notes.length, /authority\.pem\) contains no/.test(notes[0] ?? "")], [1, true]);
 });
 
 test("a file that changes while a certificate is made is seen with the next look", async () => {
@@ -92,7 +92,10 @@ test("a full disk delays only what a restart needs to know: it is written once t
     trust.require(true);
     trust.require(true);
     assert.equal(trust.live.isRequired, true);
-    assert.deepEqual([notes.length, /a restart would forget that: .*ENOSPC/.test(notes[0] ?? "")], [1, true]);
+    assert.deepEqual(
+      [notes.length, /but this state could not be saved for the next start: .*ENOSPC/.test(notes[0] ?? "")],
+      [1, true],
+    );
     rmSync(ballast);
     trust.require(true);
     assert.equal((await open()).live.isRequired, true);

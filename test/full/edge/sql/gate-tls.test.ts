@@ -115,7 +115,7 @@ test("an edge responds only to an agent of its region, and reports why it refuse
   await using edge = await start(state.path, "west", {});
   const plain = await edge.post("/v1/gate", {});
   assert.equal(plain.status, 403);
-  assert.match(JSON.stringify(plain.body), /came in plain text/);
+  assert.match(JSON.stringify(plain.body), /sent in plain text/);
   assert.equal((await fetch(`${edge.admin}/livez`)).status, 200);
   const ask = async (identity: Identity, at?: number) => {
     const trust = new LiveTrust(new Credentials(await textsOf(identity, at)));

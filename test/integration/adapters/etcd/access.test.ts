@@ -177,7 +177,7 @@ test("a certificate that is renewed while the store is open is shown from then o
     // Half of it is on disk: the pair before stays in use, and the reason stands in what is said of it.
     await rm(join(secrets, "etcd-cert.pem"));
     await writeFile(join(secrets, "etcd-cert.pem"), second.certificate.slice(0, 200));
-    const half = /etcd-cert\.pem holds no certificate in PEM; the old content stays/;
+    const half = /etcd-cert\.pem contains no certificate in PEM; the old content stays/;
     await eventually("it says what is wrong with the file", async () =>
       half.test((await access()).problem ?? ""),
     );

@@ -55,8 +55,7 @@ test("the end of a certificate is known, and one that nobody vouches for is a fa
     (await Promise.all([look(), prober.http(base, 5000), prober.journey(base, [step], 5000)])).map(
       ({ problem }) => problem,
     );
-  for (const one of await problems())
-    assert.match(one, /does not trust its authority .*update-ca-certificates/);
+  for (const one of await problems()) assert.match(one, /does not trust its CA .*update-ca-certificates/);
   // Stands for the file that update-ca-certificates writes, which Node does not read.
   const before = process.env;
   t.after(() => {

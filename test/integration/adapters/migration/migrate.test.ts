@@ -228,7 +228,7 @@ const inFlight: Readonly<Record<string, readonly [Readonly<Record<string, unknow
   ],
   "a claim that was given up": [
     { "lease/orders-db": leaseOf("pg-b", 6, { phase: "vacant", basis: 40 }) },
-    /given up after/,
+    /released after/,
   ],
   "a handover": [
     { "lease/orders-db": leaseOf("pg-a", 5, { handover: { to: "pg-b", request: "r" } }) },
@@ -240,7 +240,7 @@ const inFlight: Readonly<Record<string, readonly [Readonly<Record<string, unknow
   ],
   "a running request": [
     { "request/r9": { schema: 1, kind: "switchover", status: "running", dataStore: "orders-db" } },
-    /under way/,
+    /in progress/,
   ],
   "a lease of another topology": [{ "lease/orders-db": leaseOf("pg-x", 5) }, /held by pg-x/],
   "a data store that nobody declares": [{ "lease/other-db": leaseOf("pg-a", 5) }, /no such data store/],

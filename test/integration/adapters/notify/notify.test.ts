@@ -88,7 +88,7 @@ test("a redirect is told with where it leads, and a file without an address by i
   const moved = JSON.stringify(await send({ kind: "slack", urlFile: fileWith("moved", hook.url) }));
   assert.match(moved, /answered 301: it redirects to https:\/\/hooks\.example\.com, /);
   const unset = await send({ kind: "slack", urlFile: fileWith("unset", "<your webhook>") });
-  assert.match(JSON.stringify(unset), /unset holds no URL/);
+  assert.match(JSON.stringify(unset), /unset contains no URL/);
 });
 
 test("what a receiver refuses is told without its address, which may be a secret", async () => {
@@ -297,7 +297,7 @@ test("a recipient who is refused for now gets the mail later, and the others onl
   for (let tries = 0; tries < 3; tries++) outcomes.push(await opened.messenger.send(notice, never));
   assert.match(
     outcomes[0]?.kind === "failed" ? outcomes[0].because : "",
-    /: b@example\.com: .*: greylisted.*; the other recipients have it$/,
+    /: b@example\.com: .*: greylisted.*; the other recipients received the mail$/,
   );
   assert.deepEqual(
     outcomes.map((outcome) => (outcome.kind === "sent" ? "sent" : outcome.isPartly)),

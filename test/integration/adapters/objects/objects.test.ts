@@ -34,7 +34,7 @@ test("a folder whose disk is not mounted is an error and no empty archive", asyn
     () => place.list("", within()),
     () => place.put("a", Buffer.from("a")),
   ])
-    await assert.rejects(act, /make the folder .*unmounted for the user \S+, or mount its disk/);
+    await assert.rejects(act, /make the directory .*unmounted for the user \S+, or mount its disk/);
   assert.equal(existsSync(join(root, "unmounted")), false);
 });
 

@@ -48,7 +48,7 @@ void test("where nothing is found, the error says where it looked and what to do
     assert.ok(refused("HOLDFAST_PG_NOT_FOUND")(error));
     assert.match(
       (error as Error).message,
-      /\/nonexistent.*name the folder that contains initdb and postgres/,
+      /\/nonexistent.*name the directory that contains initdb and postgres/,
     );
     return true;
   });

@@ -119,7 +119,7 @@ for (const { name, binDir } of await installations())
     ok(await a.startSealed({ basis }, within(30_000)));
     const refused = await take(a, copy, (await copy.inspect(100)).position);
     const isPart = refused.kind === "succeeded";
-    if (!isPart) assert.match(refused.because, /has what no other copy has/);
+    if (!isPart) assert.match(refused.because, /has records that no other member has/);
     reader.close();
 
     // After a power cut the end of the last file may be anything.

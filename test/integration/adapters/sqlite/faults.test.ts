@@ -59,7 +59,11 @@ test("a file that is no database is not opened, and not changed", async () => {
   await inFolder(async (path) => {
     const garbage = "regions: [eu-west]\n".repeat(1000);
     await writeFile(path, garbage);
-    await refusesToOpen(path, "HOLDFAST_STORE_CORRUPT", /damaged or no database.*restore the last good copy/);
+    await refusesToOpen(
+      path,
+      "HOLDFAST_STORE_CORRUPT",
+      /damaged or is not a database.*restore the last good copy/,
+    );
     assert.equal(await readFile(path, "utf8"), garbage);
   });
 });
@@ -96,7 +100,7 @@ test("a file that is emptied while it is open is not made anew", async () => {
 
 test("a folder that is not there is named", async () => {
   await inFolder((path) =>
-    refusesToOpen(join(path, "none", "control.db"), "HOLDFAST_STORE_UNREACHABLE", /its folder exists/),
+    refusesToOpen(join(path, "none", "control.db"), "HOLDFAST_STORE_UNREACHABLE", /its directory exists/),
   );
 });
 

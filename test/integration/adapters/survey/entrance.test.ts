@@ -38,5 +38,5 @@ test("a certificate that has ended lets nobody in", async (t) => {
   t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 2 * 86_400_000 });
   const { ok, problem } = await look("shop.example.com");
   assert.equal(ok, false);
-  assert.match(problem, /certificate ended on \d{4}-\d\d-\d\d/);
+  assert.match(problem, /certificate expired on \d{4}-\d\d-\d\d/);
 });

@@ -65,7 +65,7 @@ test("every authority that counts has a list, and a process makes another certif
   const serials = [own.certificate.serialNumber, new X509Certificate(bad).serialNumber];
   const certificates = serials.map((serial) => ({ serial, process: "agent eu-west" }));
   assert.equal(await order({ act: "revoke", certificates }), "");
-  assert.match(await order({ act: "revoke", certificates }), /refuses it already/);
+  assert.match(await order({ act: "revoke", certificates }), /refuses this certificate already/);
   assert.deepEqual([whyNot(good), /revoked/.test(whyNot(bad))], ["", true]);
   // A region that was away gets the newest change alone.
   const password = { number: west.number + 1, did: "rotate app", by: "ann" };

@@ -106,8 +106,8 @@ test("the other side of a connection is known by region and role, or refused wit
     const peer = await greet(at, from);
     return peer.kind === "refused" ? peer : assert.fail(`${uriOf(peer.identity)} was believed`);
   };
-  assert.match((await refusal(server, null)).because, /showed no certificate/);
-  assert.match((await refusal(server, await make(other, edge))).because, /authority that is not believed/);
+  assert.match((await refusal(server, null)).because, /presented no certificate/);
+  assert.match((await refusal(server, await make(other, edge))).because, /a CA that is not trusted/);
   const expired = await refusal(server, await make(authority, edge, Date.now() - 31 * dayMs));
   assert.match(expired.because, /has expired, on /);
   assert.equal(expired.isExpired, true);

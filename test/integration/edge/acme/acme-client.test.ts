@@ -145,7 +145,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     age();
     complaints.length = 0;
     await edge.reload();
-    await isTold(/no process listens there.* Clients get the old certificate, which ends on/);
+    await isTold(/no process listens there.* Clients get the old certificate, which expires on/);
     assert.equal(await shown(edge.https), own);
     await edge[Symbol.asyncDispose]();
     edge = await startHere(configOf(west));

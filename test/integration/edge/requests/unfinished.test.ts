@@ -73,7 +73,7 @@ test("EXCHANGE-6: clients that stop in the middle of an upload do not eject its 
   for (const { socket } of uploads) socket.write(long);
   for (const upload of uploads) await untilAnswered(upload);
   for (const upload of uploads)
-    assert.match(upload.text, /^HTTP\/1.1 408 .*its body stopped after \d+ bytes/s);
+    assert.match(upload.text, /^HTTP\/1.1 408 .*the request body stopped after \d+ bytes/s);
   assert.match(await edge.metrics(), /holdfast_edge_breaker_open\{[^}]*\} 0/);
 });
 

@@ -146,7 +146,7 @@ test("an edge that requires TLS rejects plain-text sessions with an error, and a
   skip,
 }, async () => {
   const port = strict.tcp["orders-db"]?.port ?? 0;
-  assert.match(await psql(uri(port, "sslmode=disable"), "select 1"), /takes SQL clients over TLS only/);
+  assert.match(await psql(uri(port, "sslmode=disable"), "select 1"), /accepts SQL clients over TLS only/);
   assert.equal(await psql(uri(port, "sslmode=prefer"), "select 1"), "0\n1\n");
   const socket = connectTcp({ port, host: "127.0.0.1" });
   socket.end(cancelRequest);

@@ -138,7 +138,7 @@ test("a provider that calls itself otherwise is told with its own name", async (
   t.after(() => provider.close());
   const place = { issuer: provider.issuer.replace("127.0.0.1", "localhost"), clientId: "holdfast" };
   const why = await findProvider(place).then(() => "", whyLoginFailed);
-  assert.equal(why, `it calls itself ${provider.issuer}: use exactly that as the issuer`);
+  assert.equal(why, `the provider identifies itself as ${provider.issuer}: use exactly that as the issuer`);
 });
 
 test("a login may bring two large tokens", async (t) => {

@@ -125,5 +125,5 @@ test("a process takes such a list, and refuses a file that holds half of one", {
   assert.equal(withLists(revocationsIn(der)).texts.revoked, list);
   assert.equal(withLists("# none yet\n").texts.revoked, "# none yet\n");
   for (const text of [list.slice(0, 200), list + list.slice(0, 200), "not a list\n", certificate])
-    assert.throws(() => withLists(text), /revoked\.pem\) holds no list, or half of one/);
+    assert.throws(() => withLists(text), /revoked\.pem\) contains no complete list/);
 });

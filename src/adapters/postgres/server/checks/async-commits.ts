@@ -122,8 +122,8 @@ export class AsyncCommitWatch {
       .filter(({ places }) => before.some((duplicate) => duplicate.places.join() === places.join()))
       .map(({ name, places }) => ({
         who: "all sessions",
-        cause: `${places.length} receivers of WAL confirm them as ${name}, from ${places.join(", ")}`,
-        mend: `stop the receiver that is no member, or give it another application_name than ${name}`,
+        cause: `${places.length} WAL receivers confirm commits as ${name}, from ${places.join(", ")}`,
+        mend: `stop the receiver that is not a member, or give it another application_name than ${name}`,
       }));
   }
 }

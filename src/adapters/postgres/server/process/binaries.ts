@@ -204,7 +204,7 @@ export function majorOf(dataDir: string): number | undefined {
 
 /** Versions of PostgreSQL are installed side by side, each from its own package. */
 export function packageAdvice(major: number): string {
-  return `install PostgreSQL ${major} beside what is there (Debian and Ubuntu: "apt-get install postgresql-${major}"; Red Hat, from PostgreSQL's own packages: "dnf install postgresql${major}-server"; Homebrew: "brew install postgresql@${major}"), or name its programs with binDir or HOLDFAST_PG_BIN`;
+  return `install PostgreSQL ${major} alongside the installed version (Debian and Ubuntu: "apt-get install postgresql-${major}"; Red Hat, from PostgreSQL's own packages: "dnf install postgresql${major}-server"; Homebrew: "brew install postgresql@${major}"), or name its programs with binDir or HOLDFAST_PG_BIN`;
 }
 
 async function inspectDirectory(
@@ -328,7 +328,7 @@ async function unpackEmbedded(
   }
   throw new DatabaseError(
     "HOLDFAST_PG_NOT_FOUND",
-    `cannot unpack the embedded PostgreSQL where user ${account.name} can run it (${problems.join("; ")}); name a folder with HOLDFAST_CACHE`,
+    `cannot unpack the embedded PostgreSQL where user ${account.name} can run it (${problems.join("; ")}); name a directory with HOLDFAST_CACHE`,
   );
 }
 

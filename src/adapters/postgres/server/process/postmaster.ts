@@ -254,7 +254,7 @@ export class PostmasterWatch {
     if (this.#last !== null && !isAlive(this.#last)) {
       this.#last = findPostmasterByPidFile(paths);
       // While the processes of a dead server exit, scanning /proc takes up to 40 ms. Leave that to the next inspection.
-      if (this.#last === null) return "PostgreSQL has just ended";
+      if (this.#last === null) return "PostgreSQL has just exited";
     }
     if (this.#last === null && this.#wasEmpty && this.#inspections % inspectionsPerScan !== 0) {
       this.#last = findPostmasterByPidFile(paths);

@@ -54,7 +54,7 @@ export async function startUntilReady(start: StartOptions, signal: AbortSignal):
           tail,
         );
         const advice = busy
-          ? `; port ${port} is taken: end the program that listens there, or give the member another port`
+          ? `; port ${port} is taken: stop the program that listens there, or give the member another port`
           : "";
         throw new DatabaseError(
           "HOLDFAST_PG_START",

@@ -59,7 +59,7 @@ export async function openStaging(file: MemberFile, dataDir: string, account: Os
   if (file.state.isMounted === true && !(await isMountPoint(dataDir)))
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `no disk is mounted at ${dataDir}, but there was one when the data of ${member} was created: mount it, or remove "isMounted" from ${join(file.stateDir, "member.json")} to let a copy be made without it`,
+      `no disk is mounted at ${dataDir}, but there was one when the data of ${member} was created: mount it, or remove "isMounted" from ${join(file.stateDir, "member.json")} to clone the primary without it`,
       { retryable: true },
     );
   await makeUsable(dataDir, member, account);
@@ -193,7 +193,7 @@ async function makeUsable(dataDir: string, member: string, account: OsUser): Pro
   if (uid !== account.uid)
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `the data folder ${dataDir} of ${member} belongs to user ${uid}, but PostgreSQL runs as ${account.name}: run "chown ${account.name} ${dataDir}"`,
+      `the data directory ${dataDir} of ${member} belongs to user ${uid}, but PostgreSQL runs as ${account.name}: run "chown ${account.name} ${dataDir}"`,
     );
   await chmod(dataDir, 0o700);
   const lostAndFound = join(dataDir, "lost+found");
@@ -203,7 +203,7 @@ async function makeUsable(dataDir: string, member: string, account: OsUser): Pro
   else
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `${account.name} cannot read ${lostAndFound}, and without that no base backup of ${member} can be taken: run "chown ${account.name} ${lostAndFound}", or set dataDir to a folder below ${dataDir}`,
+      `${account.name} cannot read ${lostAndFound}, and without that no base backup of ${member} can be taken: run "chown ${account.name} ${lostAndFound}", or set dataDir to a directory below ${dataDir}`,
     );
 }
 

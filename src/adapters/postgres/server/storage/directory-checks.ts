@@ -67,7 +67,7 @@ export async function findLinkedWal(dataDir: string): Promise<string | null> {
   } catch (cause) {
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `${link} links to ${target}, which cannot be reached: mount or make that, or remove the link`,
+      `${link} links to ${target}, which cannot be reached: mount or create the target, or remove the link`,
       { retryable: true, cause },
     );
   }
@@ -80,7 +80,7 @@ export async function requireNoLinks(dataDir: string, member: string): Promise<v
   if (found)
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `${join(dataDir, found.name)} of ${member} is a link, which no new copy can keep: only dataDir itself and pg_wal may be links; put a folder in its place`,
+      `${join(dataDir, found.name)} of ${member} is a link, which would be lost when the member is cloned again: only dataDir itself and pg_wal may be links; put a directory in its place`,
     );
 }
 
@@ -91,7 +91,7 @@ async function listDataDirectory(dataDir: string, member: string) {
     if ((error as NodeJS.ErrnoException).code !== "ENOTDIR") throw error;
     throw new DatabaseError(
       "HOLDFAST_PG_FOLDER",
-      `the data folder ${dataDir} of ${member} is a file: set dataDir to a folder`,
+      `the data directory ${dataDir} of ${member} is a file: set dataDir to a directory`,
     );
   }
 }

@@ -112,7 +112,7 @@ export class MemberFile {
       if (!["EACCES", "EPERM"].includes(String((cause as NodeJS.ErrnoException).code))) throw cause;
       throw new DatabaseError(
         "HOLDFAST_PG_FOLDER",
-        `${account.name} cannot make ${stateDir}, where ${member} keeps what must outlive its data: run "install -d -m 700 -o ${account.name} ${stateDir}" as root, or set dataDir to a folder below one that ${account.name} may write to`,
+        `${account.name} cannot create ${stateDir}, where ${member} stores state that must outlive its data: run "install -d -m 700 -o ${account.name} ${stateDir}" as root, or set dataDir to a directory below one that ${account.name} may write to`,
         { cause },
       );
     }
@@ -220,7 +220,7 @@ function refuseForeign(found: Owner, wanted: Owner, dataDir: string): void {
     if (found[what] !== wanted[what])
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data folder ${dataDir} belongs to ${what} ${found[what]}, not to ${wanted[what]}; give ${wanted.member} a folder of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
+        `the data directory ${dataDir} belongs to ${what} ${found[what]}, not to ${wanted[what]}; give ${wanted.member} a directory of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
       );
 }
 
@@ -237,7 +237,7 @@ async function readJson<T>(path: string): Promise<T | null> {
   } catch (cause) {
     throw new DatabaseError(
       "HOLDFAST_PG_FOREIGN_DATA",
-      `${path} is damaged (${text.length} bytes, not JSON); restore it, or remove it with the data folder, so that the member is copied again`,
+      `${path} is damaged (${text.length} bytes, not JSON); restore it, or remove it with the data directory, so that the member is copied again`,
       { cause },
     );
   }

@@ -9,13 +9,13 @@ import { createRealGlobals, dumpOf, loadRealSchema } from "../../../../fixtures/
 const odd = `Odd "Schema"; --.Table.With 'Quotes' %s`;
 const replicated = ["shop.tenant_notes", odd];
 const refused: Readonly<Record<string, RegExp>> = {
-  "shop.customers": /its key id is counted up/,
-  "shop.orders": /its key id is counted up/,
+  "shop.customers": /its key id comes from a separate sequence/,
+  "shop.orders": /its key id comes from a separate sequence/,
   "shop.order_lines": /foreign key/,
   "shop.events": /partitioned/,
   "shop.events_2025": /a partition/,
   "shop.documents": /large object/,
-  "shop.bookings": /its key id is counted up/,
+  "shop.bookings": /its key id comes from a separate sequence/,
   "shop.audit": /a part of another table/,
   "shop.cache": /not logged/,
   "shop.open_orders": /no table/,

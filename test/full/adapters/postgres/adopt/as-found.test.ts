@@ -66,7 +66,7 @@ test("what is left of a restore, and of a backup tool, is named with what become
   assert.equal(adoption.brings.settings.work_mem, "12MB");
   assert.match(adoption.brings.settings.archive_command ?? "", /archive-push/);
   const notes = survey.notes.join("\n");
-  assert.match(notes, /pgbackrest goes on archiving WAL, .* on the hosts of all members/);
+  assert.match(notes, /pgbackrest continues archiving WAL, .* on the hosts of all members/);
   assert.match(notes, /\(of_their_standby\) .* drop unused ones/);
 
   const file = adoption.former.kind === "debian" ? adoption.former.configDir : old.dataDir;

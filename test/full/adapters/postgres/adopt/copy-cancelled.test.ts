@@ -90,7 +90,7 @@ test("after a cancelled copy of one cluster, the member copies another, and the 
   const a = await lab.open("pg-a");
   await untilCopied(a);
   const early = await lookFrom({ member, from: second.from });
-  assert.match(early.survey.obstacles.map(({ what }) => what).join(), /pg-a copies another cluster/);
+  assert.match(early.survey.obstacles.map(({ what }) => what).join(), /pg-a replicates from another cluster/);
   await cancelCopy(member);
   const looked = await lookFrom({ member, from: second.from });
   assert.deepEqual(looked.survey.obstacles, []);

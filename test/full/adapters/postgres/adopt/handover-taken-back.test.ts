@@ -136,7 +136,7 @@ test("an order that comes late changes nothing: an earlier one is carried out, o
     }
   // The copy was inspected once more before the handover began.
   await writeHandover(stateDir, { ...before, phase: "taken" }, old.account);
-  await assert.rejects(beginCopy(member, looked), /takes over the writes of .* already/);
+  await assert.rejects(beginCopy(member, looked), /already taking over the writes of/);
   assert.equal(handoverOf(member)?.phase, "taken");
 });
 

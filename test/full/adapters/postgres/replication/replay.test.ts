@@ -72,7 +72,7 @@ for (const { name, binDir } of await installations()) {
     assert.ok(written <= ok(atC).position);
     await assert.rejects(reader.query("select 1"));
     assert.equal((await other.query("select 1 as one")).rows[0].one, 1);
-    assert.match(notes.join("\n"), /pg-b ends a query that blocks its replay: pid \d+/);
+    assert.match(notes.join("\n"), /pg-b terminates a query that blocks its replay: pid \d+/);
     assert.equal(notes.length, 1);
 
     ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)));
@@ -123,7 +123,7 @@ for (const { name, binDir } of await installations()) {
     ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress }, within(60_000)));
     assert.match(
       notes.join("\n"),
-      /pg-b starts with max_connections = 130, as its primary has or will have, and not with 100/,
+      /pg-b starts with max_connections = 130, to match its primary, instead of 100/,
     );
     ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(5000)));
     const client = await lab.client("pg-a");

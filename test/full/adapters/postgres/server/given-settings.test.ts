@@ -25,12 +25,12 @@ const wrong: readonly (readonly [name: string, value: string, told: RegExp])[] =
   ["work_mem", "5 lions", /invalid value.*Valid units.*"MB"/],
   ["work_mem", "5mb", /Valid units/],
   ["max_connections", "0", /outside the valid range/],
-  ["wal_level", "minimal", /no standby could follow/],
+  ["wal_level", "minimal", /no standby could replicate/],
   ["log_statement", "everything", /Available values: none, ddl, mod, all/],
   ["shared_preload_libraries", "pg_stat_statments", /there is no library pg_stat_statments/],
   ["log_line_prefix", "%m\n", /control character/],
-  ["FSYNC", "off", /Holdfast sets it: without it a power cut destroys the copy/],
-  ["recovery_target_time", "now", /a standby would stop there/],
+  ["FSYNC", "off", /Holdfast sets it: without it a power cut corrupts the member's data/],
+  ["recovery_target_time", "now", /a standby would stop replicating at that target/],
 ];
 
 for (const { name, binDir } of await installations()) {

@@ -36,7 +36,7 @@ for (const [where, log] of Object.entries(logs))
     const refused = await standby.rejoin(request, within(60_000));
     await new Promise((done) => stranger.close(done));
     assert.ok(refused.kind === "failed", JSON.stringify(refused));
-    assert.match(refused.because, /could not create listen socket.*; port \d+ is taken: end the program/);
+    assert.match(refused.because, /could not create listen socket.*; port \d+ is taken: stop the program/);
   });
 
 test("with its log elsewhere a standby asks a new primary for WAL of the new timeline alone", {

@@ -18,5 +18,5 @@ test("a primary that may not enter its data folder does not count as one that se
   const { state, problem } = await a.inspect(5000);
   chmodSync(dataDir, 0o700);
   assert.equal(state, "hung");
-  assert.match(problem, /may not use its data folder/);
+  assert.match(problem, /may not use its data directory/);
 });

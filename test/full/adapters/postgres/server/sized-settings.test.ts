@@ -81,6 +81,6 @@ test("a host that gives one process less than it has gets a member all the same"
   ok(await one.initialize({ epoch: 1 }, within(30_000)));
   assert.match(
     told.join("\n"),
-    /pg-a starts with little memory, because this host gives it no more: .*allocate/s,
+    /pg-a starts with reduced memory settings, because this host cannot provide more: .*allocate/s,
   );
 });

@@ -132,7 +132,7 @@ test("a server without a free connection is not taken for a hung one, and one wi
   const second = await lab.open("pg-a", { settings });
   const seen = await second.inspect(2000);
   assert.equal(seen.state, "primary", seen.problem);
-  assert.match(seen.problem, /turns the agent away: sorry, too many clients already/);
+  assert.match(seen.problem, /rejects the agent's connection: sorry, too many clients already/);
   await second.close();
   await Promise.all(clients.map((client) => client.end()));
 

@@ -83,7 +83,7 @@ test("tables that could not end the same are left alone, with the reason and wha
   );
   assert.match(
     view.serial ?? "",
-    /counted up in each region by itself.*alter sequence public\.serial_id_seq increment by 32/,
+    /comes from a separate sequence in each region.*alter sequence public\.serial_id_seq increment by 32/,
   );
   assert.match(view.children ?? "", /foreign key children_parent_fkey.*drop constraint/);
   assert.equal(view.missing, "there is no such table yet: create it in one region");

@@ -88,7 +88,7 @@ test("logical replication slots do not go along, and the report says so", { time
     [2, true],
     "and --finish too",
   );
-  assert.match(notes, /logical replication slots do not go along \(warehouse\)/);
+  assert.match(notes, /logical replication slots are not carried over \(warehouse\)/);
   // A consumer that only began anew would silently lack what was written in between.
   assert.match(notes, /a new copy of its tables/);
   assert.match(

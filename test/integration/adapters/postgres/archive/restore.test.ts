@@ -143,7 +143,7 @@ test("a record or a history that is missing is named, and no restore ends before
         list: async (...all) => (await place.list(...all)).filter(({ name }) => name !== missing),
       };
       if (missing === newest)
-        await assert.rejects(planRestore(without, null, signal), /is missing, and the WAL/);
+        await assert.rejects(planRestore(without, null, signal), /is missing, although the WAL/);
       return JSON.stringify((await verifyArchive(without, () => undefined, signal)).damages).includes(
         missing,
       );

@@ -80,7 +80,10 @@ test("a data folder that holds anybody's files is refused, and nothing of it or 
   }
   await using lab = await Lab.make(binDir, ["pg-a"]);
   put(dirname(lab.member("pg-a").dataDir), "data");
-  await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOLDER", /is a file: set dataDir to a folder/));
+  await assert.rejects(
+    lab.open("pg-a"),
+    refusal("HOLDFAST_PG_FOLDER", /is a file: set dataDir to a directory/),
+  );
 });
 
 test("a parent folder that may not be written to is told with the folder that is needed in it", {

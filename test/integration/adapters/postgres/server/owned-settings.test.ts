@@ -79,7 +79,7 @@ for (const { name, binDir } of await installations()) {
     const client = await lab.client("pg-a");
     for (const [, statement = ""] of mends ?? []) await admin.query(statement);
     const left = await seen(a, (now) => now.early?.length === 2 && /before/.test(now.early[0]?.who ?? ""));
-    assert.match(left.early?.[1]?.who ?? "", /^role app in sessions from before/);
+    assert.match(left.early?.[1]?.who ?? "", /^role app in sessions that started before/);
     await client.end();
     await admin.end();
     await seen(a, (now) => now.early === undefined);

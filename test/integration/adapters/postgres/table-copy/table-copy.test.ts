@@ -158,7 +158,7 @@ test("after DROP SCHEMA a table is what it was, with all that it stood on", asyn
   const { rows, remark } = await copy("things", "keeper");
   await ask(to, "alter default privileges for role keeper revoke select on tables from public");
   assert.equal(rows, 2);
-  assert.match(remark, /^Made again with it: schema gone, .*type gone\.mood.*$/);
+  assert.match(remark, /^Recreated with the table: schema gone, .*type gone\.mood.*$/);
   if (existsSync(pgDump)) {
     const [was, is] = [from, to].map((server) =>
       execFileSync(pgDump, ["--schema=gone", urlOf(server)], { encoding: "utf8" }).replace(
