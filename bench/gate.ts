@@ -3,7 +3,7 @@
  *
  *     npm run bench -- gate --delay 40 --seconds 8 --rounds 5 --json FILE
  *
- * Needs Linux, root, pgbench, and what `holdfast lab` needs. Three regions with `--delay` milliseconds each way between
+ * Needs Linux, root, pgbench, and what `holdfast test lab` needs. Three regions with `--delay` milliseconds each way between
  * them; pgbench runs in the region of the primary, in turn straight at its PostgreSQL and through edge and gate: the same
  * server with the same synchronous standbys, and a third time over TLS. Exits 1 when less than 0.9 of the transactions a second get through
  * without TLS.

@@ -3,7 +3,7 @@
  *
  *     npm run bench -- lab --runs 5 --json FILE [--scenarios blackhole-primary,primary-crash] [--logs FOLDER]
  *
- * Needs Linux, root and what `holdfast lab` needs. Each run is a whole `holdfast lab run`: a lab of its own, clients outside
+ * Needs Linux, root and what `holdfast test lab` needs. Each run is a whole `holdfast test lab run`: a lab of its own, clients outside
  * and inside, and its verdict. Rounds alternate between the scenarios. `--logs` keeps those of runs that did not meet
  * their expectations, in a folder a round. Exits 1 when there was one; a target that was missed is told and does not change the
  * exit code.

@@ -3,7 +3,7 @@
  *
  *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --only absent,clone,trial,switchover --json FILE
  *
- * Needs Linux, root, what `holdfast lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
+ * Needs Linux, root, what `holdfast test lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
  * run with an archive that both members can read. Each member's disk writes `--disk-rate` MB/s (blkio of cgroup v1; 0: no limit).
  * A client of each member's edge commits every 50 ms. The table has one row per page, which makes it cheap to load and to dirty.
  *

@@ -3,7 +3,7 @@
  *
  *     npm run bench -- locks --profile balanced --rounds 3 --json FILE
  *
- * Needs Linux, root, and what `holdfast lab` needs. Clients of the region that vanishes have transactions open, each with a row
+ * Needs Linux, root, and what `holdfast test lab` needs. Clients of the region that vanishes have transactions open, each with a row
  * of its own locked: one is idle, one is owed an answer, one has a statement under way that takes an hour. Clients elsewhere
  * want the same rows. Then two regions lose one another while all others reach both: no session may end. Exits 1 when somebody
  * waits for more than 10 s, or when a session ends that should not.

@@ -3,7 +3,7 @@
  *
  *     npm run bench -- partial-outages --set post-mortems|cut-link|calm [--cases NAME,NAME] [--json FILE]
  *
- * Needs Linux, root, and what `holdfast lab` needs. Traffic and storage failover have their defaults. Users send requests that read and write
+ * Needs Linux, root, and what `holdfast test lab` needs. Traffic and storage failover have their defaults. Users send requests that read and write
  * the database, and SQL clients write through each edge. A request is bad if it fails or takes a second, and a second counts as impact if
  * over 5 % of its requests are bad. Exits 1 if an acknowledged row is lost, if an old primary acknowledges a write, or if a calm case moves
  * the primary or any traffic.

@@ -3,7 +3,7 @@
  *
  *     npm run bench -- storage --phases freeze,hang --disk member --json FILE
  *
- * Needs Linux, root, and what `holdfast lab` needs. Holdfast runs with all defaults. Clients write through the edge of each region, and one
+ * Needs Linux, root, and what `holdfast test lab` needs. Holdfast runs with all defaults. Clients write through the edge of each region, and one
  * directly through the gate of the first primary. With `--disk region` the agent's
  * state, the edge's state and etcd are on the volume too. Exits 1 if an acknowledged row is lost, if an old primary acknowledges a write, if
  * the hang pauses writes for over 15 s, or if the freeze moves the primary.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast evidence` make of it.
+ * `npm run bench -- year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast security evidence` make of it.
  *
  *     npm run bench -- year [--keep FOLDER] [--json FILE]
  *

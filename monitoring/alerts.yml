@@ -90,7 +90,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "a data plane beside {{ $labels.instance }} does not use the newest routing table"
-          description: "holdfast routers names it, and says why."
+          description: "holdfast traffic routers names it, and says why."
 
       - alert: HoldfastMessagesNotDelivered
         expr: max(holdfast_notifiers_unreachable) > 0

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { type Command, Command as EmptyCommand, Help } from "commander";
 import { agentCommand } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
-import { commandOf, nouns, tasks } from "../src/cli/help/nouns.ts";
+import { commandOf, nouns, spellingOf, tasks } from "../src/cli/help/nouns.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
 
 /** By what `exit` calls it: what it means, and what a script does. */
@@ -50,7 +50,7 @@ ${Object.entries(tasks)
   .map(([task, names]) => `| ${task} | ${linksTo(names, commands)} |`)
   .join("\n")}
 
-The other commands are grouped under nouns, as in \`holdfast traffic drain\`. Each also runs under the name in its heading below (\`holdfast drain\`), which this manual uses.
+The other commands are grouped under nouns, as in \`holdfast traffic drain\`. The spellings from before 0.4.0 still work: they have no noun (\`drain\`), and use \`incidents\`, \`people\`, \`trust\` and \`lost\` for \`incident list\`, \`auth users\`, \`security tls\` and \`conflicts\`.
 
 | noun | commands |
 |---|---|
@@ -78,7 +78,7 @@ Commands that need an agent ask one after the other until one responds, 3 s each
 
 1. \`--state FILE\`: the state file of a running \`holdfast demo\`, which also names the token;
 2. without \`--state\` and \`--topology\`: \`.holdfast/demo.json\` in the current directory, if a demo runs here;
-3. \`--topology FILE\`, with the token from \`--token-file\`, else that of [\`holdfast login\`](#holdfast-login), else the host's own.
+3. \`--topology FILE\`, with the token from \`--token-file\`, else that of [\`holdfast auth login\`](#holdfast-auth-login), else the host's own.
 
 ${tableOf(connecting.map((option) => ({ name: option.flags, text: help.optionDescription(option) })))}
 
@@ -117,7 +117,7 @@ function sectionsOf(command: Command, path: string): readonly Section[] {
       })),
   ];
   const parts = [
-    `## \`holdfast ${path}\``,
+    `## \`holdfast ${spellingOf(path)}\``,
     sentence(command.description()),
     ...(more === "" ? [] : more.split("\n\n").reduce(joinBlocks, []).map(paragraph)),
     ...(rows.length === 0 ? [] : [tableOf(rows)]),
@@ -136,7 +136,8 @@ function linksTo(names: readonly string[], sections: readonly Section[]): string
       sections
         .filter(({ path }) => path.split(" ")[0] === commandOf(name))
         .map(
-          ({ path }) => `[${path.replace(commandOf(name), name)}](#holdfast-${path.replaceAll(" ", "-")})`,
+          ({ path }) =>
+            `[${path.replace(commandOf(name), name)}](#holdfast-${spellingOf(path).replaceAll(" ", "-")})`,
         ),
     )
     .join(", ");

@@ -2,6 +2,7 @@
 import type { EventEmitter } from "node:events";
 import { type Command, Help } from "commander";
 import { exitHelp } from "../src/cli/exit.ts";
+import { spellingOf } from "../src/cli/help/nouns.ts";
 
 const help = new Help();
 
@@ -35,7 +36,7 @@ function pageOf(command: Command): string {
     ...head(`holdfast-${command.name()}`, command.description()),
     ".SH SYNOPSIS",
     ...leavesOf(command, [command.name()]).map(
-      ({ path, leaf }) => `.B holdfast ${plain(path.join(" "))}\n${line(leaf.usage())}\n.br`,
+      ({ path, leaf }) => `.B holdfast ${plain(spellingOf(path.join(" ")))}\n${line(leaf.usage())}\n.br`,
     ),
     ...leavesOf(command, [command.name()]).flatMap(({ path, leaf }) => [
       ...(leaf === command

@@ -17,10 +17,10 @@ const introduction = `One file describes one topology, as YAML documents separat
 \`apiVersion: ${apiVersion}\`, a \`kind\`, a \`metadata.name\` and a \`spec\`. Order matters in two places: the order of the
 Regions is the failover plan, and the order of a DataStore's members is the order of preference.
 
-\`holdfast validate\` lists all problems of a file with their places: errors for what can never work, warnings for
-probable mistakes. \`holdfast check\` computes which promises the topology can keep.
-\`holdfast diff\` shows what a change does. \`holdfast schema\` prints a JSON Schema for editors:
-\`holdfast schema > holdfast.schema.json\`, then \`# yaml-language-server: $schema=holdfast.schema.json\` as the first line.
+\`holdfast config validate\` lists all problems of a file with their places: errors for what can never work, warnings for
+probable mistakes. \`holdfast config check\` computes which promises the topology can keep.
+\`holdfast config diff\` shows what a change does. \`holdfast config schema\` prints a JSON Schema for editors:
+\`holdfast config schema > holdfast.schema.json\`, then \`# yaml-language-server: $schema=holdfast.schema.json\` as the first line.
 [examples/topologies](../../examples/topologies) has files to start from.
 
 | notation | means | such as |
@@ -74,7 +74,8 @@ function takes(shape: Shape): string {
 
 function findings(): string {
   const rows = Object.entries(findingCodes).map(([code, meaning]) => `| \`${code}\` | ${meaning} |`);
-  return ["## Findings of `holdfast check`", ["| code | meaning |", "|---|---|", ...rows].join("\n")].join(
-    "\n\n",
-  );
+  return [
+    "## Findings of `holdfast config check`",
+    ["| code | meaning |", "|---|---|", ...rows].join("\n"),
+  ].join("\n\n");
 }

@@ -1,4 +1,4 @@
-/** Holdfast, as `holdfast lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
+/** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
 import { randomUUID } from "node:crypto";
 import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";

@@ -1,4 +1,4 @@
-# "holdfast kubernetes" generates region, hosts, topology and secrets. See docs/guide/kubernetes.md.
+# "holdfast config kubernetes" generates region, hosts, topology and secrets. See docs/guide/kubernetes.md.
 
 # Built from Holdfast's Containerfile, such as registry.example.com/holdfast:0.5.0.
 image: ""
@@ -16,7 +16,7 @@ secrets: {}
 existingSecret: ""
 # A Secret with the key "token": an admin's token, needed once the shared token is limited to processes.
 tokenSecret: ""
-# Whether "helm upgrade" and "helm rollback" run "holdfast apply" when the topology has changed.
+# Whether "helm upgrade" and "helm rollback" run "holdfast config apply" when the topology has changed.
 applyTopology: true
 
 # Source addresses of the other hosts, before and after NAT. Only these may reach the load balancers, and replicate.

@@ -1,5 +1,5 @@
 # Three regions on one continent, a copy of the data in each: any one of them may vanish.
-# All on this machine: "holdfast check" says what it takes to spread it out.
+# All on this machine: "holdfast config check" says what it takes to spread it out.
 apiVersion: holdfast/v1
 kind: Topology
 metadata:

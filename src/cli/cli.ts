@@ -1,10 +1,10 @@
 /** The command line: one file a command, one line a command here. */
-import { Command, CommanderError, Option } from "commander";
+import { Command, CommanderError, Help, Option } from "commander";
 import { version } from "../core/model/version.ts";
 import { commands, registerIn } from "./command-groups.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
 import { orComplain } from "./failure.ts";
-import { commandOf, overview, subcommandsOf, withoutNoun } from "./help/nouns.ts";
+import { commandOf, overview, spellingOf, subcommandsOf, withoutNoun } from "./help/nouns.ts";
 import { meantCommand } from "./help/synonyms.ts";
 import { wrapProse } from "./help/wrap.ts";
 import { guardRepeatedOptions } from "./input/repeated-options.ts";
@@ -18,6 +18,9 @@ const program = new Command("holdfast")
   .showHelpAfterError('(add "--help" to see arguments and options)')
   .showSuggestionAfterError()
   .addHelpText("after", `\n${exitHelp}`)
+  .configureHelp({
+    commandUsage: (command) => new Help().commandUsage(command).replace(/(?<=^holdfast ).*/, spellingOf),
+  })
   .configureOutput({
     writeOut: (text) => void process.stdout.write(wrapProse(text, process.stdout.columns ?? 80)),
   })
@@ -34,7 +37,7 @@ const isKnown = Object.hasOwn(commands, asked);
 const meant = isKnown ? null : meantCommand(asked);
 if (meant !== null) {
   process.stderr.write(
-    `error: unknown command '${asked}'\n(Did you mean ${meant}?)\n(add "--help" to see all commands)\n`,
+    `error: unknown command '${asked}'\n(Did you mean ${spellingOf(meant)}?)\n(add "--help" to see all commands)\n`,
   );
   process.exit(exit.usage);
 }

@@ -39,7 +39,7 @@ export const demoStateFile = ".holdfast/demo.json";
 export function tokenFile(): Option {
   return new Option(
     "--token-file <file>",
-    `file with a bearer token (default: that of "holdfast login", else ${sharedTokenFile})`,
+    `file with a bearer token (default: that of "holdfast auth login", else ${sharedTokenFile})`,
   ).env("HOLDFAST_TOKEN_FILE");
 }
 
@@ -157,8 +157,8 @@ function failOnToken(file: string, error: Error): never {
   const isClosed = (error.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
   fail(
     isClosed
-      ? `you may not read the agents' token in ${file}: use sudo, or log in with "holdfast login"`
-      : `cannot read the agents' token from ${file}: ${error.message}; log in with "holdfast login", or name the file with --token-file`,
+      ? `you may not read the agents' token in ${file}: use sudo, or log in with "holdfast auth login"`
+      : `cannot read the agents' token from ${file}: ${error.message}; log in with "holdfast auth login", or name the file with --token-file`,
     exit.invalid,
   );
 }

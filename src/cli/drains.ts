@@ -48,7 +48,7 @@ export async function untilRouted(
 export function tellLate({ view, late }: Routed): string {
   if (view === null) return 'no routing table includes the change yet: see "holdfast status"';
   if (late.length === 0) return "";
-  return `edges or routers in ${late.join(" and ")} have not applied the change yet: see "holdfast routers"`;
+  return `edges or routers in ${late.join(" and ")} have not applied the change yet: see "holdfast traffic routers"`;
 }
 
 /** `drained by on-call until 2026-12-22T09:00:00.000Z (2h): new kernel` */

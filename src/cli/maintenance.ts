@@ -178,7 +178,8 @@ async function startPlan(asked: Maintenance, view: StatusView, request: Maintena
       run = (await orNotYet(connection.ask((client) => client.run(run.id)))) ?? run;
       // The run has no step for a primary that has moved meanwhile.
       if ((run.steps.find((step) => step.id === id)?.state ?? "done") === "done") return "";
-      if (run.ended) return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast routers"' : ""}`;
+      if (run.ended)
+        return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast traffic routers"' : ""}`;
       const { requests = [] } = (await orNotYet(connection.ask((client) => client.status()))) ?? {};
       tell(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
     }

@@ -87,7 +87,7 @@ function hostWork(before: Topology, after: Topology): readonly HandWork[] {
       {
         region,
         command: `systemctl disable --now ${processesOf(before, region).join(" ")}`,
-        because: `${region} is no longer part of the topology; without systemd: holdfast run --stop`,
+        because: `${region} is no longer part of the topology; without systemd: holdfast server run --stop`,
       },
       ...membersOf(region).map(({ name, dataDir }) => ({
         region,

@@ -22,7 +22,7 @@ export function isWell({ shows }: ProcessCertificate): boolean {
 
 export function tellCertificate({ state, shows, because }: ProcessCertificate): string {
   if (state === "silent") return `does not answer: ${because}`;
-  if (shows === null) return 'uses plain text: "holdfast trust upgrade" issues it a certificate';
+  if (shows === null) return 'uses plain text: "holdfast security tls upgrade" issues it a certificate';
   const leftMs = shows.endsAt - Date.now();
   if (leftMs < 0) return `EXPIRED ${describeSpan(-leftMs)} ago; the process is still running`;
   const until = `until ${new Date(shows.endsAt).toISOString().slice(0, 10)}`;

@@ -35,7 +35,7 @@ export function registerWish(program: Command, wish: WishCommand): void {
     .argument("[data-store]", "data store; may be omitted if there is only one");
   if (wish.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
-  withRequestOptions(command, 'reason, shown by "holdfast review" of the incident').action(
+  withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
     async (named: string | undefined, options: WishOptions & { readonly to?: string }) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);

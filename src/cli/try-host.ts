@@ -126,7 +126,7 @@ function topologyLines(
   // A write to etcd goes to its leader and to a majority before others see it.
   const findings = lint(topology, { roundTripMs: 2 * farthestMs });
   const isMeant = new RegExp(`(^|[^\\w-])${region}($|[^\\w-])`);
-  const wanted = 'a topology without this finding of "holdfast check"';
+  const wanted = 'a topology without this finding of "holdfast config check"';
   return findings
     .filter(({ severity, subject, text }) => severity !== "info" && isMeant.test(`${subject} ${text}`))
     .map(({ code, subject, severity, text, advice }) =>

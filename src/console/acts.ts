@@ -106,7 +106,7 @@ export function degrade(service: ServiceView, level: number, forMs: number): Act
       : html`<p>Features that the topology disables at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until an operator turns them on"}.</p>`,
     verb: isBack ? "Turn on" : "Degrade",
     command: (why) =>
-      `holdfast degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
+      `holdfast traffic degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
     run: async ({ by, why }) => {
       await send<LevelRecord>("PUT", `/v1/levels/${name}`, { level, forMs, by, why });
       return null;
@@ -132,7 +132,7 @@ export function drain({ services }: StatusView, region: string): Act {
     effect: html`<p>For two hours ${region} gets no more requests; those in progress finish. Its databases stay as they are.</p>
       ${effects.length > 0 && html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`}`,
     verb: "Drain",
-    command: (why) => `holdfast drain ${region} --for 2h --reason ${quoted(why)}`,
+    command: (why) => `holdfast traffic drain ${region} --for 2h --reason ${quoted(why)}`,
     run: ordered(region, 100, twoHours),
   };
 }
@@ -148,7 +148,7 @@ export function undrain(region: string): Act {
     effect: html`<p>${region} gets requests again to all services that answer there.</p>`,
     verb: "Undrain",
     isReasonNeeded: false,
-    command: () => `holdfast undrain ${region}`,
+    command: () => `holdfast traffic undrain ${region}`,
     run: ordered(region, 0, 0),
   };
 }
@@ -167,7 +167,7 @@ export function confirmation({ id, act, by, why }: ProposalView): Act {
     effect: html`<p>${by} requested this action${why && `: ${why}`}. It runs as soon as you confirm.</p>`,
     verb: "Confirm",
     isReasonNeeded: false,
-    command: () => `holdfast confirm ${id}`,
+    command: () => `holdfast auth confirm ${id}`,
     run: async () => {
       const path = `/v1/proposals/${encodeURIComponent(id)}`;
       // It answers what the act answers.
@@ -185,7 +185,7 @@ export function settlement(id: string, text: string): Act {
     effect: html`<p>${text}.</p><p>It no longer needs attention, in the status or in notifications. The files stay where they are.</p>`,
     verb: "Settle",
     loss: id,
-    command: (why) => `holdfast settle ${id} --reason ${quoted(why)}`,
+    command: (why) => `holdfast incident settle ${id} --reason ${quoted(why)}`,
     run: ({ by, why }) => send("POST", `/v1/losses/${encodeURIComponent(id)}`, { by, why }),
   };
 }
@@ -197,7 +197,7 @@ export function acknowledgement(): Act {
     verb: "Acknowledge",
     isAcknowledging: true,
     isReasonNeeded: false,
-    command: () => "holdfast acknowledge",
+    command: () => "holdfast incident acknowledge",
     run: ({ by }) => send("POST", "/v1/alarm/acknowledge", { by }),
   };
 }

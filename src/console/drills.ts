@@ -21,7 +21,7 @@ export function Drills({ focus }: { readonly focus: string }): VNode {
   return html`${problem && html`<p class="bad" role="alert">${problem}</p>`}
     <${Readiness} />
     <${Card} title="When was it rehearsed?">
-      <p class="quiet">These commands simulate a failure on one machine, and file the verdict here. To drill on your own hosts, use <code>holdfast drill inject</code>.</p>
+      <p class="quiet">These commands simulate a failure on one machine, and file the verdict here. To drill on your own hosts, use <code>holdfast test drill inject</code>.</p>
       <table class="rows">
         <thead><tr><th>Failure</th><th>Last rehearsed</th><th><span class="hidden">Commands</span></th></tr></thead>
         <tbody>${rehearsedOf(answer).map((one) => html`<${Kind} key=${one.kind.name} rehearsed=${one} />`)}</tbody>

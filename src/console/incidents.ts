@@ -120,6 +120,6 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
       )}</ol></details>`
     }
     <p class="quiet">Written by the agent of ${incident.writtenBy}${isOpen(status) && ", and not over yet"}.${incident.kind === "failover" && html` <a href="#/drills">Rehearse such a failure</a>`}</p>
-    <${Command} line=${`holdfast incidents ${incident.id}`} />
+    <${Command} line=${`holdfast incident list ${incident.id}`} />
   <//>`;
 }

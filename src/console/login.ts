@@ -64,7 +64,7 @@ export function Entry({ refusal }: { readonly refusal: string }): VNode {
         <h2>Or with a token</h2>`
     }
     <form onSubmit=${enter}>
-      <p>Where you have a token already, "holdfast console" prints the address of this page with the token in it. In an emergency, "holdfast break-glass" on a host of an agent gives you one.</p>
+      <p>Where you have a token already, "holdfast console" prints the address of this page with the token in it. In an emergency, "holdfast auth break-glass" on a host of an agent gives you one.</p>
       <label>Token <input name="token" type="password" required autofocus autocomplete="current-password" /></label>
       <p class="buttons"><button class=${provider ? "" : "main"}>Open</button></p>
     </form>

@@ -16,7 +16,7 @@ export function LostVersions(): VNode | null {
   const [shown, more] = useBeginning(open);
   return html`<${Card} title="Versions that lost" id="lost-versions">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    ${answer !== null && open.length === 0 && html`<p class="quiet">No conflict in this region waits for a decision. <code>holdfast lost</code> queries all regions.</p>`}
+    ${answer !== null && open.length === 0 && html`<p class="quiet">No conflict in this region waits for a decision. <code>holdfast conflicts</code> queries all regions.</p>`}
     ${
       open.length > 0 &&
       html`<p>Two regions wrote these rows concurrently.</p>
@@ -59,7 +59,7 @@ export function settling(version: LostVersion, act: "bring-back" | "leave"): Act
     title: bringsBack ? `Bring back the lost version of ${row}` : `Leave ${row} as it is`,
     effect: html`<p>${effect}</p>`,
     verb: bringsBack ? "Bring back" : "Leave",
-    command: () => `holdfast lost --${act} ${id}`,
+    command: () => `holdfast conflicts --${act} ${id}`,
     isReasonNeeded: false,
     run: async ({ by }) => {
       await call(`/v1/lost-versions/${id}`, {

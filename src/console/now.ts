@@ -120,7 +120,9 @@ function One(props: {
   const loss = losses.find(({ id, rows = [] }) => key === lost + id && rows.length > 0);
   const isLoss = key.startsWith(lost);
   // It may end with a command: the one that the button is for, or one to copy.
-  const [told, line] = advice.split(isLoss ? / holdfast settle .*/ : /(?<= run:) (?=.* -c '.*'$)/);
+  const [told, line] = advice.split(
+    isLoss ? / holdfast (?:incident )?settle .*/ : /(?<= run:) (?=.* -c '.*'$)/,
+  );
   // What is told of a region may have no beginning of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${Mark} tone=${tones[urgency]} title=${urgency} />

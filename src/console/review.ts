@@ -27,7 +27,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
       ${silent.length > 0 && html`<p class="quiet">${unfiledText(silent)}</p>`}
     <//>
     <${Notes} review=${review} />
-    <p><a href=${copy} download=${`${id}.md`}>Save as Markdown</a> <${Command} line=${`holdfast review ${id}`} /></p>`;
+    <p><a href=${copy} download=${`${id}.md`}>Save as Markdown</a> <${Command} line=${`holdfast incident review ${id}`} /></p>`;
 }
 
 function Figures({ review }: { readonly review: ReviewView }): VNode {

@@ -17,7 +17,7 @@ export function Trends(): VNode | null {
       <tbody>${months.map((month) => html`<${Month} key=${month.month} month=${month} />`)}</tbody>
     </table>
     <p class="quiet">Medians, and the worst where there are more than two.${objective && ` The error budget is the downtime allowed at ${objective}, the strictest objective.`}</p>
-    <${Command} line="holdfast review --trends" />
+    <${Command} line="holdfast incident review --trends" />
   <//>`;
 }
 

@@ -116,13 +116,13 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     const kept = (await Promise.all(layout.regions.map(({ name }) => asAdmin(world, name, lost)))).flat();
     for (const note of new Set(kept.map((one) => one.note)))
       print(
-        `  The note "${note}" lost the conflict, and is stored: "holdfast lost" shows it, and can restore it.\n`,
+        `  The note "${note}" lost the conflict, and is stored: "holdfast conflicts" shows it, and can restore it.\n`,
       );
     if (stateFile === null)
       return print("  To try that, and your own SQL: holdfast demo --eventual --no-load\n\n");
     print(`\nWEST='${urlOf(west)}'\nCENTRAL='${urlOf(central)}'\n\n`);
     say(
-      `ready: "holdfast lost --state ${stateFile}", or write as examples/cart does; Ctrl-C stops and removes everything`,
+      `ready: "holdfast conflicts --state ${stateFile}", or write as examples/cart does; Ctrl-C stops and removes everything`,
     );
     if (!signal.aborted) await once(signal, "abort");
   } finally {

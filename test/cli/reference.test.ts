@@ -38,7 +38,10 @@ before(() => {
       ...rowsOf(section),
       ...(section.includes("(#which-agent-a-command-asks)") ? connecting : []),
     ];
-    documented.set(name, new Map(rows.map(([, cell = "", rest = ""]) => [cell, rest])));
+    documented.set(
+      withoutNoun(name.split(" ")).join(" "),
+      new Map(rows.map(([, cell = "", rest = ""]) => [cell, rest])),
+    );
   }
 });
 
@@ -112,6 +115,7 @@ test("a command runs the same under its noun, and a noun alone lists its command
   assert.deepEqual(withoutNoun(["auth", "users", "add", "ana"]), ["people", "add", "ana"]);
   assert.deepEqual(withoutNoun(["help", "conflicts"]), ["help", "lost"]);
   assert.deepEqual(withoutNoun(["list"]), ["list"]);
+  assert.match((await holdfast(["people", "add", "--help"])).stdout, /^Usage: holdfast auth users add /);
   assert.deepEqual(await holdfast(["config", "schema"]), await holdfast(["schema"]));
   const { code, stderr } = await holdfast(["traffic"]);
   assert.equal(code, exit.usage);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
 import { registerIn } from "../../src/cli/command-groups.ts";
-import { withoutNoun } from "../../src/cli/help/nouns.ts";
+import { spellingOf, withoutNoun } from "../../src/cli/help/nouns.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const read = (file: string) => readFileSync(`${root}${file}`, "utf8");
@@ -51,6 +51,15 @@ test("every command and option that the manual shows exists", () => {
   assert.ok(300 < shown.length);
   assert.deepEqual(
     shown.flatMap(({ file, line }) => unknownWords(line).map((word) => `${file}: ${word} in "${line}"`)),
+    [],
+  );
+});
+
+test("the manual spells each command as --help does", () => {
+  const shown = files("{README.md,docs/**/*.md}").flatMap((file) => commandLines(read(file)));
+  const paths = shown.map((line) => line.slice("holdfast ".length));
+  assert.deepEqual(
+    paths.filter((path) => spellingOf(path) !== path),
     [],
   );
 });

@@ -47,13 +47,13 @@ function replay(lines: readonly string[], ...flags: readonly string[]) {
   return { status, output: stdout + stderr };
 }
 
-test("holdfast replay says that every step came out the same", () => {
+test("holdfast incident replay says that every step came out the same", () => {
   const { status, output } = replay([...recording(), ""]);
   assert.match(output, /5 steps gave the same commands/);
   assert.equal(status, 0);
 });
 
-test("holdfast replay --story tells what led to commands", () => {
+test("holdfast incident replay --story tells what led to commands", () => {
   const { output } = replay(recording(), "--story");
   assert.match(output, /"kind":"store-loaded"/);
   assert.match(output, /-> {"kind":"write"/);

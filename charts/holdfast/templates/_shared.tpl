@@ -7,7 +7,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ .Values.existingSecret | default .Release.Name | quote }}
 {{- end }}
 
-{{/* What the hosts' pods and the pod of "holdfast apply" share. */}}
+{{/* What the hosts' pods and the pod of "holdfast config apply" share. */}}
 {{- define "holdfast.pod" -}}
 # A Service named etcd or holdfast would otherwise set variables that these programs read.
 enableServiceLinks: false

@@ -14,7 +14,7 @@ data:
   scale.sh: {{ .Files.Get "scale.sh" | toJson }}
 {{- if not .Values.existingSecret }}
 {{- if not .Values.secrets }}
-{{- fail (printf "the secrets are missing: add -f %s.secrets.yaml from \"holdfast kubernetes\", or set existingSecret" .Values.region) }}
+{{- fail (printf "the secrets are missing: add -f %s.secrets.yaml from \"holdfast config kubernetes\", or set existingSecret" .Values.region) }}
 {{- end }}
 ---
 apiVersion: v1

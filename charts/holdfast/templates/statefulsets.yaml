@@ -74,7 +74,7 @@ spec:
             {{- range $portName, $port := merge dict $host.ports $host.clientPorts }}
             - { name: {{ $portName }}, containerPort: {{ $port }} }
             {{- end }}
-          # No liveness or startup probe: "holdfast run" restarts what exits, and the lease replaces a primary that hangs.
+          # No liveness or startup probe: "holdfast server run" restarts what exits, and the lease replaces a primary that hangs.
           readinessProbe:
             httpGet: { path: /readyz, port: {{ ternary "edge" "agent" (hasKey $host.ports "edge") }} }
             periodSeconds: 2

@@ -16,7 +16,7 @@ export const haproxyAbilities: Abilities = {
   weights: no("the first target that is up gets all requests"),
   choice: no("uses the order of the routing table, and ignores the service's balance settings"),
   limits: no(
-    "holdfast validate refuses a Router together with per-request sovereignty limits, because HAProxy would ignore them",
+    "holdfast config validate refuses a Router together with per-request sovereignty limits, because HAProxy would ignore them",
   ),
   classes: no(
     "no load shedding; only the mode of a degradation level applies, and HAProxy uses its own queue and limits",

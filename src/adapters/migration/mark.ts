@@ -66,7 +66,7 @@ export async function refuseIfMoved(store: Store, place: string, signal: AbortSi
     mark.state === "left"
       ? `its records were moved to ${mark.other} on ${when}: name that store in the topology`
       : mark.state === "leaving"
-        ? `a migration of its records to ${mark.other} started at ${when} and is incomplete: rerun "holdfast store migrate", or roll it back with --undo`
-        : `a migration of the records of ${mark.other} to this store started at ${when} and is incomplete: rerun "holdfast store migrate"`;
+        ? `a migration of its records to ${mark.other} started at ${when} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
+        : `a migration of the records of ${mark.other} to this store started at ${when} and is incomplete: rerun "holdfast server store migrate"`;
   throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
 }

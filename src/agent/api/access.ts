@@ -170,7 +170,7 @@ export function createDoor(
         : `another ${(needs ?? ["approver", "admin"]).join(" or ")}`;
     return refusal(
       "HOLDFAST_REQUEST_NEEDS_SECOND",
-      `${because}. ${who} can run "holdfast confirm ${made.id}" until ${new Date(made.until).toISOString()}`,
+      `${because}. ${who} can run "holdfast auth confirm ${made.id}" until ${new Date(made.until).toISOString()}`,
     );
   };
 
@@ -231,7 +231,7 @@ export function createDoor(
         if (lifters.length === 0)
           return await refuse(actor, asked, body, `${because}. No role may override it`);
         if (actor.how !== "shared-token") return await propose(c, actor, asked, body, because, lifters);
-        const how = `${lifters.join(" or ")} may override it for a user with an account; otherwise use "holdfast break-glass"`;
+        const how = `${lifters.join(" or ")} may override it for a user with an account; otherwise use "holdfast auth break-glass"`;
         return await refuse(actor, asked, body, `${because}. ${how}`);
       }
       const response = await answer(askingOf(body, actor));

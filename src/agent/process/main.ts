@@ -206,7 +206,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   process.on("SIGHUP", () =>
     log(
       "info",
-      'the agent ignores SIGHUP: change the topology with "holdfast apply"; secrets are reloaded automatically',
+      'the agent ignores SIGHUP: change the topology with "holdfast config apply"; secrets are reloaded automatically',
     ),
   );
   life = await start(inForce, null);

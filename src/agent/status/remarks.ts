@@ -89,7 +89,7 @@ function connectionsText({ dataStore: { name }, report }: MemberFacts): string {
     taken < max
       ? `${taken} of ${max} connections are taken: new clients will be refused soon`
       : `all ${max} connections are taken: new clients are refused`;
-  return `${what}; close idle sessions ("holdfast sessions" shows whose they are), let clients share a pool, or raise max_connections in the topology ("holdfast restart ${name} --rolling" applies it)`;
+  return `${what}; close idle sessions ("holdfast traffic sessions" shows whose they are), let clients share a pool, or raise max_connections in the topology ("holdfast restart ${name} --rolling" applies it)`;
 }
 
 function pendingText({ dataStore: { name }, report }: MemberFacts): string {

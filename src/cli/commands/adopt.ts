@@ -173,7 +173,7 @@ async function findObstacles(topology: Topology, store: DataStore, { tokenFile }
   if (topology.mode === "observe")
     found.push({
       what: "the topology's mode is observe, in which agents create no first primary",
-      command: "set mode: approve in holdfast.yaml, and run holdfast apply",
+      command: "set mode: approve in holdfast.yaml, and run holdfast config apply",
     });
   return found;
 }

@@ -136,7 +136,9 @@ async function apply(file: string, options: Options): Promise<void> {
   }
   say(describePlan(plan, paintFor(process.stdout), loaded.text));
   for (const { region } of others)
-    say(`\n${region} runs another topology than ${running.region}: see "holdfast diff ${file} --running"`);
+    say(
+      `\n${region} runs another topology than ${running.region}: see "holdfast config diff ${file} --running"`,
+    );
   if (plan.refused.length > 0) return complain("\nnothing was changed", exit.refused);
   if (options.dryRun) return;
   // Also if the plan goes into a file or a pager.
@@ -158,7 +160,9 @@ async function apply(file: string, options: Options): Promise<void> {
     }),
   );
   const number = view.rollout?.number ?? 0;
-  say(`\nTopology ${number} is being rolled out; Ctrl-C does not stop it, "holdfast apply --take-back" does`);
+  say(
+    `\nTopology ${number} is being rolled out; Ctrl-C does not stop it, "holdfast config apply --take-back" does`,
+  );
   if (options.wait) await follow(connection, number, options, false, isAsked);
   else if (options.json) printJson(view.rollout);
 }
@@ -222,12 +226,12 @@ async function follow(
       if (options.json) return printJson(rollout);
       if (!isAsked)
         return say(
-          `Every region that answers has topology ${number}. Confirm it within ${left}, or it is rolled back: holdfast apply --confirm`,
+          `Every region that answers has topology ${number}. Confirm it within ${left}, or it is rolled back: holdfast config apply --confirm`,
         );
       const keeps = await asksToKeep(left);
       if (keeps === null)
         return complain(
-          `Topology ${number} is rolled back within ${left}, unless you run: holdfast apply --confirm`,
+          `Topology ${number} is rolled back within ${left}, unless you run: holdfast config apply --confirm`,
           exit.interrupted,
         );
       const body = { act: keeps ? "confirm" : "take-back", number, by: userName(), why: "" } as const;

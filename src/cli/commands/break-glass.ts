@@ -43,7 +43,7 @@ export function register(program: Command): void {
       // It is saved in the folder of root then.
       const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
       process.stdout.write(
-        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast break-glass --end\n`,
+        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast auth break-glass --end\n`,
       );
     });
 }

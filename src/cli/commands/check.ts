@@ -46,7 +46,7 @@ export function register(program: Command): void {
       const loaded = isOutdated ? { ...running, file: "the running topology" } : own;
       if (!options.json && isOutdated)
         process.stderr.write(
-          `${own.file} differs from the running topology; "holdfast check ${own.file}" checks the file\n`,
+          `${own.file} differs from the running topology; "holdfast config check ${own.file}" checks the file\n`,
         );
       if (!options.json) tellDoubts(loaded);
       if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);

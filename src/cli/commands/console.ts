@@ -4,8 +4,8 @@ import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { complain, exit } from "../exit.ts";
 
 const withoutAccount = `The shared token does not work in a browser. Unless you log in there with an identity provider, create an account, and run this command again:
-  holdfast people add NAME --role admin | holdfast login --with-token
-Your commands then act as NAME, for whom a restore in place needs a second user, until "holdfast logout".`;
+  holdfast auth users add NAME --role admin | holdfast auth login --with-token
+Your commands then act as NAME, for whom a restore in place needs a second user, until "holdfast auth logout".`;
 
 export function register(program: Command): void {
   agentCommand(program, "console")

@@ -218,7 +218,7 @@ async function run(options: Options, command: Command): Promise<void> {
       if (process.stdout.isTTY && options.load) view = openView(demo, stop);
       else
         say(
-          `ready: "holdfast status --state ${options.state}", "holdfast drill run region-kill --state ${options.state}"; Ctrl-C stops and removes everything`,
+          `ready: "holdfast status --state ${options.state}", "holdfast test drill run region-kill --state ${options.state}"; Ctrl-C stops and removes everything`,
         );
       await untilAborted(stop.signal);
     }

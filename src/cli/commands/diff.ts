@@ -29,7 +29,7 @@ export function register(program: Command): void {
         return await compareRunning(beforeFile ?? options.topology ?? defaultFile, options);
       if (beforeFile === undefined || afterFile === undefined || options.running)
         return complain(
-          'name two files, or one with --running; "holdfast diff --running" takes the file of this host',
+          'name two files, or one with --running; "holdfast config diff --running" takes the file of this host',
           exit.usage,
         );
       // One folder for both: the same relative path is the same path, wherever the two versions lie.

@@ -44,7 +44,7 @@ export function register(program: Command): void {
       const late = routed === null ? "" : tellLate(routed);
       if (late !== "") return complain(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
       if (options.json) return;
-      const undo = `holdfast undrain ${region}${service === null ? "" : ` --service ${service}`}`;
+      const undo = `holdfast traffic undrain ${region}${service === null ? "" : ` --service ${service}`}`;
       const state = routed === null ? "is to be drained" : "is drained";
       const share = percent === 100 ? "" : ` by ${percent} %`;
       const done =

@@ -73,7 +73,7 @@ export function register(program: Command): void {
     });
   agentCommand(drill, "record")
     .description("record simulated drills, so that all regions know what was rehearsed, and when")
-    .argument("<files...>", 'reports of "demo --once --json", verdicts of "lab run --json"')
+    .argument("<files...>", 'reports of "demo --once --json", verdicts of "test lab run --json"')
     .option("--report <url>", "URL of the full report, for a single drill")
     .action(record);
   agentCommand(drill, "history")
@@ -138,7 +138,7 @@ async function run(fault: string, options: Options): Promise<void> {
     token = readFileSync(state.tokenFile, "utf8").trim();
   } catch (error) {
     return complain(
-      `cannot find a running demo in ${options.state}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${options.state}". To drill on your own hosts, use "holdfast drill inject"`,
+      `cannot find a running demo in ${options.state}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${options.state}". To drill on your own hosts, use "holdfast test drill inject"`,
       exit.invalid,
     );
   }

@@ -71,7 +71,7 @@ async function run(folder: string, options: Options): Promise<void> {
   writeFileSync(join(folder, signature), Buffer.from(signed.signature, "base64"));
   writeFileSync(join(folder, "key.pem"), signed.publicKey);
   process.stdout.write(
-    `${items.length} records from ${from} to ${to}: open ${join(folder, "index.html")}, check with "holdfast evidence --check ${folder}"\n`,
+    `${items.length} records from ${from} to ${to}: open ${join(folder, "index.html")}, check with "holdfast security evidence --check ${folder}"\n`,
   );
 }
 

@@ -16,7 +16,9 @@ export function register(program: Command): void {
     )
     // `status` prints this command without them.
     .showHelpAfterError('(it needs --if-epoch with the epoch that "holdfast status" shows, and --reason)')
-    .addOption(reasonOption('reason, shown by "holdfast review" of the incident').makeOptionMandatory())
+    .addOption(
+      reasonOption('reason, shown by "holdfast incident review" of the incident').makeOptionMandatory(),
+    )
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")

@@ -79,11 +79,12 @@ function run({ configDir, undo, ...given }: Options): void {
     return refuse(
       edited.map(
         (unit) =>
-          `${unit.file} was edited by hand: move the changes to "systemctl edit ${unit.file}", and run "holdfast units --install --force"`,
+          `${unit.file} was edited by hand: move the changes to "systemctl edit ${unit.file}", and run "holdfast server units --install --force"`,
       ),
     );
   if (undo) {
-    if (runningIn(host.stateDir) !== null) return refuse(['the edge is running: "holdfast run --stop"']);
+    if (runningIn(host.stateDir) !== null)
+      return refuse(['the edge is running: "holdfast server run --stop"']);
     if (installed.length > 0 && spawnSync("systemctl", ["is-active", "holdfast-edge"]).status === 0)
       return refuse(['the edge is running: "systemctl stop holdfast-edge"']);
     undoHardening(topology, region, host);
@@ -98,6 +99,7 @@ function run({ configDir, undo, ...given }: Options): void {
   }
   if (units.length > 0 && hasSystemd()) execFileSync("systemctl", ["daemon-reload"]);
   const services = units.filter(({ file }) => !file.startsWith("holdfast-backup.")).map((unit) => unit.file);
-  const restart = units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast run"';
+  const restart =
+    units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast server run"';
   say("next", `on one host at a time, while it has no primary: ${restart}`);
 }

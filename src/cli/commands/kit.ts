@@ -44,7 +44,7 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
   replaceFile(file, `${JSON.stringify(kit, null, 2)}\n`, 0o600);
   const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);
   process.stdout.write(
-    `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to a location that survives the loss of all regions, and keep it as secret as a password. Make a new one after each "holdfast apply", "holdfast secrets rotate" and major upgrade\n`,
+    `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to a location that survives the loss of all regions, and keep it as secret as a password. Make a new one after each "holdfast config apply", "holdfast security secrets rotate" and major upgrade\n`,
   );
   const needed = neededBesides(kit, topology, secretsDir);
   if (needed.length > 0) process.stdout.write(`New hosts also need: ${needed.join(", ")}\n`);

@@ -109,7 +109,11 @@ export function register(program: Command): void {
   lab
     .command("down")
     .description("stop a lab and remove it completely, including what a killed lab left behind")
-    .argument("[slot]", "number of the lab from `lab list`; may be omitted if there is only one", parseSlot)
+    .argument(
+      "[slot]",
+      "number of the lab from `holdfast test lab list`; may be omitted if there is only one",
+      parseSlot,
+    )
     .option("--all", "stop every lab on this machine; without root, only your own")
     .action(endLabs);
 }
@@ -158,7 +162,7 @@ function list(options: { readonly scenarios?: string }): void {
   });
   const labs = findLabs().map(
     ({ slot, isRunning, state }) =>
-      `lab ${slot}: ${isRunning ? `running (process ${state?.pid})` : 'stopped, but not removed; run "holdfast lab down"'}`,
+      `lab ${slot}: ${isRunning ? `running (process ${state?.pid})` : 'stopped, but not removed; run "holdfast test lab down"'}`,
   );
   process.stdout.write(
     `${[...lines, "", ...(labs.length > 0 ? labs : ["no lab on this machine"])].join("\n")}\n`,
@@ -166,7 +170,7 @@ function list(options: { readonly scenarios?: string }): void {
 }
 
 function parseSlot(text: string): number {
-  if (!/^\d$/.test(text)) throw new InvalidArgumentError("must be a number from `holdfast lab list`");
+  if (!/^\d$/.test(text)) throw new InvalidArgumentError("must be a number from `holdfast test lab list`");
   return Number(text);
 }
 

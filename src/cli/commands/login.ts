@@ -46,7 +46,7 @@ async function fromInput(): Promise<string> {
   if (/^[!-~]+$/.test(token)) return token;
   const found = token === "" ? "is empty" : "contains more than a token";
   fail(
-    `standard input ${found}: pass only the token that "holdfast people add" or "holdfast people token" has printed`,
+    `standard input ${found}: pass only the token that "holdfast auth users add" or "holdfast auth users token" has printed`,
     exit.invalid,
   );
 }
@@ -55,7 +55,7 @@ async function atProvider(connection: Connection, options: Options): Promise<str
   const { provider } = await connection.ask((client) => client.provider());
   if (provider === null)
     fail(
-      'there is no identity provider. With a token from an admin: "holdfast login --with-token < FILE"',
+      'there is no identity provider. With a token from an admin: "holdfast auth login --with-token < FILE"',
       exit.refused,
     );
   // Loaded only here: other commands must start quickly.
@@ -69,7 +69,7 @@ async function atProvider(connection: Connection, options: Options): Promise<str
     const { whyLoginFailed } = await import("../../features/auth/browser-login.ts");
     const why = whyLoginFailed(error);
     fail(
-      `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and an operator must act now: "holdfast break-glass --reason REASON" on an agent's host`,
+      `the login at ${provider.issuer} failed: ${why}. If it cannot be reached and an operator must act now: "holdfast auth break-glass --reason REASON" on an agent's host`,
       exit.failed,
     );
   }

@@ -11,7 +11,7 @@ export function register(program: Command): void {
       removeLogin(connection.login);
       process.stdout.write("logged out\n");
       process.stderr.write(
-        'this does not revoke the token or a copy of it: "holdfast people revoke" does (a session: "people sign-out")\n',
+        'this does not revoke the token or a copy of it: "holdfast auth users revoke" does (a session: "holdfast auth users sign-out")\n',
       );
     });
 }

@@ -72,7 +72,7 @@ export async function decide(
   if (!answers.some(({ answer }) => answer === true)) {
     const silent = answers.filter(({ answer }) => answer === null);
     return silent.length === 0
-      ? complain(`no region has a row version ${id}: "holdfast lost" lists them`, exit.invalid)
+      ? complain(`no region has a row version ${id}: "holdfast conflicts" lists them`, exit.invalid)
       : complain(
           `${id} is not settled: ${silent.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
           exit.unreachable,

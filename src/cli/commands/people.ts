@@ -75,7 +75,7 @@ export function register(program: Command): void {
     );
 
   add("revoke", "revoke a token at once")
-    .argument("<id>", 'id of the token, from "holdfast people list"')
+    .argument("<id>", 'id of the token, from "holdfast auth users list"')
     .action((id: string, options: ConnectOptions) => send(options, { act: "revoke-token", id }));
 
   add("provider", "let users log in at your identity provider (OpenID Connect)")
@@ -108,7 +108,7 @@ export function register(program: Command): void {
   add("shared-token", "restrict the regions' shared token to processes, or allow it everything again")
     .argument(
       "<for>",
-      '"processes": users can only read with it, and open an emergency access ("holdfast break-glass"); "admin": it allows everything, as at first',
+      '"processes": users can only read with it, and open an emergency access ("holdfast auth break-glass"); "admin": it allows everything, as at first',
     )
     .action(async (use: string, options: ConnectOptions) => {
       if (use !== "processes" && use !== "admin")
@@ -155,7 +155,9 @@ async function send(options: ConnectOptions, change: PeopleChange): Promise<void
   if (change.act === "add") await warnOfUnknown(connection, change);
   if (options.json) return void process.stdout.write(`${JSON.stringify(answer, null, 2)}\n`);
   if (answer.token === null) return void process.stdout.write("done\n");
-  process.stderr.write('the token is shown once. Its owner saves it with "holdfast login --with-token":\n');
+  process.stderr.write(
+    'the token is shown once. Its owner saves it with "holdfast auth login --with-token":\n',
+  );
   process.stdout.write(`${answer.token}\n`);
   if (change.act === "add") await warnOfFormerTokens(connection, change.name);
 }
@@ -166,7 +168,7 @@ async function warnOfFormerTokens(connection: Connection, name: string): Promise
   const tokens = view?.accounts.find((account) => account.name === name)?.tokens ?? [];
   for (const { id } of tokens.slice(0, -1))
     process.stderr.write(
-      `warning: an earlier token of ${name} stays valid; if it is lost: holdfast people revoke ${id}\n`,
+      `warning: an earlier token of ${name} stays valid; if it is lost: holdfast auth users revoke ${id}\n`,
     );
 }
 
@@ -208,10 +210,12 @@ function render(view: PeopleView): string {
   const groups = Object.entries(provider?.groups ?? {}).map(([group, role]) => `${group} is ${role}`);
   const shared =
     sharedToken === "admin"
-      ? 'the regions\' shared token allows everything ("holdfast people shared-token processes" restricts it)'
+      ? 'the regions\' shared token allows everything ("holdfast auth users shared-token processes" restricts it)'
       : "the regions' shared token is for processes, for reading, and for an emergency access";
   return `${[
-    ...(lines.length === 0 ? ['there are no accounts yet: "holdfast people add NAME --role ROLE"'] : lines),
+    ...(lines.length === 0
+      ? ['there are no accounts yet: "holdfast auth users add NAME --role ROLE"']
+      : lines),
     "",
     provider === null
       ? "no identity provider"

@@ -26,7 +26,7 @@ export function register(program: Command): void {
         outages.map((_, index) => String(index + 1)),
       ),
     )
-    .option("--json <file>", 'write the result as JSON, for "holdfast drill record"')
+    .option("--json <file>", 'write the result as JSON, for "holdfast test drill record"')
     .action(run);
 }
 

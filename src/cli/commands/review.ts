@@ -25,7 +25,7 @@ interface Options extends ConnectOptions {
 export function register(program: Command): void {
   agentCommand(program, "review")
     .description("print the review of an incident as Markdown, or add to it")
-    .argument("[id]", 'id from "holdfast incidents"; not needed with --trends')
+    .argument("[id]", 'id from "holdfast incident list"; not needed with --trends')
     .option("--note <text>", "add a note")
     .option("--action <text>", "add a follow-up action that would have shortened or prevented the incident")
     .option("--owner <name>", "with --action: its owner; default: you")
@@ -49,7 +49,7 @@ export function register(program: Command): void {
 async function run(id: string | undefined, options: Options): Promise<void> {
   if (options.trends) return await printTrends(id, options);
   if (id === undefined)
-    return complain('name an incident from "holdfast incidents", or use --trends', exit.usage);
+    return complain('name an incident from "holdfast incident list", or use --trends', exit.usage);
   const change = changeOf(options);
   if (typeof change === "string") return complain(change, exit.usage);
   const connection = connect(options);

@@ -29,7 +29,10 @@ export function register(program: Command): void {
     )
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
-    .option("--stop", 'stop the "holdfast run" of this host, and wait until all its processes have exited')
+    .option(
+      "--stop",
+      'stop the "holdfast server run" of this host, and wait until all its processes have exited',
+    )
     .addOption(
       new Option(
         "--from <dir>",
@@ -73,7 +76,10 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
     return because === "" ? undefined : complain(because, exit.failed);
   }
   if (pid !== null)
-    return complain(`Holdfast is already running, as process ${pid}: holdfast run --stop`, exit.refused);
+    return complain(
+      `Holdfast is already running, as process ${pid}: holdfast server run --stop`,
+      exit.refused,
+    );
   const region = regionOf(configDir);
   if (region === null)
     return complain(

@@ -126,13 +126,18 @@ export async function change(
   const shown = roleOf(name) ?? name;
   if (act === "retire" && !hasOld && !isRepeated)
     return complain(
-      `the current ${shown} stays valid; to replace it: holdfast secrets rotate ${shown}`,
+      `the current ${shown} stays valid; to replace it: holdfast security secrets rotate ${shown}`,
       exit.refused,
     );
   if (act === "rotate" && hasOld && !isRepeated)
-    return complain(`finish the last rotation first: holdfast secrets retire ${shown}`, exit.refused);
+    return complain(
+      `finish the last rotation first: holdfast security secrets retire ${shown}`,
+      exit.refused,
+    );
   if (!options.wait) {
-    process.stdout.write(`the change is in progress; "holdfast secrets status" shows its progress\n`);
+    process.stdout.write(
+      `the change is in progress; "holdfast security secrets status" shows its progress\n`,
+    );
     return;
   }
   let after = await untilEverywhere(allAgents, pendingIn);
@@ -187,12 +192,12 @@ function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): 
     const open = sessionsAs(survey, before);
     return open === 0
       ? ""
-      : `${countOf(open)} still ${open === 1 ? "uses" : "use"} ${before}: move the services to ${login} first ("holdfast sessions" names the clients); with --force PostgreSQL refuses their next login`;
+      : `${countOf(open)} still ${open === 1 ? "uses" : "use"} ${before}: move the services to ${login} first ("holdfast traffic sessions" names the clients); with --force PostgreSQL refuses their next login`;
   }
   const lags = whatLags(survey);
   if (lags.length > 0) return `the old ${name} is still in use:\n  ${lags.join("\n  ")}`;
   if (name === "token" && survey.some(({ view }) => view?.isTokenOld))
-    return 'this command itself still uses the old token: update the directory of its --token-file first ("holdfast secrets fetch")';
+    return 'this command itself still uses the old token: update the directory of its --token-file first ("holdfast security secrets fetch")';
   return "";
 }
 
@@ -202,16 +207,16 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
   if (name === "authority") {
     if (act === "retire") return "certificates of the old CA are refused now";
     return view?.alsoBefore.includes(name)
-      ? "all processes have certificates of the new CA, and those of the old one are still accepted. Then:\n  holdfast secrets retire authority"
-      : 'every region has the CA: its processes get their certificates within seconds, and refuse plain text as soon as all have one ("holdfast trust")';
+      ? "all processes have certificates of the new CA, and those of the old one are still accepted. Then:\n  holdfast security secrets retire authority"
+      : 'every region has the CA: its processes get their certificates within seconds, and refuse plain text as soon as all have one ("holdfast security tls")';
   }
   if (name === "token" || name === "signing-key") {
     if (act === "retire") return `agents and edges now refuse the old ${name}`;
     const others =
       name === "token"
-        ? `Give scripts that call agents the new one, from ${join(folder, "token")}. On hosts without an agent run "holdfast secrets fetch".`
-        : 'On hosts that have the secrets directory but no agent, run "holdfast secrets fetch".';
-    return `all agents and edges use the new ${name}, and still accept the old one.\n\n${others} Then:\n  holdfast secrets retire ${name}`;
+        ? `Give scripts that call agents the new one, from ${join(folder, "token")}. On hosts without an agent run "holdfast security secrets fetch".`
+        : 'On hosts that have the secrets directory but no agent, run "holdfast security secrets fetch".';
+    return `all agents and edges use the new ${name}, and still accept the old one.\n\n${others} Then:\n  holdfast security secrets retire ${name}`;
   }
   const role = roleOf(name);
   if (name !== "app" && role === null) return `${name} has a new password in all regions`;
@@ -225,8 +230,8 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
 Move your services, one after the other, to
   user      ${login}
   password  "${login}" in ${file}, on any host with a database
-"holdfast secrets" counts the sessions that still use ${before}. When there are none:
-  holdfast secrets retire ${role ?? name}`;
+"holdfast security secrets" counts the sessions that still use ${before}. When there are none:
+  holdfast security secrets retire ${role ?? name}`;
 }
 
 async function fetchSecrets(options: FetchOptions): Promise<void> {

@@ -62,7 +62,7 @@ function tellKept(file: string): void {
   if (typeof kept?.world?.seed !== "number")
     throw new HoldfastError(
       "HOLDFAST_FILE_UNREADABLE",
-      `${file} is not a plan that "holdfast sim --keep" wrote`,
+      `${file} is not a plan that "holdfast test sim --keep" wrote`,
     );
   const { version: keptBy = firstVersion, ...plan } = kept;
   tellOne(plan);

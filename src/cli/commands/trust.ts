@@ -65,7 +65,7 @@ export function register(program: Command): void {
     .description("refuse a certificate everywhere before it expires, because its key may have leaked")
     .argument(
       "[process...]",
-      'process whose current certificate is revoked, as "holdfast trust" names it, such as "edge edge-west"',
+      'process whose current certificate is revoked, as "holdfast security tls" names it, such as "edge edge-west"',
     )
     .option(
       "--file <file>",
@@ -92,7 +92,7 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null || authorities === null)
-    return complain(`${trust} has no CA: "holdfast trust upgrade" makes one`, exit.invalid);
+    return complain(`${trust} has no CA: "holdfast security tls upgrade" makes one`, exit.invalid);
   const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
   const { acmeAccount } = readEdgeSecrets(secretsDir);
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });

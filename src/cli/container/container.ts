@@ -84,7 +84,9 @@ function configure(container: Container): Topology {
   const inForce = topologyInForce(own.topology, stateDir);
   requireHost(inForce.topology, host, mounted.topology);
   if (inForce.text !== readTextIfAny(mounted.topology))
-    log(`${mounted.topology} differs from the running topology, and takes effect only with "holdfast apply"`);
+    log(
+      `${mounted.topology} differs from the running topology, and takes effect only with "holdfast config apply"`,
+    );
   copySecrets(mounted.secrets, own.secrets);
   // Only once, so that a full volume does not prevent a restart.
   if (owner === null) writeRegion(container, host);

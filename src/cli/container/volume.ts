@@ -48,7 +48,7 @@ export function copySecrets(mounted: string, secretsDir: string): void {
   if (!existsSync(join(secretsDir, "token")))
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${mounted} has no file "token": mount the secrets that "holdfast kubernetes" has created there`,
+      `${mounted} has no file "token": mount the secrets that "holdfast config kubernetes" has created there`,
     );
 }
 

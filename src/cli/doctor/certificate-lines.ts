@@ -26,7 +26,7 @@ export async function certificateLines(topology: Topology): Promise<readonly Dia
       {
         fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
         fits: "each process has a certificate, and renews it ten days before it expires",
-        advice: ill.length > 0 ? 'see the log of its agent, and "holdfast trust"' : "",
+        advice: ill.length > 0 ? 'see the log of its agent, and "holdfast security tls"' : "",
       },
       { processes: found.length, ill: ill.length },
     ),

@@ -146,7 +146,7 @@ function serverLine(
   if (serial !== newest)
     return warning(
       `serial ${serial}, the newest is ${newest}`,
-      `${edge} uses an older table (see holdfast routers), or its clock is slow`,
+      `${edge} uses an older table (see holdfast traffic routers), or its clock is slow`,
     );
   if (closed.length > 0)
     return warning(

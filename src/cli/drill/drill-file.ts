@@ -78,7 +78,7 @@ export function drillsIn(text: string): readonly DrillBody[] | string {
     ];
   const several = verdicts.safeParse(value).data;
   if (!several)
-    return 'it is neither a report of "holdfast demo --once --json" nor verdicts of "holdfast lab run --json"';
+    return 'it is neither a report of "holdfast demo --once --json" nor verdicts of "holdfast test lab run --json"';
   const drills = several.played.flatMap(({ name, at, about, verdict }): DrillBody[] =>
     verdict === null || at === undefined
       ? []

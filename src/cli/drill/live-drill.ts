@@ -50,13 +50,13 @@ export async function inject(kind: Kind, options: InjectOptions): Promise<void> 
   const started = await connection.ask((client) => client.injectFault(body));
   if (!options.json)
     process.stdout.write(
-      `drill ${started.number}: ${faultText(started)}\nIt stops by itself within ${describeSpan(forMs)}, also without this command. To stop it now: holdfast drill stop\n`,
+      `drill ${started.number}: ${faultText(started)}\nIt stops by itself within ${describeSpan(forMs)}, also without this command. To stop it now: holdfast test drill stop\n`,
     );
   const order = options.wait ? await untilStopped(connection, started) : started;
   print(order, options);
   if (!options.wait) return;
   if (order.result === null)
-    return complain('no agent has reported a result: see "holdfast drill history"', exit.unknown);
+    return complain('no agent has reported a result: see "holdfast test drill history"', exit.unknown);
   if (!["met", "done"].includes(order.result.outcome)) exitWith(exit.objectivesNotMet);
 }
 

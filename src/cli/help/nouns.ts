@@ -36,6 +36,14 @@ export function commandOf(word: string): string {
   return Object.hasOwn(renamed, word) ? (renamed[word] as string) : word;
 }
 
+/** How help, guides and messages spell a command: `people add` is `auth users add`. */
+export function spellingOf(path: string): string {
+  const [name = "", ...rest] = path.split(" ");
+  const word = Object.keys(renamed).find((each) => renamed[each] === name) ?? name;
+  const noun = Object.keys(nouns).filter((each) => nouns[each]?.includes(word));
+  return [...noun, word, ...rest].join(" ");
+}
+
 export function subcommandsOf(word: string): readonly string[] | undefined {
   return Object.hasOwn(nouns, word) ? nouns[word] : undefined;
 }

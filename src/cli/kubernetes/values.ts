@@ -14,7 +14,7 @@ interface RegionValues {
   readonly image: string | undefined;
 }
 
-const newFile = `# Values of the Holdfast chart. Add your own: "holdfast kubernetes" replaces only what it takes from holdfast.yaml.
+const newFile = `# Values of the Holdfast chart. Add your own: "holdfast config kubernetes" replaces only what it takes from holdfast.yaml.
 image: ""
 `;
 

@@ -33,7 +33,7 @@ export function breakByHand(name: FaultByHand, options: FaultOptions): void {
     return complain(
       lab
         ? `several labs run here: choose one with --slot ${labs.map(({ slot }) => slot).join(" or ")}`
-        : 'no lab runs here; start one with "holdfast lab up"',
+        : 'no lab runs here; start one with "holdfast test lab up"',
       lab ? exit.refused : exit.unreachable,
     );
   if (lab.state) enter(lab.state);
@@ -76,7 +76,7 @@ function diskIn({ state }: FoundLab, region: string): string {
   const disk = dirname(member.dataDir);
   if (!isDisk(disk))
     throw new Error(
-      'the members of this lab have no disks of their own: start a lab with "holdfast lab up --disks"',
+      'the members of this lab have no disks of their own: start a lab with "holdfast test lab up --disks"',
     );
   return disk;
 }

@@ -47,7 +47,7 @@ ${articles.map(({ of: article, asks, kinds: wanted, see }) => html`<tr><th>${art
 </tbody></table>
 ${all.map(([kind, name]) => html`<h2 id="${kind}">${name}</h2>${of(kind).length === 0 ? html`<p class="small">None.</p>` : of(kind).map(section)}`)}
 <h2>Is this what happened?</h2>
-<p><code>holdfast evidence --check FOLDER</code> finds any changed byte, without a network. Without Holdfast:</p>
+<p><code>holdfast security evidence --check FOLDER</code> finds any changed byte, without a network. Without Holdfast:</p>
 <pre>sha256sum -c SHA256SUMS
 openssl pkeyutl -verify -pubin -inkey key.pem -rawin -in SHA256SUMS -sigfile SHA256SUMS.sig</pre>
 <p>key.pem must be the file holdfast.pub of any host. Entry numbers refer to the lines of audit.jsonl, which is a chain: each line has the hash of the one before.</p>

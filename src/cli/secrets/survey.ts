@@ -117,7 +117,9 @@ export function renderSurvey(survey: Survey, now: number): string {
     columns([["SECRET", "AGE", "THE SAME IN"], ...rows]).trimEnd(),
     "",
     ...loginLines(survey),
-    ...also.map((name) => `the old ${name} still works; retire it with "holdfast secrets retire ${name}"`),
+    ...also.map(
+      (name) => `the old ${name} still works; retire it with "holdfast security secrets retire ${name}"`,
+    ),
     ...(lags.length === 0 ? [] : ["", "waiting:", ...lags.map((text) => `  ${text}`)]),
   ].join("\n");
 }
@@ -133,7 +135,7 @@ function loginLines(survey: Survey): readonly string[] {
     if (!view.alsoBefore.includes(name)) return name === "app" ? [`services use ${login} (${open})`] : [];
     return [
       `services should use ${login} (${open})`,
-      `${before} still works with its old password (${countOf(sessionsAs(survey, before))} open); retire it with "holdfast secrets retire ${roleOf(name) ?? name}"`,
+      `${before} still works with its old password (${countOf(sessionsAs(survey, before))} open); retire it with "holdfast security secrets retire ${roleOf(name) ?? name}"`,
     ];
   });
 }

@@ -58,5 +58,5 @@ export async function endRunning(pid: number): Promise<string> {
   // Ctrl-Z has stopped it, or a debugger: then it hears of nothing else.
   process.kill(pid, "SIGCONT");
   if (await poll(50, endWithinMs, () => wordsOf(pid).length === 0)) return "";
-  return `"holdfast run" (process ${pid}) has not exited after ${endWithinMs / 1000} s: see its log, and try again`;
+  return `"holdfast server run" (process ${pid}) has not exited after ${endWithinMs / 1000} s: see its log, and try again`;
 }

@@ -27,7 +27,7 @@ export function hardenNewHost(topology: Topology, hostName: string, host: HostFo
   const obstacles = harden(topology, hostName, host);
   if (obstacles.length > 0)
     process.stderr.write(
-      `warning: this host runs without least privilege, because ${obstacles.join("; ")}. Afterwards run "holdfast harden"\n`,
+      `warning: this host runs without least privilege, because ${obstacles.join("; ")}. Afterwards run "holdfast security harden"\n`,
     );
 }
 
@@ -42,7 +42,7 @@ export function harden(topology: Topology, hostName: string, host: HostFolders):
   if (existsSync(hardened)) return [];
   replaceFile(
     hardened,
-    'This host runs with least privilege. To turn that off: "holdfast harden --undo".\n',
+    'This host runs with least privilege. To turn that off: "holdfast security harden --undo".\n',
     0o644,
   );
   if (edges.length > 0) say("created", `the account ${edgeUser} for the edge, which cannot read the secrets`);
@@ -97,7 +97,7 @@ function findObstacles(
       .map((file) => `every user can read ${file}: run "chmod o-r" on it`),
     ...overridesOfEdge().map(
       (file) =>
-        `${file} replaces the edge's command or user: remove that, and give options such as --clients to "holdfast edge prepare" in ExecStartPre`,
+        `${file} replaces the edge's command or user: remove that, and give options such as --clients to "holdfast server edge prepare" in ExecStartPre`,
     ),
   ];
 }

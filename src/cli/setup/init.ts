@@ -85,12 +85,12 @@ export async function init(given: GivenInit): Promise<void> {
     return complain(
       kit
         ? `${given.kit} ${other}. Nothing was changed.`
-        : `${files.topology} exists already, and ${other}. To change a running topology, edit what "holdfast apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
+        : `${files.topology} exists already, and ${other}. To change a running topology, edit what "holdfast config apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
   if (given.mode !== "auto" && given.mode !== topology.mode)
     process.stderr.write(
-      `warning: the topology keeps its mode ${topology.mode}; to change it, edit what "holdfast apply --print" prints, and apply that\n`,
+      `warning: the topology keeps its mode ${topology.mode}; to change it, edit what "holdfast config apply --print" prints, and apply that\n`,
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || ![...topology.regions, ...hostsOf(topology)].some(({ name }) => name === region))

@@ -90,8 +90,8 @@ function whyNobody(topology: Topology, region: string): string {
     : `no region ${region}; known regions and hosts: ${known.join(", ")}. For a new one add a Region with its agent, or an entry to the hosts of a Region, and its member and edge if it has a database`;
   return [
     what,
-    "  1. holdfast apply --print > next.yaml, and add it to that file",
-    "  2. holdfast apply next.yaml",
+    "  1. holdfast config apply --print > next.yaml, and add it to that file",
+    "  2. holdfast config apply next.yaml",
     `  3. holdfast invite ${region}`,
   ].join("\n");
 }

@@ -41,7 +41,7 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
     const pid = runningIn(host.stateDir);
     if (pid !== null) return `${names.join(", ")} run already (process ${pid})`;
     const log = runInBackground(host);
-    return `${names.join(", ")}, in the background, since this host has no systemd; after a reboot: holdfast run; log: ${log}`;
+    return `${names.join(", ")}, in the background, since this host has no systemd; after a reboot: holdfast server run; log: ${log}`;
   }
   const { stateDir, user } = host;
   const units = names.flatMap((name) =>

@@ -91,7 +91,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const needs = mayLeave ? await handOver(view, region, host, file, isForced) : quorums;
   if (needs.length > 0 && !given.force)
     return complain(
-      `Nothing was stopped, since this host is needed: ${needs.join("; ")}. To stop it anyway: holdfast uninstall --force`,
+      `Nothing was stopped, since this host is needed: ${needs.join("; ")}. To stop it anyway: holdfast server uninstall --force`,
       exit.refused,
     );
   // What fails later must not keep it from the package manager.
@@ -112,7 +112,7 @@ function whatIsLeft({ name, regions }: Topology, region: string, view: StatusVie
   const who = others.map((one) => one.name).join(" and ");
   if (!isVoteQuorum(electorateOf({ regions }), (host) => others.some((one) => one.name === host)))
     return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
-  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently: "holdfast apply" there, with a topology without it (a takeover needs three regions that vote). To replace it with another host: "holdfast invite ${region}".`;
+  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently: "holdfast config apply" there, with a topology without it (a takeover needs three regions that vote). To replace it with another host: "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */

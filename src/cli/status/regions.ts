@@ -59,7 +59,7 @@ function certificateLines({ certificates = [], revocationLists = [] }: StatusVie
     const text = `the certificate of ${process} ${leftMs < 0 ? "has expired" : `expires in ${describeSpan(leftMs)}`}`;
     if (leftMs < lateMs)
       lines.push(
-        `  ${paint(leftMs < 0 ? "red" : "yellow", text)}; the process is running: see "holdfast trust"`,
+        `  ${paint(leftMs < 0 ? "red" : "yellow", text)}; the process is running: see "holdfast security tls"`,
       );
   }
   for (const { authority, region, lateMs: leftMs } of revocationLists)

@@ -85,7 +85,7 @@ function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView,
     ),
     ...proposals.map(
       ({ id, act, on, by, why, until }) =>
-        `${paint("yellow", "waits for a second user:")} ${act}${on.dataStore ? ` of ${on.dataStore}` : ""}, requested by ${by}${why && `: ${why}`}; "holdfast confirm ${id}" until ${time(until)}`,
+        `${paint("yellow", "waits for a second user:")} ${act}${on.dataStore ? ` of ${on.dataStore}` : ""}, requested by ${by}${why && `: ${why}`}; "holdfast auth confirm ${id}" until ${time(until)}`,
     ),
   ];
 }
@@ -128,7 +128,7 @@ function tellFitted({ dataStores }: StatusView): string {
 function topologyLines({ inForce, region }: StatusView, paint: Paint): readonly string[] {
   if (!inForce) return [];
   const { source, number, onItsWay, others } = inForce;
-  const differs = `${others.join(" and ")} ${others.length === 1 ? "runs" : "run"} a different topology than ${region}: see "holdfast diff --running"`;
+  const differs = `${others.join(" and ")} ${others.length === 1 ? "runs" : "run"} a different topology than ${region}: see "holdfast config diff --running"`;
   const warning = onItsWay || (others.length > 0 && differs);
   return [
     source === "applied" ? `number ${number} (applied)` : "from the agent's file",

@@ -49,7 +49,7 @@ export function tellIfOtherRuns(
   const runs = kept && compileInPlace(file, kept.changed ?? kept.text);
   if (runs?.kind === "valid" && runs.topology.name === name && runs.topology.digest !== digest)
     process.stderr.write(
-      `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast apply --print" prints the running one\n`,
+      `warning: ${file} differs from the topology that this host runs, and is used as it is; "holdfast config apply --print" prints the running one\n`,
     );
 }
 
@@ -73,7 +73,7 @@ export function topologyInForce(
   const keptFile = join(stateDir, keptName);
   if (own.kind !== "valid") {
     process.stderr.write(
-      `warning: ${file} cannot be used (see "holdfast validate ${file}"); the last topology that this host ran is in force\n`,
+      `warning: ${file} cannot be used (see "holdfast config validate ${file}"); the last topology that this host ran is in force\n`,
     );
     const text = kept.changed ?? "";
     const changed = compileInPlace(file, text);

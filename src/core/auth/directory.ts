@@ -49,7 +49,7 @@ export function changePeople(
   const { accounts } = record;
   if (locksOut(record, change, by))
     return refuse(
-      `${by} is the only admin, and no account could add users afterwards: add another one first ("holdfast people add NAME --role admin")`,
+      `${by} is the only admin, and no account could add users afterwards: add another one first ("holdfast auth users add NAME --role admin")`,
     );
   const tokenFor = (forMs: number): AccountToken => ({ ...token, until: at + forMs, by, at });
   switch (change.act) {
@@ -82,7 +82,7 @@ export function changePeople(
     case "revoke-token": {
       const isIt = ({ id }: AccountToken) => id === change.id;
       if (!accounts.some(({ tokens }) => tokens.some(isIt)))
-        return refuse(`no token ${change.id}; "holdfast people list" shows them`);
+        return refuse(`no token ${change.id}; "holdfast auth users list" shows them`);
       return next({
         accounts: accounts.map((one) => ({ ...one, tokens: one.tokens.filter((each) => !isIt(each)) })),
       });
@@ -159,7 +159,7 @@ function liveTokens(account: Account | undefined, at: WallMs): readonly AccountT
 }
 
 function tooMany(name: string): string {
-  return `${name} has ${tokensMax} tokens: revoke one first ("holdfast people revoke")`;
+  return `${name} has ${tokensMax} tokens: revoke one first ("holdfast auth users revoke")`;
 }
 
 function noAccount(name: string, { accounts }: PeopleRecord): string {

@@ -143,7 +143,7 @@ export function judgeAct(
   if (actor.how === "shared-token") {
     if (rule.processes || sharedToken === "admin") return { kind: "allowed" };
     return refuse(
-      `the regions' shared token is for processes; log in with "holdfast login", or in an emergency run "holdfast break-glass --reason REASON" (PEOPLE-4)`,
+      `the regions' shared token is for processes; log in with "holdfast auth login", or in an emergency run "holdfast auth break-glass --reason REASON" (PEOPLE-4)`,
     );
   }
   const { role } = actor.grant;

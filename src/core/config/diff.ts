@@ -125,7 +125,7 @@ function beware(kind: Change["kind"], steps: Steps, before: string | null, after
   if (room === "name" && below === 1)
     return "agents with the old name and agents with the new name ignore each other";
   if (room === "store" && !(name === "endpoints" && kind !== "removed"))
-    return 'the new control store has no records: move them with "holdfast store migrate" before you start the agents';
+    return 'the new control store has no records: move them with "holdfast server store migrate" before you start the agents';
   if (room === "profile" && name === "name")
     return "a failover takes as long as the longer profile until every agent has the new one";
   const hadAgent = `${before}${after}`.includes('"agent":');

@@ -383,7 +383,7 @@ const router = object({
         ),
       }),
     }),
-    "Kind of data plane. `holdfast routers` lists the parts of a routing table that HAProxy cannot carry out.",
+    "Kind of data plane. `holdfast traffic routers` lists the parts of a routing table that HAProxy cannot carry out.",
   ),
 });
 

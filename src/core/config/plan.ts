@@ -25,7 +25,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
       `the topology ${before.name} would be named ${after.name}: agents and records belong to a name, so keep it`,
     );
   if (!isSameStore(before.store, after.store))
-    found.push('the control store changes: move its records with "holdfast store migrate"');
+    found.push('the control store changes: move its records with "holdfast server store migrate"');
   for (const region of votersOf(before))
     if (!votersOf(after).includes(region) && facts.alive.has(region))
       found.push(

@@ -80,8 +80,8 @@ interface Wanted {
 type Tell = (node: Node, message: string, hint: string, severity?: Problem["severity"]) => void;
 
 const instead: Readonly<Record<string, string>> = {
-  AlertPolicy: '"holdfast slo" generates the alert rules',
-  AlertCondition: '"holdfast slo" generates the alert rules',
+  AlertPolicy: '"holdfast config slo" generates the alert rules',
+  AlertCondition: '"holdfast config slo" generates the alert rules',
   AlertNotificationTarget: "a document of the kind Notification defines who is notified",
   DataSource: "Holdfast counts requests at its own edges",
   SLI: "Holdfast counts requests at its own edges",

@@ -80,8 +80,8 @@ export function starterText(starter: Starter): string {
   ];
   const lines = [
     `# Regions, data and services of ${name}.`,
-    '# "holdfast validate" checks a change, "holdfast check" computes what it means for a failover.',
-    '# "holdfast apply" rolls it out to all hosts, and leaves their files as they are: "holdfast apply --print" prints the running topology.',
+    '# "holdfast config validate" checks a change, "holdfast config check" computes what it means for a failover.',
+    '# "holdfast config apply" rolls it out to all hosts, and leaves their files as they are: "holdfast config apply --print" prints the running topology.',
     "# Every field: docs/reference/topology.md in the package.",
     ...document("Topology", name, [
       '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',

@@ -93,7 +93,7 @@ export const errorCodes = {
     means: "The other process responds, but its certificate was rejected.",
     retryable: false,
     advice:
-      'The process is running: "holdfast trust" shows which certificate has expired or belongs to another process. Processes renew their certificates automatically, and log why a renewal fails.',
+      'The process is running: "holdfast security tls" shows which certificate has expired or belongs to another process. Processes renew their certificates automatically, and log why a renewal fails.',
   },
   HOLDFAST_DEADLINE: {
     means:
@@ -394,7 +394,7 @@ export const errorCodes = {
   HOLDFAST_REQUEST_FORBIDDEN: {
     means: "A rule does not allow this user to do this. The detail names the rule.",
     retryable: false,
-    advice: 'Ask a user who has the permission. "holdfast people list" shows who has which role.',
+    advice: 'Ask a user who has the permission. "holdfast auth users list" shows who has which role.',
   },
   HOLDFAST_REQUEST_INVALID: {
     means: "The API does not accept this request.",
@@ -405,7 +405,7 @@ export const errorCodes = {
     means: "This action needs two users. Nothing was changed yet.",
     retryable: false,
     advice:
-      'Ask a second user to run the "holdfast confirm" command in the detail. "holdfast status" shows pending actions.',
+      'Ask a second user to run the "holdfast auth confirm" command in the detail. "holdfast status" shows pending actions.',
   },
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: {
     means: "The control store did not confirm the request, so agents may or may not carry it out.",
@@ -417,7 +417,7 @@ export const errorCodes = {
     means: "The calling process has no certificate that this agent trusts.",
     retryable: false,
     advice:
-      'Run the command on a host that has the secrets directory, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that directory to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast trust" shows the certificates.',
+      'Run the command on a host that has the secrets directory, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that directory to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast security tls" shows the certificates.',
   },
   HOLDFAST_REQUEST_TOO_LARGE: {
     means: "The request body is too large for this API.",
@@ -428,7 +428,7 @@ export const errorCodes = {
     means: "The request has no valid token.",
     retryable: false,
     advice:
-      'Log in with "holdfast login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets directory; if no admin is left, "holdfast break-glass" there. "holdfast logout" removes a saved login that is no longer valid.',
+      'Log in with "holdfast auth login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets directory; if no admin is left, "holdfast auth break-glass" there. "holdfast auth logout" removes a saved login that is no longer valid.',
   },
   HOLDFAST_REQUEST_UNAVAILABLE: {
     means: "The agent cannot do this now.",
@@ -498,19 +498,20 @@ export const errorCodes = {
     means: "The topology's records were moved to another control store, or a move is not finished.",
     retryable: false,
     advice:
-      'Name the new store in the topology. If the move was interrupted, run the same "holdfast store migrate" again to finish it.',
+      'Name the new store in the topology. If the move was interrupted, run the same "holdfast server store migrate" again to finish it.',
   },
   HOLDFAST_STORE_MOVE_FAILED: {
     means:
       "A move to another control store stopped, because another process writes to one of the stores, or a store lost a write.",
     retryable: false,
     advice:
-      'Nothing is lost. Stop the other process, then run "holdfast store migrate" again, or undo the move with --undo.',
+      'Nothing is lost. Stop the other process, then run "holdfast server store migrate" again, or undo the move with --undo.',
   },
   HOLDFAST_STORE_MOVE_UNKNOWN: {
     means: "A move to another control store stopped at a write with an unknown outcome. Nothing is lost.",
     retryable: true,
-    advice: 'Run "holdfast store migrate" again when both stores respond; it continues where it stopped.',
+    advice:
+      'Run "holdfast server store migrate" again when both stores respond; it continues where it stopped.',
   },
   HOLDFAST_STORE_OTHER_SCHEMA: {
     means: "The control store was written by another version, or the file is not a control store.",

@@ -69,7 +69,7 @@ function links({ view, topology, computed: { roundTripMs } }: AssumedFacts): rea
       says: `after ${span(roundTripMs)}`,
       is: `after about ${span(is)} over the longest link`,
       holds: is <= roundTripMs,
-      advice: `holdfast check --round-trip ${Math.ceil(is)}ms`,
+      advice: `holdfast config check --round-trip ${Math.ceil(is)}ms`,
     },
   ];
 }

@@ -41,7 +41,7 @@ export const failureKinds: readonly FailureKind[] = [
   {
     name: "database",
     title: "PostgreSQL or an agent crashes",
-    realDrill: "holdfast drill inject primary-crash --reason drill",
+    realDrill: "holdfast test drill inject primary-crash --reason drill",
     faults: ["primary-crash", "agent-kill", "flap"],
     scenarios: ["primary-crash", "agent-killed-asynchronous", "far-apart-crash", "standby-wiped"],
   },
@@ -63,7 +63,7 @@ export const failureKinds: readonly FailureKind[] = [
   {
     name: "gray",
     title: "A region passes its health check, and fails its users",
-    realDrill: "holdfast drill inject region-errors --region REGION --percent 20 --reason drill",
+    realDrill: "holdfast test drill inject region-errors --region REGION --percent 20 --reason drill",
     faults: ["region-errors", "region-slow"],
     scenarios: [],
   },
@@ -173,8 +173,8 @@ export function isDue({ last }: Rehearsed, now: WallMs): boolean {
 /** Runs a drill, and files what came of it. `;`, because one that misses its objectives is worth filing too. */
 export function drillCommand(failure: string): string {
   const isFault = failureKinds.some(({ faults }) => faults.includes(failure));
-  const run = isFault ? `demo --once --fault ${failure}` : `lab run ${failure}`;
-  return `holdfast ${run} --json drill.json; holdfast drill record drill.json`;
+  const run = isFault ? `demo --once --fault ${failure}` : `test lab run ${failure}`;
+  return `holdfast ${run} --json drill.json; holdfast test drill record drill.json`;
 }
 
 /** "objectives met (simulated)" */

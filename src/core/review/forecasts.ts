@@ -73,8 +73,8 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const lacks = (code: string, severity: Severity, text: string, advice: string) =>
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
   const mend = led.some(({ takeover }) => takeover?.needs === "approval")
-    ? 'once you trust automatic failover, set "mode: auto" in the topology, and run "holdfast apply"'
-    : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast check" says what the topology lacks';
+    ? 'once you trust automatic failover, set "mode: auto" in the topology, and run "holdfast config apply"'
+    : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast config check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
     lacks("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", mend);
@@ -86,13 +86,18 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
       "add an edge of another region to its servers",
     );
   if (!isStop && rtoMs < pauseMs)
-    lacks("objective", "warning", `writes pause for longer than ${describeSpan(rtoMs)}`, "holdfast check");
+    lacks(
+      "objective",
+      "warning",
+      `writes pause for longer than ${describeSpan(rtoMs)}`,
+      "holdfast config check",
+    );
   if (isLoadUntested)
     lacks(
       "load",
       "notice",
       `the other regions get ${Math.round(loadRps ?? 0)} requests a second, ${percent}; a drain at the busiest hour shows whether they can handle that`,
-      lost.map((region) => `holdfast drain ${region} --for 10m --reason rehearsal`).join("; "),
+      lost.map((region) => `holdfast traffic drain ${region} --for 10m --reason rehearsal`).join("; "),
     );
   return {
     ...{ key, loadRps, load, measured: count, pauseMs: isStop ? null : pauseMs, provenAt: provenAt || null },
@@ -208,7 +213,7 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): Judged {
     "",
     "warning",
     "without the identity provider no user can log in, and only break-glass access is left",
-    "holdfast people add on-call --role operator",
+    "holdfast auth users add on-call --role operator",
   );
   return {
     ...{ ...unmeasured, key: "identity-provider", provenAt: null },

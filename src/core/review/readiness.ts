@@ -143,7 +143,7 @@ function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Di
     ...all.filter(({ code, severity }) => code === "host-lacks" && severity === "notice"),
     ...late.map(({ process, endsAt }) => {
       const text = `the certificate of ${process} expires in ${describeSpan(endsAt - now)}, and was not renewed`;
-      return diagnostic("certificate-late", process, "warning", text, "holdfast trust");
+      return diagnostic("certificate-late", process, "warning", text, "holdfast security tls");
     }),
   ];
 }

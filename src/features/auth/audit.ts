@@ -307,7 +307,7 @@ export class Audit {
     this.#isDiffering = true;
     this.#parts.log(
       "alarm",
-      `this region's copy of the audit log differs from the control store at entry ${n}: run "holdfast audit verify"`,
+      `this region's copy of the audit log differs from the control store at entry ${n}: run "holdfast security audit verify"`,
     );
   }
 }

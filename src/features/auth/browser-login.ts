@@ -106,7 +106,7 @@ async function saying<T>({ issuer }: LoginClient, act: () => Promise<T>): Promis
     return await act();
   } catch (error) {
     throw new Error(
-      `the login at ${issuer} failed: ${whyLoginFailed(error)}; in an emergency run "holdfast break-glass --reason REASON" on an agent's host`,
+      `the login at ${issuer} failed: ${whyLoginFailed(error)}; in an emergency run "holdfast auth break-glass --reason REASON" on an agent's host`,
     );
   } finally {
     asking--;

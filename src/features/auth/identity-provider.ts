@@ -77,11 +77,11 @@ export async function claimsOf(
   const name = claims[claim];
   if (typeof name !== "string" || name === "")
     throw new Error(
-      `${issuer} does not send the claim "${claim}"; it sends ${Object.keys(claims).join(", ")}: to choose one, repeat "holdfast people provider" with --claim`,
+      `${issuer} does not send the claim "${claim}"; it sends ${Object.keys(claims).join(", ")}: to choose one, repeat "holdfast auth users provider" with --claim`,
     );
   if (claim === "email" && String(claims.email_verified) !== "true")
     throw new Error(
-      `${issuer} has not verified the email address ${name}: verify it there, or repeat "holdfast people provider" with another --claim`,
+      `${issuer} has not verified the email address ${name}: verify it there, or repeat "holdfast auth users provider" with another --claim`,
     );
   // A single one is a text at some providers (AD FS).
   const groups = [claims.groups].flat().filter((one) => typeof one === "string");
@@ -133,7 +133,7 @@ async function getText(
     const { message, cause } = error as Error;
     const why = cause instanceof Error ? cause.message : message;
     throw new Error(
-      `the identity provider does not answer at ${url}: ${why}; in an emergency run "holdfast break-glass --reason REASON" on an agent's host`,
+      `the identity provider does not answer at ${url}: ${why}; in an emergency run "holdfast auth break-glass --reason REASON" on an agent's host`,
     );
   }
 }

@@ -176,7 +176,9 @@ export class People {
   async login(tokens: IdentityTokens): Promise<LoggedIn> {
     const { provider } = this.#record;
     if (provider === null)
-      throw new Error('there is no identity provider: an admin names one with "holdfast people provider"');
+      throw new Error(
+        'there is no identity provider: an admin names one with "holdfast auth users provider"',
+      );
     if (loginsMax <= this.#logins) throw new Error("too many logins are in progress: try again");
     this.#logins++;
     try {
@@ -199,7 +201,7 @@ export class People {
     const role = roles.findLast((one) => given.includes(one));
     if (!account && role === undefined)
       throw new Error(
-        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast people add ${name} --role ROLE"`,
+        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast auth users add ${name} --role ROLE"`,
       );
     const { services, regions } = account ?? { services: [], regions: [] };
     return this.#open({

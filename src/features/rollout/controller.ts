@@ -277,6 +277,6 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
 function describeProgress({ next, by, regions, reached, isWell }: RolloutRecord): string {
   const what = `topology ${next.number} of ${by}`;
   return isWell
-    ? `every region has ${what}: confirm it with "holdfast apply --confirm", or it is rolled back`
+    ? `every region has ${what}: confirm it with "holdfast config apply --confirm", or it is rolled back`
     : `${what} is being rolled out: ${regions[reached - 1]} is applying it (${reached} of ${regions.length})`;
 }

@@ -41,7 +41,7 @@ export function beginRollout(
   const { topology, text, number, overrides } = now.inForce();
   if (last?.ended === null)
     return conflict(
-      `topology ${last.next.number} of ${last.by} is still being rolled out; wait until that finishes, or roll it back with "holdfast apply --take-back"`,
+      `topology ${last.next.number} of ${last.by} is still being rolled out; wait until that finishes, or roll it back with "holdfast config apply --take-back"`,
     );
   if (body.after !== topology.digest)
     return conflict(`the plan was made for another topology than the one that ${region} runs`);

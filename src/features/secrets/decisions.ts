@@ -77,7 +77,7 @@ function revoke(
     return {
       kind: "unchanged",
       because:
-        'an old CA is still trusted: run "holdfast trust retire", which refuses all its certificates, and then repeat this command',
+        'an old CA is still trusted: run "holdfast security tls retire", which refuses all its certificates, and then repeat this command',
     };
   const known = new Set(rotation.revoked.map(({ serial }) => serial));
   const added = certificates.filter(({ serial }) => !known.has(serial)).map((one) => ({ ...one, at }));

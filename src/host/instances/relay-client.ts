@@ -123,7 +123,9 @@ export class RelayClient {
   #atEdge<T>(relay: Address, where: string, region: string, use: (socket: Socket) => Promise<T>): Promise<T> {
     const { credentials } = this.#trust;
     if (credentials === null)
-      return Promise.reject(new Error('private instances need mutual TLS: see "holdfast trust --help"'));
+      return Promise.reject(
+        new Error('private instances need mutual TLS: see "holdfast security tls --help"'),
+      );
     const expected = { topology: credentials.identity.topology, roles: ["edge" as const], regions: [region] };
     return withDeadline((onReady) => this.#servers.greet(relay, where, credentials, expected, onReady), use);
   }

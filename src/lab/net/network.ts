@@ -107,7 +107,7 @@ export function takeSlot(claim: (slot: number) => boolean = () => true): number 
     why.push(`${hubOf(slot)} already exists`);
   }
   throw new Error(
-    `no network is free for another lab (${why.join("; ")}); "holdfast lab down --all" removes leftovers of other labs`,
+    `no network is free for another lab (${why.join("; ")}); "holdfast test lab down --all" removes leftovers of other labs`,
   );
 }
 

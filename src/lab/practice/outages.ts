@@ -109,8 +109,8 @@ export const outages: readonly Outage[] = [
       return [null, null, () => roll(before)];
     },
     cause:
-      'A topology that was valid but wrong reached all hosts at the same time, bypassing "holdfast apply". Google Cloud crashed this way in all regions on 12 June 2025.',
+      'A topology that was valid but wrong reached all hosts at the same time, bypassing "holdfast config apply". Google Cloud crashed this way in all regions on 12 June 2025.',
     lesson:
-      'If all regions fail in the same second, something was changed everywhere, and no failover helps. Roll the last change back. "holdfast apply" would have tried it in one region, and rolled it back automatically.',
+      'If all regions fail in the same second, something was changed everywhere, and no failover helps. Roll the last change back. "holdfast config apply" would have tried it in one region, and rolled it back automatically.',
   },
 ];

@@ -38,7 +38,7 @@ export function whatLabsMiss(): readonly string[] {
 /** null: a demo can put its regions at this distance. */
 export function whyNoDistance(roundTripMs: number): string | null {
   if (process.platform !== "linux" || !isRoot())
-    return '--distance needs Linux and root; "holdfast lab up --distance" also runs without root';
+    return '--distance needs Linux and root; "holdfast test lab up --distance" also runs without root';
   const { etcd: _, ...networkTools } = tools;
   const links = linksWithRoundTrip(roundTripMs);
   return [...withoutTools(networkTools), ...whatScenarioMisses({ links, faults: [] })].join("; ") || null;

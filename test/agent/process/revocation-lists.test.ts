@@ -96,7 +96,7 @@ test("a list that ends is told of days before, with what to do, and wakes people
   for (const [days, urgency, fit, words] of [
     [30, [], "ok", ""],
     [5, ["look"], "warning", `${name} ends in 120 h: after that no new connection`],
-    [-1, ["page"], "problem", `${name} has ended: no new connection`],
+    [-1, ["page"], "problem", `${name} has expired: no new connection`],
   ] as const) {
     const text = await revocationList(authority, ["4A"], now - lifeMs + days * dayMs);
     writeFileSync(join(trust, "revoked.pem"), text);

@@ -39,7 +39,7 @@ const refused: readonly (readonly [Change, RegExp])[] = [
   [(topology) => ({ ...topology, name: "other" }), /would be named other/],
   [
     (topology) => ({ ...topology, store: { kind: "embedded", path: "/elsewhere" } }),
-    /holdfast store migrate/,
+    /holdfast server store migrate/,
   ],
   [
     (topology) => ({ ...topology, regions: topology.regions.filter(({ name }) => name !== "north") }),

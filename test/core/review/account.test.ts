@@ -221,7 +221,7 @@ test("nobody is asked to do what nobody can, and each advice fits what is wrong"
   );
   const loss = { id: "7-pg-west", epoch: 7, member: "pg-west", region: "west", text: "writes may be lost" };
   const { byMorning } = about({ ...whole, dataStores: [{ ...led, losses: [loss] }] });
-  assert.match(byMorning[0]?.advice ?? "", /^bring back pg-west; .* for good: holdfast settle/);
+  assert.match(byMorning[0]?.advice ?? "", /^bring back pg-west; .* for good: holdfast incident settle/);
 });
 
 test("a process that is refused because its certificate has ended does not wait until morning", () => {

@@ -45,7 +45,7 @@ test("what was never rehearsed comes first, and a run that proves nothing does n
 test("a command runs the drill where it can be played, and files its verdict also when it is bad", () => {
   assert.match(
     drillCommand("region-kill"),
-    /^holdfast demo --once --fault region-kill .*; holdfast drill record/,
+    /^holdfast demo --once --fault region-kill .*; holdfast test drill record/,
   );
-  assert.match(drillCommand("etcd-down"), /^holdfast lab run etcd-down /);
+  assert.match(drillCommand("etcd-down"), /^holdfast test lab run etcd-down /);
 });

@@ -128,9 +128,9 @@ test("nothing is called proven that never was, and each gap names its drill, the
   assert.deepEqual(
     findings.map(({ advice }) => advice.split(";")[0]),
     [
-      "holdfast drill inject primary-crash --reason drill",
+      "holdfast test drill inject primary-crash --reason drill",
       "holdfast demo --once --fault store-loss --json drill.json",
-      "holdfast lab run names-lost --json drill.json",
+      "holdfast test lab run names-lost --json drill.json",
       `holdfast switchover ${storeName} --reason rehearsal`,
       "in a quiet hour, cut the power or the network of the primary's region for a minute",
     ],
@@ -296,7 +296,7 @@ test("twice the demand is more than the others have ever carried", () => {
     findings[0]?.text ?? "",
     /the other regions get 420 requests a second, 150 % of the highest load that they have served/,
   );
-  assert.match(findings[0]?.advice ?? "", /holdfast drain west --for 10m/);
+  assert.match(findings[0]?.advice ?? "", /holdfast traffic drain west --for 10m/);
   assert.equal(forecasts[0]?.loadRps, 420);
   assert.match(forecasts[0]?.text ?? "", /this load is untested; such a loss was last tested 12 days ago$/);
   assert.doesNotMatch(forecasts[0]?.text ?? "", /proven/);

@@ -64,7 +64,7 @@ test("a guarded change waits for an admin, a plan is judged by its steps, and an
     assert.equal(asked.json.code, "HOLDFAST_REQUEST_NEEDS_SECOND");
     assert.match(
       asked.json.detail,
-      /guardrail "calm" \(the shops are full\): .* carol can run "holdfast confirm \w+"/,
+      /guardrail "calm" \(the shops are full\): .* carol can run "holdfast auth confirm \w+"/,
     );
     const id = /confirm (\w+)/.exec(asked.json.detail)?.[1];
     const early = await west.ask(approver, "POST", `/v1/proposals/${id}`, {});
@@ -101,7 +101,7 @@ test("a guarded change waits for an admin, a plan is judged by its steps, and an
     assert.equal(drained.status, 200);
 
     const shared = await west.ask(west.secrets.token, "POST", "/v1/requests", body);
-    assert.match(shared.json.detail, /guardrail "calm".*admin may override it.*holdfast break-glass/);
+    assert.match(shared.json.detail, /guardrail "calm".*admin may override it.*holdfast auth break-glass/);
     const glass = { by: "x", why: "nobody answers", forMs: 60_000 };
     const opened = await west.ask(west.secrets.token, "POST", "/v1/break-glass", glass);
     assert.equal((await west.ask(opened.json.token, "POST", "/v1/requests", body)).status, 202);

@@ -78,7 +78,7 @@ test("what may lose data waits for another person, who may be at another region"
   const deputy = await west.add("deputy", "approver");
   const asked = await west.ask(lead, "POST", "/v1/requests", loss);
   assert.deepEqual([asked.status, asked.json.code], [403, "HOLDFAST_REQUEST_NEEDS_SECOND"]);
-  assert.match(asked.json.detail, /deputy can run "holdfast confirm [0-9a-f]{6}"/);
+  assert.match(asked.json.detail, /deputy can run "holdfast auth confirm [0-9a-f]{6}"/);
   assert.equal(west.handlers.records.size, 0);
   const id = /confirm (\w+)/.exec(asked.json.detail)?.[1];
   await until(() => other.told().proposals?.[0]?.id === id);

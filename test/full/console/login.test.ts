@@ -132,7 +132,7 @@ test("who has no role reads why, and a token still opens the console when the pr
   await page.getByText(/guest@example.com has no account here/).waitFor();
   provider.close();
   await page.getByRole("button", { name: /^Log in at/ }).click();
-  await page.getByText(/the login at .* failed: .*holdfast break-glass/).waitFor();
+  await page.getByText(/the login at .* failed: .*holdfast auth break-glass/).waitFor();
   const opened = await runHere(["break-glass", "--reason", "nobody can log in", ...place], {
     XDG_CONFIG_HOME: home,
   });

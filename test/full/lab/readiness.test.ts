@@ -106,7 +106,7 @@ test("twice the requests are more than the others have carried, until a drain sh
   await counted("the doubled load is counted", (rps, load) => 68 < rps && 1.3 < load);
   const { code, stdout } = await command("readiness", "--since", review);
   assert.equal(code, 7);
-  assert.match(stdout, /the other regions get \d+ requests a second, .*\n +holdfast drain /);
+  assert.match(stdout, /the other regions get \d+ requests a second, .*\n +holdfast traffic drain /);
   assert.match(stdout, /^requests a second at the peak: \d+, now \d+$/m);
   assert.match((await command("readiness", "--since", demo.stateFile)).stderr, /is not a review/);
 

@@ -94,7 +94,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.equal(mended.code, 5);
   assert.match(
     mended.stderr,
-    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a running topology, .*holdfast apply/,
+    /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a running topology, .*holdfast config apply/,
   );
   assert.equal(alive.code, 5);
   assert.match(alive.stderr, /east already has a running agent/);
@@ -113,5 +113,5 @@ test("init on one host and join on two others protect a database", { skip }, asy
     [],
   );
   assert.equal(unknown.code, 3);
-  assert.match(unknown.stderr, /no region south; .*holdfast apply --print > next.yaml/s);
+  assert.match(unknown.stderr, /no region south; .*holdfast config apply --print > next.yaml/s);
 });

@@ -9,6 +9,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts, makeAuthority } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
+import { spellingOf, withoutNoun } from "../../../src/cli/help/nouns.ts";
 import { type Act, rules } from "../../../src/core/auth/rules.ts";
 import { browse, type RunningProvider, startProvider } from "../../cli/identity-provider.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
@@ -98,7 +99,7 @@ test("somebody with an account acts in their own name, and their role decides", 
   const again = await run(null, "people", "add", "bo", "--role", "viewer");
   assert.match(
     again.stderr,
-    /an earlier token of bo stays valid; if it is lost: holdfast people revoke \w+\n$/,
+    /an earlier token of bo stays valid; if it is lost: holdfast auth users revoke \w+\n$/,
   );
   const refused = await run("on-call", "people", "add", "newcomer", "--role", "admin");
   assert.equal(refused.code, exit.refused);
@@ -150,7 +151,7 @@ test("an emergency access works while the identity provider is gone, and everybo
   provider.close();
   const gone = await run("approver-of-provider", "login");
   assert.notEqual(gone.code, exit.ok);
-  assert.match(gone.stderr, /holdfast break-glass/);
+  assert.match(gone.stderr, /holdfast auth break-glass/);
   const opened = await run(null, "break-glass", "--reason", "nobody can log in", "--for", "30m");
   assert.equal(opened.code, exit.ok, opened.stderr);
   assert.match(opened.stdout, /^for 30m \(until .*\) your commands may do everything/);
@@ -272,7 +273,7 @@ test("each command that asks agents is judged by the rule that the guide names",
     const { roles, needsSecond } = { needsSecond: false, ...rules[rule] };
     const who = roles.length === 0 ? "the shared token of a host" : roles.join(", ");
     rows.push([
-      `\`holdfast ${command}\``,
+      `\`holdfast ${spellingOf(command)}\``,
       `\`${rule}\``,
       `${who}${needsSecond ? "; with a second user" : ""}`,
     ]);
@@ -283,7 +284,8 @@ test("each command that asks agents is judged by the rule that the guide names",
   const all = reference
     .split(/^## /m)
     .filter((section) => section.includes("(#which-agent-a-command-asks)"))
-    .map((section) => /^`holdfast ([^`]+)`/.exec(section)?.[1] ?? "");
+    .map((section) => /^`holdfast ([^`]+)`/.exec(section)?.[1] ?? "")
+    .map((name) => withoutNoun(name.split(" ")).join(" "));
   const open = ["login", "logout"];
   assert.deepEqual(
     all.filter((name) => !(name in asking) && !open.includes(name)),

@@ -188,7 +188,7 @@ test("each region keeps the plans of all on its disk, for the day on which nobod
   assert.match(readFileSync(page, "utf8"), /# Leave eu-west[\s\S]*If no agent responds/);
   const { code, stdout, stderr } = await holdfast(["plan", "leave", "eu-west", "--from", dirname(page)]);
   assert.equal(code, 0, stderr);
-  assert.match(stdout, /holdfast drain eu-west/);
+  assert.match(stdout, /holdfast traffic drain eu-west/);
 });
 
 thoroughTest(

@@ -79,7 +79,7 @@ function ofStream({
       mended > 0,
       `differed ${region}`,
       "note",
-      `rows differed from those of ${region} unexpectedly, and were repaired (${mended} since it started): "holdfast lost" shows them; check for writes while the triggers were off, and check the disks`,
+      `rows differed from those of ${region} unexpectedly, and were repaired (${mended} since it started): "holdfast conflicts" shows them; check for writes while the triggers were off, and check the disks`,
     ),
     ...when(
       because !== "" && stalledMs < behindMs,

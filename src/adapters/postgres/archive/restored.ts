@@ -205,7 +205,7 @@ async function recoverKept(
   if (data === undefined || control === null)
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${member.name} has no data that the last restore has set aside: "holdfast incidents" names the member that performed the restore; switch over to that member first`,
+      `${member.name} has no data that the last restore has set aside: "holdfast incident list" names the member that performed the restore; switch over to that member first`,
     );
   await killTree(treePathsOf(data), signal);
   const major = Number(await readFile(join(data, "PG_VERSION"), "utf8"));

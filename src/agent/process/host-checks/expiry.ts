@@ -22,7 +22,7 @@ export async function checkExpiry(
       name: "trust",
       title: "the CA of Holdfast's processes",
       certificates: issuersOf(parse(trust?.leaf), parse(trust?.authorities)),
-      advice: 'run "holdfast trust rotate" and "holdfast trust retire", or renew your own CA',
+      advice: 'run "holdfast security tls rotate" and "holdfast security tls retire", or renew your own CA',
     },
     {
       name: "etcd-ca",

@@ -266,6 +266,6 @@ export const serviceKind = object({
   levels: byDefault(
     levels,
     "{}",
-    "What the service switches off when capacity is short. `holdfast degrade` sets a level, and so can an edge on its own.",
+    "What the service switches off when capacity is short. `holdfast traffic degrade` sets a level, and so can an edge on its own.",
   ),
 });

@@ -36,7 +36,7 @@ export interface LossView extends Partial<DivergedWrites> {
 
 export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "rows">): string {
   const { id, member, folder, rows = [] } = loss;
-  const order = `holdfast settle ${id} --reason ...`;
+  const order = `holdfast incident settle ${id} --reason ...`;
   if (folder === undefined) return `bring back ${member}; if it is lost for good: ${order}`;
   const [first] = rows;
   return `${first === undefined ? "" : `${reapplyCommand(first)} inserts their rows again; `}when you have dealt with the lost writes: ${order}`;

@@ -40,7 +40,7 @@ export function ofPeople(view: StatusView): readonly Diagnostic[] {
         drill.id,
         "warning",
         `${drill.by} is running a drill (${drill.why}): ${faultText(drill)}`,
-        "it stops by itself; to stop it now: holdfast drill stop",
+        "it stops by itself; to stop it now: holdfast test drill stop",
       ),
     ),
     ...breakGlass.map(({ id, by, why }) =>
@@ -53,7 +53,7 @@ export function ofPeople(view: StatusView): readonly Diagnostic[] {
         // A service stands still until somebody decides.
         act === "allow-data-loss" ? "error" : "warning",
         `${by} waits for a second user: ${act}${why && `: ${why}`}`,
-        `holdfast confirm ${id}`,
+        `holdfast auth confirm ${id}`,
       ),
     ),
   ];
@@ -69,7 +69,7 @@ export function ofTrust({ certificates = [], revocationLists = [] }: StatusView)
           process,
           "warning",
           `the certificate of ${process} has expired: the process is running, but its connections are refused`,
-          'check its log for why the renewal fails, and run "holdfast trust"',
+          'check its log for why the renewal fails, and run "holdfast security tls"',
           // An edge gets no new routing table, and would send clients to a primary that has gone.
           { hurtsInMs: 0 },
         ),

@@ -80,7 +80,7 @@ function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusV
       name,
       unlessPlanned(view, region, "warning"),
       `${name} does not answer the agent of ${region}, so clients that connect to it may fail`,
-      'restart it; "holdfast routers" says why it is unreachable',
+      'restart it; "holdfast traffic routers" says why it is unreachable',
     ),
   );
 }
@@ -120,7 +120,7 @@ export function ofControl(view: StatusView): readonly Diagnostic[] {
           "",
           "warning",
           `the next failure will page no operator: ${unsent.join("; ")}`,
-          'repair one of them, and test it: "holdfast notify NAME"',
+          'repair one of them, and test it: "holdfast incident notify NAME"',
           { hurtsInMs: 0 },
         ),
       ]

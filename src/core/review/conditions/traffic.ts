@@ -30,7 +30,7 @@ const quiet: readonly string[] = ["one-client", "one-route", "database", "backlo
 
 function ofHeld({ service, region, brake, evidence, because }: HeldEvacuation): Diagnostic {
   const isQuiet = quiet.includes(brake);
-  const drain = `holdfast drain ${region} --service ${service} --reason TEXT`;
+  const drain = `holdfast traffic drain ${region} --service ${service} --reason TEXT`;
   const advice: Readonly<Record<string, string>> = {
     approval: `to approve the move: ${drain}`,
     sovereignty: `repair ${service} in ${region}`,
@@ -66,7 +66,7 @@ function ofEvacuations({ regions }: StatusView): readonly Diagnostic[] {
         percent === 100
           ? `traffic of ${service} has left ${name}`
           : `${percent} % of the traffic of ${service} has left ${name}`;
-      const advice = `traffic returns automatically once ${service} is healthy there; to return it now: holdfast undrain ${name} --service ${service}`;
+      const advice = `traffic returns automatically once ${service} is healthy there; to return it now: holdfast traffic undrain ${name} --service ${service}`;
       return [diagnostic("evacuated", `${service}/${name}`, "warning", `${action}: ${why}`, advice)];
     }),
   );

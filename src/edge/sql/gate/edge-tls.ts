@@ -89,7 +89,11 @@ export class EdgeTls {
     if (because === "") return this.#onEdge(client, carrier);
     client.on("error", () => undefined);
     client.write(
-      fatal(`this gate refuses the process that connects: ${because}`, "See: holdfast trust.", "28000"),
+      fatal(
+        `this gate refuses the process that connects: ${because}`,
+        "See: holdfast security tls.",
+        "28000",
+      ),
     );
     closeInOrder(client);
   }

@@ -33,10 +33,10 @@ function actWords(act: StepAct, reason: string): StepWords {
       const to = version === undefined ? "" : ` --to-version ${version}`;
       const drain = maintenance
         ? `holdfast maintenance ${region} --begin${maintenance.alone ? " --alone" : ""} --reason ${reason}`
-        : `holdfast drain ${region}${of}${percent === 100 ? "" : ` --percent ${percent}`}${to} --reason ${reason}`;
+        : `holdfast traffic drain ${region}${of}${percent === 100 ? "" : ` --percent ${percent}`}${to} --reason ${reason}`;
       const undrain = maintenance
         ? `holdfast maintenance ${region} --end`
-        : `holdfast undrain ${region}${of}`;
+        : `holdfast traffic undrain ${region}${of}`;
       if (version !== undefined)
         return {
           text: `Route ${what} in ${region} to version ${version}`,
@@ -88,14 +88,16 @@ function actWords(act: StepAct, reason: string): StepWords {
         who: who("failback"),
       };
     case "degrade": {
-      const off = `holdfast degrade ${act.service} --off`;
+      const off = `holdfast traffic degrade ${act.service} --off`;
       return {
         text:
           act.level === 0
             ? `Turn all features of ${act.service} on`
             : `Run ${act.service} at level ${act.level}`,
         command:
-          act.level === 0 ? off : `holdfast degrade ${act.service} --level ${act.level} --reason ${reason}`,
+          act.level === 0
+            ? off
+            : `holdfast traffic degrade ${act.service} --level ${act.level} --reason ${reason}`,
         until: `${act.service} is at level ${act.level}`,
         undo: act.level === 0 ? null : off,
         who: who("degrade"),

@@ -107,7 +107,7 @@ test("a second endpoint of a region waits for its version to be tried, and a pla
   assert.match(
     viewPlan(factsOf(compiled.topology), { name: "deploy west", region: "west", effects: [], steps }).steps[0]
       ?.command ?? "",
-    /^holdfast drain west --service orders --percent 10 --to-version 2\.10 --reason 'deploy west'$/,
+    /^holdfast traffic drain west --service orders --percent 10 --to-version 2\.10 --reason 'deploy west'$/,
   );
 });
 

@@ -20,7 +20,7 @@ test("who leaves the region of a primary drains it first, then hands over; a dea
   const plan = leavePlan(facts({}), "west");
   assert.equal(plan.now, "planned");
   assert.deepEqual(commands(plan), [
-    "holdfast drain west --reason 'leave west'",
+    "holdfast traffic drain west --reason 'leave west'",
     `holdfast switchover ${storeName} --reason 'leave west'`,
     "holdfast status",
   ]);
@@ -30,7 +30,7 @@ test("who leaves the region of a primary drains it first, then hands over; a dea
   assert.match(stepsIn(dead, "unplanned")[1]?.text ?? "", /^Wait until another region has taken/);
   assert.deepEqual(
     commands(leavePlan(facts({}), "east")),
-    ["holdfast drain east --reason 'leave east'", "holdfast status"],
+    ["holdfast traffic drain east --reason 'leave east'", "holdfast status"],
     "a region that leads nothing only loses its requests",
   );
 });
@@ -56,7 +56,7 @@ test("who returns waits until the region is whole, and gives back what belongs t
   const plan = returnPlan(facts({ leader: "central", drained: { west: 4 } }), "west");
   assert.deepEqual(commands(plan), [
     "holdfast status",
-    "holdfast undrain west",
+    "holdfast traffic undrain west",
     `holdfast failback ${storeName} --to west --reason 'return west'`,
     "holdfast status",
   ]);

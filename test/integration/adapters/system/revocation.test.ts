@@ -91,10 +91,7 @@ test("every authority that counts has a list, and a process makes another certif
       step,
     );
   }
-  assert.match(
-    await order({ act: "revoke", certificates: [{ serial: "4A", process: "x" }] }),
-    /trust retire/,
-  );
+  assert.match(await order({ act: "revoke", certificates: [{ serial: "4A", process: "x" }] }), /tls retire/);
   assert.equal(await order({ act: "retire" }), "");
   const newest = await openCredentials(trust, wish);
   assert.equal(newest?.texts.revoked, "");
