@@ -50,7 +50,7 @@ const hasCertificate = (listener: { readonly certificates: readonly unknown[]; r
   listener.certificates.length > 0 || listener.acme !== undefined;
 const missingCertificateIssue = {
   path: ["certificates"],
-  message: "there is neither a certificate nor an authority (acme)",
+  message: "there is neither a certificate nor a CA (acme)",
 };
 
 const tls = z

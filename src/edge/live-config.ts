@@ -79,7 +79,7 @@ export class LiveConfig {
       this.#needsApply = false;
       return this.#setView({
         ...this.view,
-        problem: `${(error as Error).message}; the edge goes on as it is`,
+        problem: `${(error as Error).message}; the edge keeps its current configuration`,
       });
     }
     const fields = Object.keys({ ...this.#initial, ...next }) as (keyof EdgeConfig)[];

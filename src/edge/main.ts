@@ -40,7 +40,7 @@ try {
     edge.close().then(
       () => exitAfterLog(0),
       (error: unknown) => {
-        logError(`the edge did not stop in order: ${String(error)}`);
+        logError(`the edge did not stop cleanly: ${String(error)}`);
         return exitAfterLog(1);
       },
     );

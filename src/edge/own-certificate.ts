@@ -138,9 +138,10 @@ export class OwnCertificate {
     const invalid = verifyText(text, keyId, signature, keys);
     if (invalid !== "") return invalid;
     const update = updateSchema.safeParse(jsonIfAny(text)).data;
-    if (update === undefined) return "it is no certificate for an edge";
+    if (update === undefined) return "the certificate was not issued for an edge";
     const { number, authorities, revoked, isRequired } = update;
-    if (number < this.#number) return `it is of change ${number}, and ${this.#number} counts here`;
+    if (number < this.#number)
+      return `the update belongs to secrets change ${number}, but this edge is at change ${this.#number}`;
     const { credentials } = this.live;
     const isCurrentRevoked = credentials !== null && isRevoked(revoked, credentials.certificate);
     if (isCurrentRevoked && update.certificate !== "" && credentials.texts.leaf.includes(this.#key)) {

@@ -26,7 +26,7 @@ const triesMax = 3;
 /** When several edges order at the same time, only one gets its certificate in each round. */
 const ordersMax = 10;
 
-const directoryHint = "compare the address in acme.directory with the one that the authority publishes";
+const directoryHint = "compare the address in acme.directory with the one that the CA publishes";
 
 interface OrderOptions extends AcmeOrder {
   /** Private key of the account, PEM. */
@@ -100,9 +100,12 @@ class AcmeClient {
         throw new AcmeError(error.message, directoryHint, error.type, error.retryAfterMs);
       });
     if (!newNonce || !newAccount || !newOrder)
-      throw new AcmeError(`${directory} is no ACME directory`, directoryHint);
+      throw new AcmeError(`${directory} is not an ACME directory`, directoryHint);
     if ((meta as { externalAccountRequired?: boolean } | undefined)?.externalAccountRequired)
-      throw AcmeError.from({ type: "externalAccountRequired", detail: "it serves only accounts of its own" });
+      throw AcmeError.from({
+        type: "externalAccountRequired",
+        detail: "the CA requires an external account binding",
+      });
     this.#newNonce = newNonce;
     const contact = email === undefined ? {} : { contact: [`mailto:${email}`] };
     this.#accountUrl = (await this.#post(newAccount, { termsOfServiceAgreed: true, ...contact })).location;
@@ -147,7 +150,7 @@ class AcmeClient {
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === "http-01");
     if (challenge === undefined)
-      throw new AcmeError(`it offers no challenge by HTTP for ${identifier.value}`, hintFor("unsupported"));
+      throw new AcmeError(`the CA offers no HTTP challenge for ${identifier.value}`, hintFor("unsupported"));
     try {
       await this.#post(challenge.url, {});
     } catch (error) {
@@ -170,10 +173,14 @@ class AcmeClient {
       // Some CAs leave a challenge pending after a failure, so that a client can request a retry.
       const error = resource.error ?? resource.challenges?.find((one) => one.error !== undefined)?.error;
       if (error !== undefined) throw AcmeError.from(error, resource.identifier?.value);
-      if (resource.status === "invalid") throw new AcmeError("it refused the order and gave no reason", "");
+      if (resource.status === "invalid")
+        throw new AcmeError("the CA refused the order and gave no reason", "");
       const waitMs = Math.max(pauseMs, response.retryAfterMs);
       if (this.#deadline < performance.now() + waitMs)
-        throw new AcmeError(`it has not decided within ${orderTimeoutMs / 1000} s`, hintFor("connection"));
+        throw new AcmeError(
+          `the CA has not decided within ${orderTimeoutMs / 1000} s`,
+          hintFor("connection"),
+        );
       await pause(waitMs, undefined, { signal: this.#signal });
     }
   }
@@ -200,7 +207,10 @@ class AcmeClient {
 
   async #send(method: "GET" | "HEAD" | "POST", url: string, body?: string): Promise<AcmeResponse> {
     if (!URL.canParse(url) || new URL(url).origin !== new URL(this.#options.directory).origin)
-      throw new AcmeError(`it points to another host than that of its directory: ${JSON.stringify(url)}`, "");
+      throw new AcmeError(
+        `the CA points to another host than that of its directory: ${JSON.stringify(url)}`,
+        "",
+      );
     const response = await request(url, {
       method,
       headers: {
@@ -213,13 +223,13 @@ class AcmeClient {
       signal: AbortSignal.any([this.#signal, AbortSignal.timeout(responseTimeoutMs)]),
     }).catch((error: Error) => {
       const hint = isOfUnknownAuthority(error)
-        ? "; for a private authority, name its root certificate with authorityFile"
+        ? "; for a private CA, name its root certificate with authorityFile"
         : "";
       const because =
         hint && this.#options.root !== undefined
           ? "its certificate lacks its chain, or is not from the root certificate in authorityFile"
           : `${sayWhyOfService(error, responseTimeoutMs)}${hint}`;
-      throw new Error(`it was not reached${this.#outbound.by}: ${because}`, { cause: error });
+      throw new Error(`the CA is unreachable${this.#outbound.by}: ${because}`, { cause: error });
     });
     const field = (name: string) => String(response.headers[name] ?? "");
     const text = await response.body.text();
@@ -239,7 +249,7 @@ function parsed<T>({ text }: AcmeResponse): T {
   try {
     return JSON.parse(text) as T;
   } catch {
-    throw new AcmeError("its answer is no JSON: the directory may be that of another service", "");
+    throw new AcmeError("the response is not JSON: the directory may be that of another service", "");
   }
 }
 

@@ -2,7 +2,7 @@
 
 /** Suggested fixes for the error types of RFC 8555, 6.7. */
 const hints: Readonly<Record<string, string>> = {
-  caa: "allow this authority in the CAA records of the name",
+  caa: "allow this CA in the CAA records of the name",
   connection:
     "route port 80 of the name to the plain listener of edges of this topology, in each region, and open it in firewalls",
   dns: "point the DNS record at your edges",
@@ -46,7 +46,7 @@ export class AcmeError extends Error {
     if (first) return AcmeError.from(first, undefined, retryAfterMs);
     const kind = textOf(type).replace(/^.*:/, "");
     const domain = name ?? (identifier as { value?: string } | undefined)?.value;
-    const message = printable(textOf(detail) || kind || "it gave no reason");
+    const message = printable(textOf(detail) || kind || "the CA gave no reason");
     return new AcmeError(
       domain === undefined ? message : `${printable(domain)}: ${message}`,
       hintFor(kind),

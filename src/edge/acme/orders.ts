@@ -155,7 +155,7 @@ export class CertificateOrders {
       const meanwhile =
         stored === null
           ? "Until then TLS works only with certificates from files, if there are any"
-          : `Clients get the old certificate, which ends on ${stored.certificate.validTo}`;
+          : `Clients get the old certificate, which expires on ${stored.certificate.validTo}`;
       logError(
         `${code}: ${directory} issued no certificate for ${names.join(", ")}: ${message}${hint && `; ${hint}`}. ` +
           `The edge tries again at ${new Date(order.nextAt).toISOString()}, or when it is reloaded (SIGHUP). ${meanwhile}.`,

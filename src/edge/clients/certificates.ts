@@ -228,7 +228,7 @@ function penaltyOf(loaded: LoadedCertificate, name: string): number {
 function reasonOf(error: unknown): string {
   const { code, message, path } = error as NodeJS.ErrnoException;
   return code === "EACCES"
-    ? `${describeUser()} may not read ${path}: let the tool that writes it give it to that user`
+    ? `${describeUser()} may not read ${path}: configure the tool that writes the file to give that user access`
     : message;
 }
 

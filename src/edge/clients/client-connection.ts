@@ -152,7 +152,7 @@ export class ClientConnection implements Responder {
   expire(): void {
     const { headWithinMs, bodyWithinMs } = this.#owner.limits;
     if (this.#phase === "head" && this.#unread !== null)
-      this.#refuse(408, `its head was not complete within ${headWithinMs} ms`);
+      this.#refuse(408, `the request headers were not complete within ${headWithinMs} ms`);
     else if (this.#phase !== "body" && (this.#phase !== "stream" || this.#hasSentHead)) this.destroy();
     // The service is applying backpressure, so the stall is not the client's fault.
     else if (this.#stream?.writableNeedDrain) this.#extendBodyDeadline();
@@ -161,7 +161,10 @@ export class ClientConnection implements Responder {
       this.onAbort = this.onDrain = null;
       this.#isResponding = false;
       onAbort?.();
-      this.#refuse(408, `its body stopped after ${this.#body?.bytes ?? 0} bytes, for ${bodyWithinMs} ms`);
+      this.#refuse(
+        408,
+        `the request body stopped after ${this.#body?.bytes ?? 0} bytes, for ${bodyWithinMs} ms`,
+      );
     }
   }
 

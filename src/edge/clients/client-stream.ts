@@ -69,7 +69,7 @@ export class ClientStream implements Responder {
       this.onAbort = this.onDrain = null;
       onAbort?.();
       this.#isResponding = true;
-      const because = `its body stopped for ${this.#owner.limits.bodyWithinMs} ms`;
+      const because = `the request body stopped for ${this.#owner.limits.bodyWithinMs} ms`;
       this.#owner.refuse(408, because, this);
     }
   }

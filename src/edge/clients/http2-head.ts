@@ -37,18 +37,18 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
   for (let at = 0; at < fields.length; at += 2) {
     const name = fields[at] as string;
     const value = fields[at + 1] as string;
-    if (!fieldValuePattern.test(value)) return badRequest("control characters in a field");
+    if (!fieldValuePattern.test(value)) return badRequest("control characters in a header field");
     if (name.startsWith(":")) {
       if (!pseudoNames.has(name) || pseudo.has(name) || isPastPseudo)
-        return badRequest("pseudo-header fields that are unknown, twice there or out of place");
+        return badRequest("pseudo-header fields that are unknown, duplicated or misplaced");
       pseudo.set(name, value);
       continue;
     }
     isPastPseudo = true;
     if (kindOf(name) === null || name !== name.toLowerCase())
-      return badRequest("a field whose name is no token in lower case");
+      return badRequest("a header name that is not a lower-case token");
     else if (connectionFields.has(name) || (name === "te" && value !== "trailers"))
-      return badRequest(`${name} has no meaning in HTTP/2`);
+      return badRequest(`${name} is not allowed in HTTP/2`);
     else if (name === "host") {
       if (host !== null) return badRequest("two hosts");
       host = value;
@@ -58,7 +58,8 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
   const scheme = pseudo.get(":scheme");
   const authority = pseudo.get(":authority") ?? host;
   if (scheme !== "http" && scheme !== "https") return badRequest("a scheme that is neither http nor https");
-  if (authority === null || (host !== null && host !== authority)) return badRequest("no host, or two");
+  if (authority === null || (host !== null && host !== authority))
+    return badRequest("a missing or duplicate host");
   // RFC 9113 section 8.2.3: HTTP/2 may split a cookie into several fields.
   const cookie = cookies.length === 0 ? "" : `\r\ncookie: ${cookies.join("; ")}`;
   const head = `${pseudo.get(":method")} ${pseudo.get(":path")} HTTP/1.1\r\nhost: ${authority}${text}${cookie}`;

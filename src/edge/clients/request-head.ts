@@ -106,7 +106,7 @@ export function parseRequestHead(
   const [, authority, rest = ""] = (target.startsWith("/") ? null : absoluteForm.exec(target)) ?? [];
   const path = percentEncode(authority === undefined ? target : pathOf(method, rest));
   if (!originForm.test(path) && !(path === "*" && method === "OPTIONS"))
-    return badRequest("the target is no path");
+    return badRequest("the request target is not a path");
   const isHttp10 = minor === "0";
   const headers: string[] = [];
   let host: string | null = null;
@@ -131,18 +131,19 @@ export function parseRequestHead(
     const colon = line.indexOf(":");
     const name = line.slice(0, Math.max(0, colon));
     const kind = kindOf(name);
-    if (kind === null) return badRequest("a field whose name is no token");
+    if (kind === null) return badRequest("a header name that is not a valid token");
     const value = trimmedValue(line, colon + 1);
-    if (!fieldValuePattern.test(value)) return badRequest("control characters in a field");
+    if (!fieldValuePattern.test(value)) return badRequest("control characters in a header field");
     switch (kind) {
       case "host":
-        if (host !== null || !hostPattern.test(value)) return badRequest("two hosts, or one that is no host");
+        if (host !== null || !hostPattern.test(value))
+          return badRequest("a duplicate or invalid Host header");
         host = value;
         headers.push("host", value);
         break;
       case "length":
         if (contentLength !== null || !digits.test(value))
-          return badRequest("two lengths, or one that is no number");
+          return badRequest("a duplicate or invalid Content-Length header");
         contentLength = Number(value);
         break;
       case "coding":
@@ -212,8 +213,8 @@ export function parseRequestHead(
     headers.push("host", host);
   }
   if (authority !== undefined && authority.toLowerCase() !== host.toLowerCase())
-    return badRequest("one host in the target, and another one beside it");
-  if (chunked && contentLength !== null) return badRequest("a length beside a transfer coding");
+    return badRequest("the host in the request target differs from the Host header");
+  if (chunked && contentLength !== null) return badRequest("both Content-Length and Transfer-Encoding");
   const hasBody = chunked || (contentLength ?? 0) > 0;
   const webSocketKey =
     upgrade !== null &&

@@ -52,7 +52,7 @@ export function parseResponseHead(text: string): ParsedHead | string {
     const colon = line.indexOf(":");
     const name = line.slice(0, Math.max(0, colon));
     const kind = kindOf(name);
-    if (kind === null) return "a field whose name is no token";
+    if (kind === null) return "a header name that is not a valid token";
     const value = trimmedValue(line, colon + 1);
     if (!fieldValuePattern.test(value)) return `control characters in the field ${name}`;
     switch (kind) {

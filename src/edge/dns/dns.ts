@@ -97,7 +97,7 @@ export class DnsServer {
     this.#worker = worker;
     this.#counted = { answered: 0, refused: 0, malformed: 0, limited: 0 };
     worker.on("message", (message: FromDnsThread) => this.#onMessage(message));
-    worker.on("error", (error) => logError(`the thread that answers DNS ended: ${String(error)}`));
+    worker.on("error", (error) => logError(`the DNS thread exited: ${String(error)}`));
     worker.on("exit", () => this.#scheduleRestart());
     if (this.#withdrawn.length > 0) this.#send({ kind: "withdrawn", keys: this.#withdrawn });
     if (this.#table) this.#send({ kind: "table", table: this.#table });

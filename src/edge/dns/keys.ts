@@ -33,7 +33,7 @@ export function readSigner(files: readonly string[], period: number): Signer {
   const mismatched = keys.find(({ algorithm }) => algorithm !== first.algorithm);
   if (mismatched)
     throw new Error(
-      `${mismatched.file} is of another type than ${first.file}: resolvers want signatures of each type. To change the type, stop signing first`,
+      `${mismatched.file} is of another type than ${first.file}: resolvers require signatures of each type. To change the type, stop signing first`,
     );
   const from = period * signingPeriodSeconds - clockSkewSeconds;
   return {

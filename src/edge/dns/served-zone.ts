@@ -129,7 +129,7 @@ export class ServedZone {
       this.views = viewsOf(source, (zone) => signer?.sign(zone) ?? zone, avoidedRegions);
       this.#tableError = "";
     } catch (error) {
-      this.#tableError = `table ${table.generation} makes no zone: ${(error as Error).message}`;
+      this.#tableError = `cannot build a DNS zone from routing table ${table.generation}: ${(error as Error).message}`;
       return false;
     }
     for (const updater of updaters) updater.follow(this.views.plain, table);

@@ -62,7 +62,7 @@ export class WorkerProcess {
     worker.on("error", ({ message }) => {
       // A running worker that cannot receive messages is about to exit. One that was never forked reports only this error.
       if (worker.process.pid !== undefined) return;
-      [exitReason, isDisconnected] = [`before it began: ${message}`, true];
+      [exitReason, isDisconnected] = [`before it started: ${message}`, true];
       finishIfExited();
     });
     worker.on("exit", (code, signal) => {

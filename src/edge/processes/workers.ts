@@ -274,7 +274,7 @@ export class Workers implements Frontend, WorkerOwner {
     if (this.#isClosing) return worker.kill();
     // WORKER-6.
     if (workerVersion !== version) {
-      const message = `its program is of another version than this edge, which is ${version}: restart the edge`;
+      const message = `the worker's program has a different version from this edge, which is ${version}: restart the edge`;
       worker.failure = { name: "Error", message };
       worker.kill();
       if (this.serving.length === 0) process.kill(process.pid, "SIGTERM");

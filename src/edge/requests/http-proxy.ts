@@ -109,7 +109,7 @@ export class HttpProxy implements RequestHandler {
     this.#context.counters.refused(status);
     const code = status === 405 ? "HOLDFAST_METHOD" : "HOLDFAST_BAD_REQUEST";
     const title = "The request is refused";
-    const detail = `It is not passed on: ${because}.`;
+    const detail = `The edge did not forward the request: ${because}.`;
     const allow = status === 405 ? ["allow", commonMethods] : [];
     const record = this.log === null ? null : this.#record(this.log, null, responder, "");
     reject(responder, { status, code, title, detail, retryAfterS: 0 }, "", record, allow);

@@ -172,7 +172,9 @@ export class TableLoader {
       else deliver(message);
     });
     worker.on("error", (error) =>
-      logError(`HOLDFAST_EDGE_READING: ${error.message}; tables are read without it`),
+      logError(
+        `HOLDFAST_EDGE_READING: ${error.message}; routing tables are parsed in the main thread instead`,
+      ),
     );
     worker.on("exit", () => {
       if (this.#thread === thread) this.#thread = null;

@@ -111,9 +111,9 @@ export class Trust {
     const invalid = verifyText(text, keyId, signature, this.keys);
     if (invalid !== "") return invalid;
     const update = readAs<TrustNotice>(updateSchema, text);
-    if (update === null) return "it is no notice of what to accept";
+    if (update === null) return "the body is not a valid trust update";
     if (update.number < this.number)
-      return `it is of change ${update.number}, and ${this.number} counts here`;
+      return `the update belongs to secrets change ${update.number}, but this edge is at change ${this.number}`;
     if (JSON.stringify(update) !== JSON.stringify(this.#current)) {
       this.#current = update;
       this.#allKnownKeys = { ...this.#allKnownKeys, ...update.keys };

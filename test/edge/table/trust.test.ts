@@ -57,11 +57,7 @@ test("a rotation accepts old and new tokens, then only the new one, even after a
   assert.deepEqual([isIn(again), Object.keys(again.keys), again.number], [[false, true, false], ["next"], 3]);
   assert.deepEqual(Object.keys(again.allKnownKeys).sort(), ["next", "old"], "TRUST-4");
   assert.match(await again.applyUpdate(both), /does not know the key "old"/);
-  assert.match(
-    await again.applyUpdate(noticeBy(next, 2, ["x"], [next])),
-    /change 2, and 3 counts here/,
-    "TRUST-2",
-  );
+  assert.match(await again.applyUpdate(noticeBy(next, 2, ["x"], [next])), /change 2, .* change 3/, "TRUST-2");
 });
 
 test("TRUST-1: an update without a trusted signature cannot add a signing key", async () => {

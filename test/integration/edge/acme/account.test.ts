@@ -108,10 +108,7 @@ test("an authority that this host does not know is told with the field for its r
   const order = (root?: string) =>
     orderCertificate({ ...acme, directory, account: acmeAccount, root }, createPrivateKey(key), t.signal);
   await assert.rejects(order(pem), { message: /status 405/, hint: /acme\.directory/ });
-  await assert.rejects(
-    order(),
-    /does not trust its authority .* name its root certificate with authorityFile$/,
-  );
+  await assert.rejects(order(), /does not trust its CA .* name its root certificate with authorityFile$/);
   await assert.rejects(
     order(makeCertificate(place, "other", ["other"]).pem),
     /not from the root certificate in authorityFile$/,
@@ -126,5 +123,5 @@ test("a refusal says which name it is about, why, and what to do", () => {
   assert.equal(refusal.message, "a.example: CAA forbids it");
   assert.match(refusal.hint, /CAA records/);
   assert.equal(refusal.retryAfterMs, 5000);
-  assert.equal(AcmeError.from(null).message, "it gave no reason");
+  assert.equal(AcmeError.from(null).message, "the CA gave no reason");
 });
