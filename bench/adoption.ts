@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- adoption`: how long writes pause when a PostgreSQL of others is adopted, and when it is given back.
+ * `npm run bench -- adoption`: how long writes pause when an existing PostgreSQL cluster is adopted, and when it is released.
  *
  *     npm run bench -- adoption --megabytes 500 --rounds 3 --json FILE
  *
- * Needs Linux; as root on Debian it takes a cluster of `pg_createcluster`. A client adds a row every 10 ms, wherever it is let in, while
- * `holdfast adopt` and `holdfast release` run beside an agent, a fencer and an edge. The pause is the longest time between two
- * confirmed rows. Exits 1 if one is above 5 s, or if a confirmed row is missing.
+ * Needs Linux; as root on Debian it uses a cluster from `pg_createcluster`. A client adds a row every 10 ms, at whichever address
+ * accepts it, while `holdfast adopt` and `holdfast release` run beside an agent, a fencer and an edge. The pause is the longest time
+ * between two confirmed rows. Exits 1 if a pause exceeds 5 s, or if a confirmed row is missing.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";

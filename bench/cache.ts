@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- cache`: our edge as a cache, beside nginx with `proxy_cache` and `use_stale`, judged by http-cache-tests
- * (the tests of cache-tests.fyi) in one run, some 45 s.
+ * `npm run bench -- cache`: our edge as a cache, compared with nginx with `proxy_cache` and `use_stale`, judged by http-cache-tests
+ * (the tests of cache-tests.fyi) in one run, about 45 s.
  *
- * Needs nginx (scripts/install-test-parts.sh) and a package registry for `bench/packages`. Exits 1 when our edge passes
- * fewer tests than nginx, or gave a kept answer where a test forbids it.
+ * Needs nginx (scripts/install-test-parts.sh) and a package registry for `bench/packages`. Exits 1 when our edge passes fewer tests
+ * than nginx, or served a cached response where a test forbids it.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- console`: how soon the console shows something, how much it loads, and whether it stays smooth.
+ * `npm run bench -- console`: how soon the console renders, how much it loads, and whether it stays smooth.
  *
  *     npm run bench -- console --pictures FOLDER --json FILE
  *
  * Needs chromium (scripts/install-test-parts.sh). A demo runs three regions. The console is opened five times with an empty cache;
  * then drains are ordered, and each is timed from its order to the screen. After that it shows 8 regions with 200 services, of which
- * one region is lost and comes back twice a second. `--pictures`: each page at 1440 and 390 pixels, light and dark, before, while and
- * after a region is lost, which takes two minutes more. Exits 1 when a target is missed, or a page is wider than its screen.
+ * one region is lost and comes back twice a second. `--pictures`: each page at 1440 and 390 pixels, light and dark, before, during and
+ * after the loss of a region, which takes two minutes more. Exits 1 when a target is missed, or a page is wider than its screen.
  */
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- continuity`: what busy SQL clients see in failovers, and whether all that they were told is true.
+ * `npm run bench -- continuity`: what busy SQL clients see in failovers, and whether every response was correct.
  *
  *     npm run bench -- continuity --runs 100 --sessions 2 --drivers pg-simple,psycopg --json FILE
  *     npm run bench -- continuity --runs 20 --lab fast
@@ -10,7 +10,7 @@
  * the next primary is killed too, while the sessions recover. The benchmark itself promotes the standby. With `--lab PROFILE`, which
  * needs root, the agents of three regions do, after a crash of PostgreSQL or the loss of its region.
  *
- * Exits 1 if a write was lost or doubled, or a client was told something false.
+ * Exits 1 if a write was lost or duplicated, or a client got an incorrect response.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { ProfileName } from "../src/core/model/profile.ts";

@@ -1,10 +1,10 @@
 /**
- * `npm run bench -- cores`: an edge of one process beside one of several (`--processes`, 2), in turn, over 64 connections, 1 KB:
- * requests a second, and CPU time a request in all of its processes together (half a minute).
+ * `npm run bench -- cores`: an edge with one process compared with one with several (`--processes`, 2), in turn, over 64 connections,
+ * 1 KB: requests a second, and CPU time per request in all of its processes together (half a minute).
  *
- * The load (wrk) and the origin (HAProxy) are kept on core 1; the edge may run on all cores. On a machine of two the second
- * process shares its core with both, and what it adds is what they leave over. The CPU time says what sharing costs, on any
- * machine. Needs haproxy, wrk and taskset.
+ * The load (wrk) and the origin (HAProxy) are pinned to core 1; the edge may run on all cores. On a machine with two cores the second
+ * process shares its core with both, and gets only the CPU time that they leave. The CPU time shows the overhead of several processes,
+ * on any machine. Needs haproxy, wrk and taskset.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

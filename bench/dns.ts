@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- dns`: answers a second over UDP of our edge, gdnsd and Knot, each alone on one core, with one zone of a
+ * `npm run bench -- dns`: responses per second over UDP of our edge, gdnsd and Knot, each alone on one core, with one zone of a
  * thousand hosts (half a minute).
  *
- * Needs gdnsd, knot, dnsperf and taskset (scripts/install-test-parts.sh --peers). Rounds alternate, and the median counts. Beside
- * the rate stands what an answer costs in CPU time, which says more on a busy machine. Exits 1 when a target is missed.
+ * Needs gdnsd, knot, dnsperf and taskset (scripts/install-test-parts.sh --peers). Rounds alternate, and the median counts. It also
+ * prints the CPU time per response, which is more reliable on a busy machine. Exits 1 when a target is missed.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

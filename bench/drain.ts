@@ -3,8 +3,8 @@
  *
  *     npm run bench -- drain [--store etcd] [--profile fast] [--json FILE]
  *
- * The region of the primary is taken each time. Exits 1 when any request failed, when an acknowledged order is lost or doubled, when the
- * drained region answered a request, or when writes paused for a second or longer.
+ * Each step targets the region of the primary. Exits 1 when any request failed, when an acknowledged order is lost or duplicated, when
+ * the drained region answered a request, or when writes paused for a second or longer.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

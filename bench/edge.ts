@@ -1,15 +1,15 @@
 /**
- * `npm run bench -- edge`: our edge beside HAProxy, nginx and the proxy packages of Node in one run (some five minutes), each
+ * `npm run bench -- edge`: our edge compared with HAProxy, nginx and the proxy packages of Node in one run (about five minutes), each
  * proxy alone on one core, 1 KB: requests a second over 64 connections, and latency at a constant 5,000 a second.
  *
  * Needs haproxy, nginx, wrk and taskset (scripts/install-test-parts.sh), and a package registry for `bench/packages`
- * (`--without-packages` leaves those out). Rounds alternate between the proxies, and the median counts. Beside the rate
- * stands what a request costs in CPU time, which says more when the load's own core is the limit, or when the machine is
- * busy with other things. Exits 1 when a target is missed. How soon traffic shifts: `npm run bench -- shift`.
+ * (`--without-packages` leaves those out). Rounds alternate between the proxies, and the median counts. It also prints the CPU time
+ * per request, which is more reliable when the load generator's core is the limit, or when the machine is busy with other things.
+ * Exits 1 when a target is missed. How soon traffic shifts: `npm run bench -- shift`.
  *
- * With `--telemetry` it compares our edge with itself instead: without spans, metrics by OTLP and the access log, and with each of them
- * (`--kinds spans,metrics,log,all`). With `--tls`: in plain text beside an edge that has a certificate towards other processes, and HTTPS for
- * clients, ours and HAProxy's.
+ * With `--telemetry` it compares our edge with itself instead: without spans, metrics by OTLP and the access log, and with each of
+ * them (`--kinds spans,metrics,log,all`). With `--tls`: plain text compared with mutual TLS between processes, and HTTPS for clients,
+ * ours and HAProxy's.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

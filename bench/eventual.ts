@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- eventual`: what it costs that every region writes a table, beside PostgreSQL's own logical replication.
+ * `npm run bench -- eventual`: the cost of active-active replication, compared with PostgreSQL's own logical replication.
  *
  *     npm run bench -- eventual --seconds 5 --json FILE
  *
- * Two servers on this machine. Four clients insert rows, one and a hundred a transaction: into a table that nobody shares, into one that
- * logical replication carries in one direction, and into one that both regions write. `arrived` counts until the last row is on the other
- * side. Exits 1 if a target is missed.
+ * Two servers on this machine. Four clients insert rows, one and a hundred per transaction: into an unreplicated table, into one that
+ * logical replication carries in one direction, and into one that both regions write. `arrived` measures until the last row is on the
+ * other side. Exits 1 if a target is missed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";

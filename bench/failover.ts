@@ -1,17 +1,16 @@
 /**
- * `npm run bench -- failover`: how long writes stand still when a region is lost, over many runs, and what idling costs.
+ * `npm run bench -- failover`: how long writes pause when a region is lost, over many runs, and what idling costs.
  *
  *     npm run bench -- failover --runs 10 --json FILE [--faults region-kill,primary-crash] [--profile fast] [--delays 20ms] [--rpo 2s] [--tls]
  *
- * The profile is the default of a topology, with leases that fit their host. Its agents begin as if they had measured for an hour, and were
- * never later than `--delays`.
+ * The profile is the default of a topology, with leases that fit their host. Its agents begin as if they had measured for an hour, and
+ * were never delayed by more than `--delays`.
  *
- * Each run is a whole `demo --once`: three regions are made, one is taken, comes back, and gets its data store handed
- * back, which is a planned change as well (`switchover` is one from a world in which nothing broke before). Rounds
- * alternate between the faults, so that a busy minute of the machine does not fall on one of them. With `--rpo` data is
- * asynchronous, and may be lost when it is no older than that. Exits 1 when any run lost more, doubled or let two write,
- * failed a request that may be repeated, or did not come to its end; a target that was missed is told and does not change
- * the exit code.
+ * Each run is a whole `demo --once`: three regions start, one fails and recovers, and the primary fails back to it (`switchover`
+ * measures a planned change without an earlier fault). Rounds alternate between the faults, so that a busy minute of the machine does
+ * not fall on one of them. With `--rpo` data is asynchronous, and may be lost when it is no older than that. Exits 1 when any run lost
+ * more, duplicated a write, had two writers, failed an idempotent request, or did not finish. A missed target is reported, but does
+ * not change the exit code.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";

@@ -1,13 +1,13 @@
 /**
- * `npm run bench -- footprint`: what the processes of a region cost while nothing happens, and Patroni's leader beside them.
+ * `npm run bench -- footprint`: the memory and CPU use of an idle region, compared with Patroni's leader.
  *
- * Our programs are compiled first, as people install them (`--program src/cli/cli.ts`: the sources, some 10 MB more a process).
+ * Our programs are compiled first, as users install them (`--program src/cli/cli.ts`: the sources, about 10 MB more per process).
  * `--beside FILE` measures the compiled command line of another version too.
  *
- * Memory is the proportional set size (pages that processes share are divided among them); the processor's share is of one
- * core, PostgreSQL and etcd not counted. The embedded store, the region that leads, and the default profile with its shortest
- * leases, which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni wants root
- * and its packages (`scripts/install-test-parts.sh --peers`).
+ * Memory is the proportional set size (pages that processes share are divided among them); CPU use is a share of one core, PostgreSQL
+ * and etcd not counted. It measures the primary's region with the embedded store and the default profile with its shortest leases,
+ * which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni needs root and its
+ * packages (`scripts/install-test-parts.sh --peers`).
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

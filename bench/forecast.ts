@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- forecast`: what `holdfast readiness` says of ten drills, and what clients then notice of each.
+ * `npm run bench -- forecast`: what `holdfast readiness` predicts for ten drills, and what clients then observe.
  *
  *     npm run bench -- forecast [--profile fast] [--json FILE]
  *
- * Three regions under a constant load. First 45 s without a fault and one failure of each kind, from which the forecasts are made; then ten
- * drills. A forecast of a pause counts as right within 20 %, and "writes go on" if no write waits for 300 ms. The same holds for the requests
- * a second that are left to the other regions. Exits 1 when fewer than nine of ten are right.
+ * Three regions under a constant load. First 45 s without a fault and one failure of each kind, from which the forecasts are made;
+ * then ten drills. A forecast of a pause counts as right within 20 %, and "writes continue" if no write waits for 300 ms. The same
+ * holds for the requests a second that are left to the other regions. Exits 1 when fewer than nine of ten are right.
  */
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- fuzz`: a million malformed requests from a seed against a real edge process, with a real service behind
- * it: the edge must live, leak nothing, and pass on nothing malformed. Some three minutes; `--minutes` is the bound. Before them
- * come hostile DNS messages, zone files and SQL texts, as many as `--messages` says.
+ * `npm run bench -- fuzz`: a million malformed requests from a seed against a real edge process, with a real service behind it: the
+ * edge must survive, leak nothing, and forward nothing malformed. It takes about three minutes; `--minutes` is the time limit. Before
+ * them come hostile DNS messages, zone files and SQL texts, as many as `--messages` says.
  *
  * Exits 1 when a target is missed. The same with few requests is a test: test/edge/fuzz.test.ts.
  */

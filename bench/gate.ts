@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- gate`: what the way through edge and gate costs a transaction, beside plain PostgreSQL.
+ * `npm run bench -- gate`: the overhead of edge and gate per transaction, compared with plain PostgreSQL.
  *
  *     npm run bench -- gate --delay 40 --seconds 8 --rounds 5 --json FILE
  *
- * Needs Linux, root, pgbench, and what `holdfast test lab` needs. Three regions with `--delay` milliseconds each way between
- * them; pgbench runs in the region of the primary, in turn straight at its PostgreSQL and through edge and gate: the same
- * server with the same synchronous standbys, and a third time over TLS. Exits 1 when less than 0.9 of the transactions a second get through
+ * Needs Linux, root, pgbench, and what `holdfast test lab` needs. Three regions with `--delay` milliseconds each way between them;
+ * pgbench runs in the region of the primary, alternately directly against its PostgreSQL and through edge and gate: the same server
+ * with the same synchronous standbys, and a third time over TLS. Exits 1 when less than 0.9 of the transactions a second get through
  * without TLS.
  */
 import { execFile } from "node:child_process";

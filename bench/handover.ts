@@ -1,11 +1,12 @@
 /**
- * `npm run bench -- handover`: how long writes pause when a primary that others run hands them over.
+ * `npm run bench -- handover`: how long writes pause when Holdfast takes over from an external primary.
  *
  *     npm run bench -- handover --of plain --megabytes 300 --json FILE
  *
- * `--of plain`: a cluster of Debian's `pg_createcluster`. `--of patroni`: a leader and a replica of Debian's Patroni. Needs root. A client
- * adds one row after another, wherever it is let in, while `holdfast adopt --finish` runs beside the agents, fencers and edges of two
- * regions. The pause is the longest time between two confirmed rows. Exits 1 if it is above 2 s, or if a confirmed row is missing.
+ * `--of plain`: a cluster of Debian's `pg_createcluster`. `--of patroni`: a leader and a replica of Debian's Patroni. Needs root. A
+ * client adds one row after another, at whichever address accepts it, while `holdfast adopt --finish` runs beside the agents, fencers
+ * and edges of two regions. The pause is the longest time between two confirmed rows. Exits 1 if it is above 2 s, or if a confirmed
+ * row is missing.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import {

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- idle`: what 10,000 clients that are connected and say nothing cost an edge, and those who do ask.
+ * `npm run bench -- idle`: what 10,000 idle connections cost an edge and its active clients.
  *
- * For each way to be connected: memory of the edge's process per connection, once all are there and have been answered
- * once, and how long requests of others take then, beside the same without them. Clients come from several addresses of
- * 127/8, since one has no more than some 28,000 ports. Exits 1 when a request fails or a connection is refused.
+ * For each kind of connection: memory of the edge's process per connection, once all are open and have had one response, and the
+ * latency of other requests with and without them. Clients come from several addresses of 127/8, since one has no more than about
+ * 28,000 ports. Exits 1 when a request fails or a connection is refused.
  */
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

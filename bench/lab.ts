@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- lab`: how long writes stand still when a region is lost over a real network of regions, with etcd.
+ * `npm run bench -- lab`: how long writes pause when a region is lost over a real network of regions, with etcd.
  *
  *     npm run bench -- lab --runs 5 --json FILE [--scenarios blackhole-primary,primary-crash] [--logs FOLDER]
  *
  * Needs Linux, root and what `holdfast test lab` needs. Each run is a whole `holdfast test lab run`: a lab of its own, clients outside
- * and inside, and its verdict. Rounds alternate between the scenarios. `--logs` keeps those of runs that did not meet
- * their expectations, in a folder a round. Exits 1 when there was one; a target that was missed is told and does not change the
+ * and inside, and its verdict. Rounds alternate between the scenarios. `--logs` keeps the logs of runs that did not meet their
+ * expectations, in one directory per round. Exits 1 when there was such a run. A missed target is reported, but does not change the
  * exit code.
  */
 import { spawn } from "node:child_process";

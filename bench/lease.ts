@@ -1,14 +1,14 @@
 /**
- * `npm run bench -- lease`: how often the primary changes although nothing is lost, with a lease that fits its host and with that of `balanced`, in
- * the same simulated worlds: hosts whose agents wait for a processor, links that lose 5 %, a store that answers late.
+ * `npm run bench -- lease`: how often the primary changes needlessly, with the lease profiles `fitted` and `balanced`, in the same
+ * simulated worlds: hosts whose agents wait for a processor, links that lose 5 %, a store that answers late.
  *
  *     npm run bench -- lease --seeds 1000 [--from 1] [--profiles fitted,balanced,fast] [--json FILE [--continue]]
  *
- * The agents come from an hour in which they were never later than 30 ms: the worst that can happen to a fitted lease. Exits 1 when an invariant
- * was broken, or when the primary changed more often in all than with `balanced`.
+ * The agents start after an hour with no delay above 30 ms: the worst case for a fitted lease. Exits 1 when an invariant was broken,
+ * or when the primary changed more often in all than with `balanced`.
  *
- * A seed is one run for each trouble and profile. `--json` is written every ten seeds; `--continue` goes on from that file, until it
- * has `--seeds` in all.
+ * A seed is one run for each fault and profile. `--json` is written every ten seeds; `--continue` resumes from that file, until it has
+ * `--seeds` in all.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { Random } from "../src/core/model/primitives/random.ts";

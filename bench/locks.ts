@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- locks`: a region that is not the primary's vanishes while its clients hold row locks; how long others wait.
+ * `npm run bench -- locks`: how long clients wait for row locks that are held from a lost standby region.
  *
  *     npm run bench -- locks --profile balanced --rounds 3 --json FILE
  *
  * Needs Linux, root, and what `holdfast test lab` needs. Clients of the region that vanishes have transactions open, each with a row
- * of its own locked: one is idle, one is owed an answer, one has a statement under way that takes an hour. Clients elsewhere
- * want the same rows. Then two regions lose one another while all others reach both: no session may end. Exits 1 when somebody
- * waits for more than 10 s, or when a session ends that should not.
+ * of its own locked: one is idle, one waits for a response, one has a statement under way that takes an hour. Clients elsewhere want
+ * the same rows. Then two regions are partitioned from each other while all others reach both: no session may end. Exits 1 when a
+ * client waits for more than 10 s, or when a session ends that should not.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";

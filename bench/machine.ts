@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- machine`: what the pure machine of one agent costs by the number of services, each in three regions: a second of
- * a quiet day, and until the table is published after one service, or a whole region, is down for everybody. CPU time of the
- * machine and of the texts that are digested for its journal; no disk and no network takes part.
+ * `npm run bench -- machine`: the CPU time of one agent's state machine by the number of services, each in three regions: per idle
+ * second, and until the table is published after one service, or a whole region, is down for all agents. It includes the digests for
+ * the journal, but no disk or network I/O.
  *
  *     npm run bench -- machine --services 10,100,1000,2000 --json FILE
  */

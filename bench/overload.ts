@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- overload`: what an edge keeps alive when three times as much is asked of a service as it can do.
+ * `npm run bench -- overload`: which requests an edge still serves at three times a service's capacity.
  *
- * A real service behind a real edge, under a client whose requests do not wait for answers (some 100 s in all):
+ * A real service behind a real edge, under open-loop load (about 100 s in all):
  * - its capacity is measured first, directly;
  * - three times that, of three classes, through our edge; then the same through the same edge with its limits off;
  * - two regions, one and a half times the capacity of one, and the first region killed, or frozen, under it.

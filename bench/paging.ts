@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- paging`: how long it takes until somebody is paged when a region dies, and how often a flapping one rings.
+ * `npm run bench -- paging`: how long it takes until an operator is paged when a region fails, and how often a flapping region pages.
  *
  *     npm run bench -- paging --rounds 3 --profile balanced --json FILE
  *
- * Three regions with real processes, and a receiver that speaks as PagerDuty's Events API v2. The region dies that has the primary and
- * would have sent the message. The time runs from before the first of its processes is killed until the event has arrived. Then, with
- * `--flaps 20`, the same region is frozen and continued so often within a minute. Exits 1 if a page takes longer than 5 s, if one death
- * rings twice, or if the flaps ring more than twice.
+ * Three regions with real processes, and a receiver that implements PagerDuty's Events API v2. The killed region has the primary, and
+ * would have sent the notification. The time runs from before the first of its processes is killed until the event has arrived. Then,
+ * with `--flaps 20`, the same region is frozen and resumed that many times within a minute. Exits 1 if a page takes longer than 5 s,
+ * if one failure pages twice, or if the flaps page more than twice.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { leaseProfiles, type ProfileName } from "../src/core/model/profile.ts";

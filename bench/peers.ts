@@ -1,16 +1,15 @@
 /**
- * `npm run bench -- peers`: Holdfast beside Patroni and pg_auto_failover, in the same lab, by the same clients and faults.
+ * `npm run bench -- peers`: Holdfast compared with Patroni and pg_auto_failover, in the same lab, with the same clients and faults.
  *
  *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--for 60m] [--json FILE] [--with FILE,...]
  *         [--evidence FOLDER] [--write-docs PAGE]
  *
- * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more
- * than an hour. Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It
- * needs what `holdfast test lab` needs, and the Debian packages of the peers. `--with` joins the runs of earlier files: each
- * system and fault is run until it has `--runs` of them, so that what was ended, or `--for` has cut off, is gone on with;
- * `--runs 0` only joins. `--evidence` keeps all that a run heard, and its logs. `--write-docs` writes
- * docs/benchmarks/PAGE.md, its plot, and PAGE.json, which can be joined again. Exits 1 when a target is missed or a run
- * failed, 4 when something is not installed.
+ * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
+ * Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It needs what
+ * `holdfast test lab` needs, and the Debian packages of the peers. `--with` merges the runs of earlier files: each system and fault is
+ * run until it has `--runs` of them, so that an interrupted series resumes; `--runs 0` only merges. `--evidence` keeps all responses
+ * of a run, and its logs. `--write-docs` writes docs/benchmarks/PAGE.md, its plot, and PAGE.json, which can be merged again. Exits 1
+ * when a target is missed or a run failed, 4 when something is not installed.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- plans`: in five regions with etcd, the agent that is at a step of a plan is killed, or its whole region, at each kind of
- * step in turn. It stays dead until the others have ended the step, or ask about it.
+ * `npm run bench -- plans`: in five regions with etcd, the agent that runs a step of a plan is killed, or its whole region, at each
+ * kind of step in turn. It stays dead until the others have finished the step, or ask an operator.
  *
  *     npm run bench -- plans [--victims agent,region] [--cases planned,unplanned] [--json FILE]
  *
  * In the unplanned case the region that is left is dead too, so two of five are gone. Exits 1 when a run does not end with customers
- * served, or when a command, a request or a switchover happened twice that may not.
+ * served, or when a command, a request or a switchover that must run once ran twice.
  */
 import { setPriority } from "node:os";
 import type { PlanCase } from "../src/core/model/plan.ts";

@@ -3,9 +3,9 @@
  *
  *     npm run bench -- restart --rounds 3 --profile balanced --json FILE
  *
- * Needs Linux, root, and what `holdfast test lab` needs. A client in the primary's region writes a row every 5 ms while the standbys restart
- * and the primary hands over, and then while the primary only hands over. For each round: the longest pauses, and in which step of the
- * restart they were. Exits 1 if one of a restart is above 1 s.
+ * Needs Linux, root, and what `holdfast test lab` needs. A client in the primary's region writes a row every 5 ms while the standbys
+ * restart and the primary hands over, and then while the primary only hands over. For each round: the longest pauses, and in which
+ * step of the restart they were. Exits 1 if a pause during a restart exceeds 1 s.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";

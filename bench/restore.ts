@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- restore`: what an archive costs the primary, and how long a restore takes, beside Debian's pgBackRest.
+ * `npm run bench -- restore`: what an archive costs the primary, and how long a restore takes, compared with Debian's pgBackRest.
  *
  *     npm run bench -- restore --megabytes 1000 --json FILE
  *
- * Each archives a PostgreSQL of its own with so many megabytes of data into a folder, while as many of WAL are written. Then it restores the
- * last moment into an empty folder, three times (`--restores`), and the median counts. Exits 1 if the writes take more than 1.05 times the time or the CPU time that they take beside
- * pgBackRest, if the restore takes longer, or if Holdfast's prediction is wrong by more than 30 %. That comes from a trial restore after a
- * quarter of the WAL.
+ * Each archives a PostgreSQL of its own with that many megabytes of data into a directory, while as much WAL is written. Then it
+ * restores the latest point in time into an empty directory, three times (`--restores`), and the median counts. Exits 1 if the writes
+ * take more than 1.05 times the time or the CPU time that they take with pgBackRest, if the restore takes longer, or if Holdfast's
+ * prediction is wrong by more than 30 %. The prediction comes from a trial restore after a quarter of the WAL.
  */
 import { execFileSync } from "node:child_process";
 import { cpus, loadavg } from "node:os";

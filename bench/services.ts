@@ -3,11 +3,11 @@
  *
  *     npm run bench -- services --services 2000 --regions 100 --store etcd --runs 3 --json FILE
  *
- * Three regions are run by the commands of the guide; the others serve without an agent. Each service runs in one of the three and
- * in one of the others, with health paths of its own that loopback answers. An agent's share of a core is taken while nothing
- * happens, `--settle` seconds after the start: the first look at 4,000 places takes some twenty. Then the region of the primary
- * is killed and comes back, `--runs` times, while a client writes a row every 100 ms. The same is done with one service in the
- * three regions alone. Exits 1 when an agent takes more than 10 % of a core, or an acknowledged row is lost.
+ * Three regions are run by the commands of the guide; the others serve without an agent. Each service runs in one of the three and in
+ * one of the others, with health paths of its own that loopback answers. An agent's share of a core is measured while idle, `--settle`
+ * seconds after the start: the first check of 4,000 endpoints takes about twenty seconds. Then the region of the primary is killed and
+ * comes back, `--runs` times, while a client writes a row every 100 ms. The same is done with one service in the three regions alone.
+ * Exits 1 when an agent takes more than 10 % of a core, or an acknowledged row is lost.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,10 +1,10 @@
 /**
- * `npm run bench -- session-cost`: what a session that moves costs PostgreSQL, in milliseconds of a core.
+ * `npm run bench -- session-cost`: PostgreSQL's CPU time for moving one session to a new primary.
  *
  *     npm run bench -- session-cost --sessions 40 --json FILE
  *
- * Needs Linux and PostgreSQL. Before a planned change a session is asked what it holds, a second one logs in at the next primary, and the first
- * one ends. Each process of PostgreSQL tells how long it ran.
+ * Needs Linux and PostgreSQL. Before a planned change the state of a session is queried, a second session logs in at the next primary,
+ * and the first one ends. Each process of PostgreSQL reports its CPU time.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";

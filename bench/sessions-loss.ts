@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- sessions-loss`: what SQL clients in living regions notice when the region of the primary vanishes.
+ * `npm run bench -- sessions-loss`: what SQL clients in surviving regions notice when the region of the primary vanishes.
  *
  *     npm run bench -- sessions-loss --profiles fast,balanced --idle 100 --busy 20 --json FILE
  *
- * Needs Linux, root, and what `holdfast test lab` needs. Idle sessions have a setting that guards rows, busy ones write all the time; a client
- * whose session ends connects again. Exits 1 when less than 95 % of the idle sessions continue, when one continues without its setting,
- * when a busy one sees more than one error, or when an acknowledged row is lost or a row is doubled.
+ * Needs Linux, root, and what `holdfast test lab` needs. Idle sessions have a setting for row-level security, busy ones write all the
+ * time; a client whose session ends connects again. Exits 1 when less than 95 % of the idle sessions continue, when one continues
+ * without its setting, when a busy one sees more than one error, or when an acknowledged row is lost or a row is duplicated.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";

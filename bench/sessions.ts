@@ -3,10 +3,11 @@
  *
  *     npm run bench -- sessions --changes 10 --clients 50 --json FILE
  *
- * Needs Linux, root, pgbench, the package registry, and what `holdfast test lab` needs. In the region of the first primary `pgbench` holds its
- * sessions open and works, and so do a pool of node-postgres and a job queue (graphile-worker); the primary changes again and again. Exits 1
- * when anybody sees an error, when a row is lost or doubled, or when a transaction of the pool or of `pgbench` takes longer than a second
- * during a change. The leases fit their host, after an hour in which agents were never later than 20 ms.
+ * Needs Linux, root, pgbench, the package registry, and what `holdfast test lab` needs. In the region of the first primary `pgbench`
+ * holds its sessions open and works, and so do a pool of node-postgres and a job queue (graphile-worker); the primary changes again
+ * and again. Exits 1 when any client sees an error, when a row is lost or duplicated, or when a transaction of the pool or of
+ * `pgbench` takes longer than a second during a change. The leases fit their host, after an hour in which agents were never delayed by
+ * more than 20 ms.
  */
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";

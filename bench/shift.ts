@@ -1,11 +1,10 @@
 /**
- * `npm run bench -- shift`: how soon traffic moves after a table is handed over, on our edge and on HAProxy side by side.
+ * `npm run bench -- shift`: how soon traffic moves after a routing table is delivered, on our edge and on HAProxy side by side.
  *
- * Needs haproxy (scripts/install-test-parts.sh). Changes alternate between the two planes, each with new requests all the
- * time; then tables of a thousand services, with a client at a constant rate; then an edge that starts again with that table
- * on its disk and no control plane. Beside each figure stands the machine's own
- * noise: the same client through the same plane in windows of the same length, before anything was changed. Exits 1 when a
- * target is missed that the noise would have let pass.
+ * Needs haproxy (scripts/install-test-parts.sh). Changes alternate between the two planes, each with new requests all the time; then
+ * tables of a thousand services, with a client at a constant rate; then an edge that starts again with that table on its disk and no
+ * control plane. Each figure is printed with the machine's own noise: the same client through the same plane in windows of the same
+ * length, before anything was changed. Exits 1 when a target is missed that the noise alone would have met.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";

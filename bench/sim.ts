@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- sim`: how much a second of one core simulates: 3 regions, 3 members, 2 edges, 20 clients, `balanced`, with
- * a failover every ten simulated minutes. By CPU time, so that a busy machine tells the same as an idle one.
+ * `npm run bench -- sim`: simulated time per CPU second: 3 regions, 3 members, 2 edges, 20 clients, `balanced`, with a failover every
+ * ten simulated minutes. It measures CPU time, so that a busy machine gives the same result as an idle one.
  *
  *     npm run bench -- sim --hours 10 --json FILE
  */

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- smuggling`: how our edge, HAProxy and nginx treat each of the doubtful requests of
- * test/edge/parts/doubtful-requests.ts, before the same origin, which writes down every byte (some 40 s).
+ * `npm run bench -- smuggling`: how our edge, HAProxy and nginx treat each of the ambiguous requests of
+ * test/edge/parts/doubtful-requests.ts, in front of the same origin, which records every byte (about 40 s).
  *
- * Needs haproxy and nginx (scripts/install-test-parts.sh); `--verbose` prints every case. Exits 1 when our edge passes on
- * what could be read in two ways, or treats a case otherwise than the corpus says.
+ * Needs haproxy and nginx (scripts/install-test-parts.sh); `--verbose` prints every case. Exits 1 when our edge forwards an ambiguous
+ * request, or treats a case differently from the corpus.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

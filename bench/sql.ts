@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- sql`: SQL through an edge and its gate, beside a direct connection, HAProxy and PgBouncer.
+ * `npm run bench -- sql`: SQL through an edge and its gate, compared with a direct connection, HAProxy and PgBouncer.
  *
  *     npm run bench -- sql --rounds 5 --seconds 2 --only reads,tpcb --json FILE
  *

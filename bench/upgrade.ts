@@ -1,18 +1,19 @@
 /**
- * `npm run bench -- upgrade`: a system of another version is brought to this one under load, one region after the other, and back.
+ * `npm run bench -- upgrade`: an installation of another version is upgraded to this one under load, one region after the other, and
+ * back.
  *
  *     npm run bench -- upgrade --from v0.1.0 [--store etcd] [--profile balanced] [--one-way] [--folder FOLDER]
  *
- * The new version's `holdfast upgrade` says which region is next. Then the primary's region goes through maintenance, so that
- * the older version finds records of the new one, and once more while versions are mixed. Beside 0.1.0 a drain must be refused instead.
+ * The new version's `holdfast upgrade` says which region is next. Then the primary's region goes through maintenance, so that the
+ * older version finds records of the new one, and once more while versions are mixed. With 0.1.0 a drain must be refused instead.
  *
  * `--profile none` has a file without a lease profile, which each version fills in with its own default.
  *
  * `--one-way` loses the region of the primary when the first region is upgraded, and does not go back.
  *
- * `--from` names a commit of this repository, or a folder that holds another version with its packages. Half way back the
- * region of the primary is lost while versions are mixed. Exits 1 when a request failed that may be repeated, when any failed
- * outside of that loss, when an acknowledged order is lost or doubled, or when `holdfast status` does not show the mixture.
+ * `--from` names a commit of this repository, or a directory that holds another version with its packages. Half way back the region of
+ * the primary is lost while versions are mixed. Exits 1 when an idempotent request failed, when any request failed outside of that
+ * loss, when an acknowledged order is lost or duplicated, or when `holdfast status` does not show the mixed versions.
  */
 
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,10 +1,12 @@
 /**
- * `npm run bench -- year`: a year of a demo in some minutes, and what `holdfast readiness` and `holdfast security evidence` make of it.
+ * `npm run bench -- year`: a year of a demo in a few minutes, and what `holdfast readiness` and `holdfast security evidence` report
+ * about it.
  *
  *     npm run bench -- year [--keep FOLDER] [--json FILE]
  *
- * libfaketime moves the wall clock of agents, edges and commands from month to month; failures, requests and records are real. `--keep`
- * gets the evidence, its print, and pictures. Exits 1 when readiness does not fall as it should, or a changed byte is not found.
+ * libfaketime moves the wall clock of agents, edges and commands from month to month; failures, requests and records are real.
+ * `--keep` saves the evidence, its printed form, and screenshots. Exits 1 when readiness does not fall as it should, or a changed byte
+ * is not detected.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The flags of a bench: `--help` prints what its file opens with, and a flag that is wrong is told with what was meant. */
+/** Parses the flags of a benchmark. `--help` prints the opening comment of its file. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type ParseArgsConfig, parseArgs } from "node:util";
@@ -27,7 +27,7 @@ export function numberFlag(flag: string, text: string, from = 1): number {
 }
 
 export function refuse(why: string): never {
-  console.error(`${why}\nWhat this bench takes is told by --help.`);
+  console.error(`${why}\nAdd --help to see the flags of this benchmark.`);
   process.exit(2);
 }
 
@@ -40,9 +40,7 @@ function helpOf(source: string, options: Options): string {
     .trim();
   const flags = Object.entries(options).map(([name, { type, default: value }]) => {
     const flag = `  --${name}${type === "string" ? " VALUE" : ""}`;
-    return value === undefined || value === false
-      ? flag
-      : `${flag.padEnd(24)}  unless told: ${String(value)}`;
+    return value === undefined || value === false ? flag : `${flag.padEnd(24)}  default: ${String(value)}`;
   });
   return [text, "", "Flags:", ...flags, "  --help"].join("\n");
 }
