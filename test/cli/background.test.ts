@@ -8,23 +8,26 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { endRunning, pidFile, runningIn } from "../../src/cli/setup/background.ts";
 
-test("one that was stopped with Ctrl-Z ends too", { timeout: 20_000 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-run-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const program = join(folder, "holdfast.mjs");
-  writeFileSync(
-    program,
-    "process.on('SIGTERM', () => process.exit(0)); setInterval(() => {}, 1e6); console.log('runs');",
-  );
-  const child = spawn(process.execPath, [program, "run"], { stdio: ["ignore", "pipe", "inherit"] });
-  t.after(() => child.kill("SIGKILL"));
-  await once(child.stdout, "data");
-  writeFileSync(pidFile(folder), `${child.pid}\n`);
-  child.kill("SIGSTOP");
-  const ended = once(child, "exit");
-  const pid = runningIn(folder);
-  assert.equal(pid, child.pid);
-  assert.equal(await endRunning(pid as number), "");
-  assert.deepEqual(await ended, [0, null]);
-  assert.equal(runningIn(folder), null);
-});
+for (const command of ["run", "server run"])
+  test(`"holdfast ${command}" is found and stopped, even after Ctrl-Z`, { timeout: 20_000 }, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-run-"));
+    t.after(() => rmSync(folder, { recursive: true, force: true }));
+    const program = join(folder, "holdfast.mjs");
+    writeFileSync(
+      program,
+      "process.on('SIGTERM', () => process.exit(0)); setInterval(() => {}, 1e6); console.log('runs');",
+    );
+    const child = spawn(process.execPath, [program, ...command.split(" ")], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    t.after(() => child.kill("SIGKILL"));
+    await once(child.stdout, "data");
+    writeFileSync(pidFile(folder), `${child.pid}\n`);
+    child.kill("SIGSTOP");
+    const ended = once(child, "exit");
+    const pid = runningIn(folder);
+    assert.equal(pid, child.pid);
+    assert.equal(await endRunning(pid as number), "");
+    assert.deepEqual(await ended, [0, null]);
+    assert.equal(runningIn(folder), null);
+  });

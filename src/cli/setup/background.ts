@@ -20,7 +20,8 @@ export function runningIn(stateDir: string): number | null {
 /** After a restart of the host another process may have its id, such as "npm run start". */
 function isHoldfastRun(words: readonly string[]): boolean {
   const at = words.indexOf("run");
-  return at > 0 && /(^|\/)(holdfast(\.mjs)?|cli\.[jt]s)$/.test(words[at - 1] ?? "");
+  const program = words[at - 1] === "server" ? words[at - 2] : words[at - 1];
+  return /(^|\/)(holdfast(\.mjs)?|cli\.[jt]s)$/.test(program ?? "");
 }
 
 /** Empty for a process that has ended. */
