@@ -298,7 +298,7 @@ export class Operations {
     const reachable = () =>
       primary.isPrimary && primary.process.running && network.both(this.#member.region, primary.region);
     const finish = () => {
-      if (!stillOn()) return end(() => fail("the WAL copy was stopped"));
+      if (!stillOn()) return end(() => fail("it was stopped"));
       disk.upstream = upstream;
       disk.followEpoch = epoch;
       raiseFloor(disk, epoch);
@@ -310,8 +310,7 @@ export class Operations {
       const startedAt = kernel.now;
       const life = this.#member.process.life;
       const poll = () => {
-        if (life !== this.#member.process.life || !isWanted())
-          return end(() => fail("the WAL copy was stopped"));
+        if (life !== this.#member.process.life || !isWanted()) return end(() => fail("it was stopped"));
         if (this.#member.streaming) return end(() => succeed({ incarnation: disk.incarnation as string }));
         if (kernel.now - startedAt > millis(10_000)) return end(() => fail("it does not stream"));
         kernel.after(millis(50), poll);
@@ -319,7 +318,7 @@ export class Operations {
       poll();
     };
     this.#later(50, 300, () => {
-      if (!stillOn()) return end(() => fail("the WAL copy was stopped"));
+      if (!stillOn()) return end(() => fail("it was stopped"));
       this.#cluster.onFollowed(this.#member, upstream, epoch);
       if (!reachable()) return end(() => fail(`${upstream} cannot be reached`));
       const whole = op.reseed === undefined && disk.incarnation !== null && disk.timeline !== null;
@@ -333,7 +332,7 @@ export class Operations {
       const { incarnation: kept, damage } = disk;
       this.#member.eraseData();
       this.#later(500, 4000, () => {
-        if (!stillOn()) return end(() => fail("the WAL copy was stopped"));
+        if (!stillOn()) return end(() => fail("it was stopped"));
         if (!reachable()) return end(() => fail(`${upstream} was lost on the way`));
         disk.incarnation = rewinds ? kept : this.#member.newIncarnation();
         disk.damage = rewinds ? damage : null;

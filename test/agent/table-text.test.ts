@@ -46,7 +46,7 @@ test("a table that no store takes is told with its size and what helps", () => {
   const text = encodeTable(tableOf(2000, () => `http://${randomBytes(500).toString("hex")}`));
   assert.match(
     whyNotPublishable(text),
-    /takes \d+ KiB compressed, but the control store accepts at most 1024 KiB: .*split the topology/,
+    /is \d+ KiB compressed, but the control store accepts at most 1024 KiB: .*split the topology/,
   );
 });
 

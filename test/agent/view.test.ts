@@ -134,7 +134,7 @@ test("an agent that has just started does not take the last word of a dead prima
   const restarted = { ...state, agents: { ...state.agents, west: { ...west, aliveSince: west.seenAt } } };
   assert.match(
     viewStatus(restarted, 1010).servedBy,
-    /^writes to orders-db may wait in west .*: the agent of east has just started, and has not heard pg-west yet; /,
+    /^writes to orders-db may wait in west .*: the agent of east has just started, and has not heard from pg-west yet; /,
   );
   const later = 1010 + 2.5 * state.timing.beatMs;
   const alive = (view: AgentState) =>
@@ -528,7 +528,7 @@ test("writes that were set aside are named if somebody may have been told that t
   );
   assert.match(
     loss?.text ?? "",
-    /^28 transactions in orders.public.lone lost by a failover: .* pg-west committed from 2026-12-22T23:12:18Z to .*kept in \/srv\/.*pg-west$/,
+    /^28 transactions in orders.public.lone lost by a failover: .* pg-west committed from 2026-12-22T23:12:18Z to .*saved in \/srv\/.*pg-west$/,
   );
 });
 
@@ -629,7 +629,10 @@ test("an agent that has just started does not take those whom it has not heard y
   const now = 1011 + 2 * heard.timing.beatMs;
   const saidAfter = (ranMs: number) =>
     viewStatus({ ...heard, agents, storeSeenAt: now, startedAt: now - ranMs }, now).servedBy;
-  assert.match(saidAfter(2000), /it is not known yet which member takes over: .* has not heard central$/);
+  assert.match(
+    saidAfter(2000),
+    /it is not known yet which member takes over: .* has not heard from central$/,
+  );
   assert.match(saidAfter(60_000), /no member can take over/);
 });
 

@@ -59,7 +59,7 @@ test("a host's own name that means its loopback interface is told", async () => 
   assert.deepEqual(found, [{ host: "db1.example", address: "127.0.1.1" }]);
   assert.match(
     found.map(describeHidden).join(),
-    /^db1.example means 127.0.1.1 on this host, .*correct \/etc\/hosts$/,
+    /^db1.example resolves to 127.0.1.1 on this host, .*correct \/etc\/hosts$/,
   );
 });
 

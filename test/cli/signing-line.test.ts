@@ -31,7 +31,7 @@ const cases: readonly (readonly [string, Partial<Signing>, string, RegExp])[] = 
     /add .* DS 2 15 2 bb .*24 h later/,
   ],
   ["both have one", { keys: oldSigns, parents: ds(old.ds, next.ds) }, "ok", /key 2 has one too/],
-  ["the new key signs", { keys: nextSigns, parents: ds(old.ds, next.ds) }, "ok", /of key 2, which signs/],
+  ["the new key signs", { keys: nextSigns, parents: ds(old.ds, next.ds) }, "ok", /for key 2, which signs/],
   [
     "the old key is gone, its DS is not",
     { keys: [{ ...next, signs: true }], parents: ds(old.ds, next.ds) },

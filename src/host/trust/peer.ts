@@ -49,7 +49,7 @@ export function whyNot(identity: Identity, expected: Expected): string {
     ...(regions.length > 0 ? [`of ${regions.join(" or ")}`] : []),
   ].join(" ");
   const other = isOurs ? "" : ` of the topology ${identity.topology}`;
-  return `its certificate belongs to ${describe(identity)}${other}, but ${wanted} is expected here`;
+  return `its certificate belongs to ${describe(identity)}${other}, and ${wanted} is expected here`;
 }
 
 /** `code`: as OpenSSL names it. */

@@ -186,7 +186,7 @@ function parseLine<Shape extends z.ZodType>(shape: Shape, line: string, number: 
   try {
     value = JSON.parse(line);
   } catch (error) {
-    throw new BadHistory(number, `the file is not JSON: ${(error as Error).message}`);
+    throw new BadHistory(number, `it is not JSON: ${(error as Error).message}`);
   }
   const parsed = shape.safeParse(value);
   if (!parsed.success) throw new BadHistory(number, whyOf(parsed.error));

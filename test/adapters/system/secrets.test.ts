@@ -90,7 +90,7 @@ test("secrets are read with a byte-order mark, and a wrong one is told by file a
     /"replicator" in .*postgres\.json contains a control character/,
   );
   write("token", "my Str0ng token\n");
-  refused(() => readToken(join(folder, "token")), /the token in .*token holds a space .*character 3/);
+  refused(() => readToken(join(folder, "token")), /the token in .*token contains a space .*character 3/);
   write("token", " \n");
   refused(() => readToken(join(folder, "token")), /token is empty/);
   assert.equal(readToken(join(folder, "none")), null);

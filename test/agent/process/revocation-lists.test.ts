@@ -95,7 +95,7 @@ test("a list that ends is told of days before, with what to do, and wakes people
   const name = 'the list of revoked certificates of "Holdfast authority of orders"';
   for (const [days, urgency, fit, words] of [
     [30, [], "ok", ""],
-    [5, ["look"], "warning", `${name} ends in 120 h: after that no new connection`],
+    [5, ["look"], "warning", `${name} expires in 120 h: after that no new connection`],
     [-1, ["page"], "problem", `${name} has expired: no new connection`],
   ] as const) {
     const text = await revocationList(authority, ["4A"], now - lifeMs + days * dayMs);

@@ -55,7 +55,11 @@ test("each guardrail refuses each act that it forbids by its name, and says why"
   const table: readonly (readonly [Refusal, readonly Act[], RegExp])[] = [
     [{ kind: "always" }, guardedActs, /a second user must confirm it$/],
     [frozen, guardedActs, /changes are frozen from 2026-12-20 until/],
-    [{ kind: "fewerRegions", than: 3 }, guardedActs, /could take .* over afterwards, but at least 3 must$/],
+    [
+      { kind: "fewerRegions", than: 3 },
+      guardedActs,
+      /could take .* over afterwards, but at least 3 must be able to$/,
+    ],
     [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],
   ];
   for (const [refuse, forbidden, why] of table)
@@ -96,7 +100,7 @@ test("a change that would leave too few regions to take over is refused, and say
   assert.equal(told(two, "drain", { region: "west" }), "", "its primary stays, and two others may take over");
   assert.equal(
     told(two, "drain", { region: "east" }),
-    `central could take ${storeName} over afterwards, but at least 2 must`,
+    `central could take ${storeName} over afterwards, but at least 2 must be able to`,
   );
   assert.match(told(two, "reseed", { region: "east", dataStore: storeName }), /^central could take/);
   assert.match(told(two, "apply", {}, {}, { dead: ["central", "east"] }), /^no region could take/);

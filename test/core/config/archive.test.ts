@@ -47,10 +47,10 @@ test("rows are archived only where they may be, and folders only on hosts of mem
     Array.isArray(found) ? found.map(({ message }) => message).join() : "";
   assert.match(
     messages(compile({ ...bucket, jurisdiction: "us" }, ["eu"])),
-    /place "one" is in jurisdiction "us"/,
+    /destination "one" is in jurisdiction "us"/,
   );
   const folder = (region: string) => ({ kind: "folder", region, path: "/srv/archive" });
-  assert.match(messages(compile(folder("north"), ["eu"])), /place "one" is in jurisdiction "us"/);
+  assert.match(messages(compile(folder("north"), ["eu"])), /destination "one" is in jurisdiction "us"/);
   assert.match(messages(compile(folder("far"))), /the data store has no member there/);
   assert.match(messages(compile({ ...folder("west"), path: "/data/west" })), /used twice|contains the other/);
   assert.equal(messages(compile(folder("west"))), "");

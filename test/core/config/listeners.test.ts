@@ -54,7 +54,7 @@ test("two on one host do not share an address or a folder, whatever it is called
   const rows: readonly (readonly [change: Partial<Place>, message: string])[] = [
     [{ http: "0.0.0.0:8080" }, "the address 0.0.0.0:8080 is used twice"],
     [{ admin: "localhost:7480" }, "the address localhost:7480 is used twice"],
-    [{ stateDir: "/var/e" }, "the folder /var/e on 10.0.0.1 is used twice"],
+    [{ stateDir: "/var/e" }, "the directory /var/e on 10.0.0.1 is used twice"],
   ];
   for (const [change, message] of rows)
     assert.deepEqual(messages(etcd, [one, { ...other, ...change }]), [message]);

@@ -74,13 +74,7 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
     /} is missing/,
     /json }$/,
   ],
-  [
-    "an open quote",
-    '"http://127.0.0.1:8001"',
-    '"http://127.0.0.1:8001',
-    /quote is never closed/,
-    /close the quote/,
-  ],
+  ["an open quote", '"http://127.0.0.1:8001"', '"http://127.0.0.1:8001', /quote is never closed/, /close it/],
   ["an upper-case name", "name: eu-west\n", "name: EU-West\n", /found "EU-West"/, /^write eu-west:/],
   [
     "a colon's port is missing",

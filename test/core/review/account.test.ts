@@ -76,7 +76,7 @@ test("what only a person can decide is the first thing to do, with the way that 
     "writes to orders wait for your approval: holdfast approve orders",
   ]);
   assert.deepEqual(withAsk({ kind: "loss", awaits: ["west"] }), [
-    "writes to orders wait for west, which may have the latest: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --allow-data-loss",
+    "writes to orders wait for west, which may have the latest commits: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --allow-data-loss",
     "the agent of west is silent: check that its host, west.example, runs and reaches the other regions; there: systemctl status holdfast-agent",
   ]);
 });
@@ -165,7 +165,7 @@ test("where nobody can take over, or has for a minute, a person has to act: the 
     assert.deepEqual([you, byMorning, now[0]?.key], ["act", [], "writes-stopped/orders"]);
     assert.match(now[0]?.advice ?? "", /holdfast status --agent REGION/);
     assert.match(now.at(-1)?.advice ?? "", /its host, east\.example/);
-    assert.ok(!byItself.some((text) => /takes over writes to orders over/.test(text)));
+    assert.ok(!byItself.some((text) => /takes over writes to orders/.test(text)));
   }
   // A moment ago it was on its way.
   const soon = about({ ...whole, regions: gone("east"), dataStores: [{ ...unled, unledMs: 2000 }] });

@@ -82,11 +82,11 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
     { ...whole, dataStores: [unled] },
     { ...whole, dataStores: [{ ...unled, unledMs: 61_000 }] },
   ],
-  "takes over writes to orders over if": [
+  "north takes over writes to orders if": [
     { ...whole, regions: silent("east") },
     { ...whole, regions: silent("east"), dataStores: [{ ...led, takeover: unprotected }] },
   ],
-  "takes over writes to orders over: ": [
+  "takes over writes to orders: ": [
     { ...whole, dataStores: [full()] },
     { ...whole, dataStores: [{ ...full(), takeover: unprotected }] },
     { ...whole, dataStores: [full({ streaming: false })] },

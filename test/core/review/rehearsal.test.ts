@@ -69,9 +69,9 @@ test("it begins while all is well, and not while one more loss would matter", ()
   assert.equal(why({}, {}, "down"), "if central failed, writes stop");
   assert.equal(why({}, {}, "fine", { mode: "approve" }), "the mode is approve");
   const open = { id: "x", plan: "leave west", by: "ada", at: 1, now: "planned", asks: [] } as const;
-  assert.equal(why({}, {}, "fine", { runs: [open] }), "the plan leave west is under way");
+  assert.equal(why({}, {}, "fine", { runs: [open] }), "the plan leave west is in progress");
   const restart = { kind: "restart", dataStore: "shop-db" } as RequestRecord;
-  assert.equal(why({}, {}, "fine", { requests: [restart] }), "a restart of shop-db is under way");
+  assert.equal(why({}, {}, "fine", { requests: [restart] }), "a restart of shop-db is in progress");
   const parts = seen({}).dataStores.map((store) => ({ ...store, partOf: "shop-db" }));
   assert.equal(why({}, {}, "fine", { dataStores: parts }), "all data stores are active-active");
 });

@@ -170,7 +170,7 @@ test("a plan that was carried out during it is in its story, also if it began be
       [8000, "olga started the plan leave west: the power fails"],
       [9500, "west is silent"],
       [30_000, "ben answered done to call of the plan leave west"],
-      [60_000, "the plan leave west was over: customers are served"],
+      [60_000, "the plan leave west finished: customers are served"],
       [70_000, "lead acknowledged the alert"],
     ],
   );

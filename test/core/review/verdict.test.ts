@@ -49,7 +49,10 @@ test("customers are not served while a data store has no primary, or a journey f
     "Not every data store has a primary: orders has none yet",
   );
   const journey = { service: "shop", name: "checkout", at: 1, tookMs: 9, failed: 2, problem: "status 500" };
-  assert.equal(headOf({ ...calm, journeys: [journey] }), "The journey checkout of shop fails in eu-west");
+  assert.equal(
+    headOf({ ...calm, journeys: [journey] }),
+    "The synthetic check checkout of shop fails in eu-west",
+  );
   const stopped = ["a", "b", "c"].map((name) => ({
     ...store,
     name,

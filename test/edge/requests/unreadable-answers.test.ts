@@ -9,9 +9,9 @@ import { service, signed, table, target } from "../parts/tables.ts";
 
 const ok = "HTTP/1.1 200 OK\r\n";
 const answers = [
-  ["a length twice", `${ok}Content-Length: 2\r\nContent-Length: 2\r\n\r\nok`, "two lengths"],
-  ["two lengths", `${ok}Content-Length: 2\r\nContent-Length: 3\r\n\r\nok`, "two lengths"],
-  ["a folded line", `${ok}X-Long: one\r\n two\r\nContent-Length: 2\r\n\r\nok`, "no token"],
+  ["a length twice", `${ok}Content-Length: 2\r\nContent-Length: 2\r\n\r\nok`, "Content-Length"],
+  ["two lengths", `${ok}Content-Length: 2\r\nContent-Length: 3\r\n\r\nok`, "Content-Length"],
+  ["a folded line", `${ok}X-Long: one\r\n two\r\nContent-Length: 2\r\n\r\nok`, "valid token"],
   [
     "a length beside chunks",
     `${ok}Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`,

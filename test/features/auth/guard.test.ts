@@ -66,9 +66,9 @@ test("a guarded change waits for an admin, a plan is judged by its steps, and an
       asked.json.detail,
       /guardrail "calm" \(the shops are full\): .* carol can run "holdfast auth confirm \w+"/,
     );
-    const id = /confirm (\w+)/.exec(asked.json.detail)?.[1];
+    const id = /auth confirm (\w+)/.exec(asked.json.detail)?.[1];
     const early = await west.ask(approver, "POST", `/v1/proposals/${id}`, {});
-    assert.match(early.json.detail, /takes admin, and anna is approver/);
+    assert.match(early.json.detail, /requires admin, and anna is approver/);
     const confirmed = await west.ask(admin, "POST", `/v1/proposals/${id}`, {});
     assert.equal(confirmed.status, 202, JSON.stringify(confirmed.json));
     const isNoted = (line: string) =>

@@ -215,7 +215,7 @@ test("an emergency access needs neither store nor provider, is told everywhere, 
   other.clock.shift = 60_001;
   assert.match(
     (await other.ask(token, "GET", "/v1/status")).json.detail,
-    /access of root \(emergency access\) ended/,
+    /access of root \(emergency access\) expired/,
   );
   assert.equal(other.told().breakGlass, undefined);
   await west.ask(west.secrets.token, "POST", "/v1/break-glass", { ...body, forMs: 0 });

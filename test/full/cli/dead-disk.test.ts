@@ -56,7 +56,7 @@ test("an agent beside a dead disk starts without its member, and opens it when t
     try {
       await agent.says("agent-started");
       await broken.end(AbortSignal.timeout(30_000));
-      await agent.says("the disk of pg-west answers");
+      await agent.says("the disk of pg-west is available again");
     } finally {
       assert.match(
         await agent.end(),

@@ -121,7 +121,7 @@ test("a connection in plain text ends as soon as every process speaks TLS, befor
 test("a server that is not the wanted one, or whose certificate has ended, is told nothing", async () => {
   const port = await serve(new LiveTrust(west));
   const wanted = { topology: "orders", regions: ["eu-central"] };
-  await assert.rejects(ask(port, clientOf(new LiveTrust(north), wanted)), /that of the agent of eu-west/);
+  await assert.rejects(ask(port, clientOf(new LiveTrust(north), wanted)), /belongs to the agent of eu-west/);
   const old = await serve(new LiveTrust(expired));
   await assert.rejects(ask(old, clientOf(new LiveTrust(north))), {
     code: "HOLDFAST_CERTIFICATE_REFUSED",

@@ -195,5 +195,5 @@ test("a search that reaches its bound is unknown, and says so", () => {
   );
   const verdict = checkHistory(historyOf([...lines, "z 110-120 read r : 3"].join("\n")), { stepsMax: 10 });
   assert.equal(verdict.verdict, "unknown");
-  assert.match(verdict.problems.join(), /^r: no answer within 10 steps of the search over 13 operations/);
+  assert.match(verdict.problems.join(), /^r: no result within 10 steps of the search over 13 operations/);
 });

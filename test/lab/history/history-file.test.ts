@@ -58,10 +58,10 @@ const sent = '{"kind":"sent","number":0,"client":0,"at":5,"ask":{"kind":"append"
 const answered = '{"kind":"answered","number":0,"at":6,"outcome":{"kind":"ok","told":{},"by":null}}';
 
 const wrong: readonly (readonly [name: string, lines: readonly string[], error: RegExp])[] = [
-  ["an empty file", [""], /^line 1: it is no JSON/],
+  ["an empty file", [""], /^line 1: it is not JSON/],
   ["a file of another kind", ['{"kind":"load"}'], /^line 1: kind: /],
   ["a later schema", [head.replace('"schema":1', '"schema":2')], /^line 1: schema: /],
-  ["a line that is no JSON", [head, sent, "{"], /^line 3: it is no JSON/],
+  ["a line that is no JSON", [head, sent, "{"], /^line 3: it is not JSON/],
   ["an operation that nobody knows", [head, sent.replace("append", "increment")], /^line 2: ask/],
   ["a field too many", [head, sent.replace('"at":5', '"at":5,"color":"red"')], /^line 2: .*color/],
   [
@@ -95,7 +95,7 @@ const wrong: readonly (readonly [name: string, lines: readonly string[], error: 
   [
     "one key for two kinds of objects",
     [head, sent, '{"kind":"sent","number":1,"client":1,"at":5,"ask":{"kind":"read","key":"l"}}'],
-    /^line 3: l is a list, and no register/,
+    /^line 3: l is a list, not a register/,
   ],
   [
     "an answer of another kind",

@@ -213,8 +213,8 @@ test("what can never work is refused at its place", () => {
       head("a") + step("leave: {}", ", within: 1h"),
       /leave expands to several steps, but within applies to a single step/,
     ],
-    [head("a") + step("return: {}", ", until: { served: {} }"), /and until applies to a single step/],
-    [head("a") + step("leave: {}", ", otherwise: undo"), /and otherwise applies to a single step/],
+    [head("a") + step("return: {}", ", until: { served: {} }"), /but until applies to a single step/],
+    [head("a") + step("leave: {}", ", otherwise: undo"), /but otherwise applies to a single step/],
     [head("a") + step("command: { run: rm -rf / }"), /found "rm -rf \/"/],
   ];
   for (const [text, expected] of refusals) {

@@ -76,7 +76,7 @@ test("a step that waits says what for, in few writes, and a person may skip it b
   assert.equal(after(told, { trial: "on" }, few(4), 11_000), told);
   assert.equal(viewRun(after(told, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
   const given = { step: "bake", by: "lead", why: "it is a hotfix", at: 1 };
-  assert.equal(answered(told, { ...given, answer: "done" }), "the step bake takes skip");
+  assert.equal(answered(told, { ...given, answer: "done" }), "the step bake accepts skip");
   assert.equal(
     answered(told, { ...given, step: "all", answer: "skip" }),
     "the step all is not waiting for an operator",

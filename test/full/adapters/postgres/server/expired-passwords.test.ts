@@ -32,7 +32,7 @@ for (const { name, binDir } of await installations())
     await admin.query(`update pg_database set datname = datname, datfrozenxid =
       mod(4294967296 + pg_current_xact_id()::text::bigint - 1200000000, 4294967296)::text::xid where datname = 'shop'`);
     const numbers = await told((refused) => refused !== "");
-    assert.match(numbers ?? "", /shop has taken 1\.2 of 2\.1 billion .*shop -c 'vacuum \(freeze\)'$/);
+    assert.match(numbers ?? "", /shop has used 1\.2 of 2\.1 billion .*shop -c 'vacuum \(freeze\)'$/);
     await admin.query("drop database shop");
     await told((refused) => refused === "");
     await admin.end();
