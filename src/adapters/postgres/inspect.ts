@@ -257,7 +257,7 @@ export class Inspector {
       if (isRefusedLogin(error)) return this.#refused(error, timeoutMs, activity);
       if (isDataDirectoryDenied(error)) return this.#shutOut();
       if (isRejectedByServer(error))
-        return this.#known(`PostgreSQL turns the agent away: ${messageOf(error)}`);
+        return this.#known(`PostgreSQL rejects the agent's connection: ${messageOf(error)}`);
       if (isConnectionLost(error) && (await exitsSoon(postmaster))) return this.#look(timeoutMs, activity);
       // It may have been starting then, and be ready now.
       if (isNotListening(error) && !isSecond) return this.#look(timeoutMs, activity, true);

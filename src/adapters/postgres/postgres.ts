@@ -310,12 +310,12 @@ export class PostgresMember implements Database {
 
   setQuorum(request: Parameters<Database["setQuorum"]>[0], signal: AbortSignal) {
     return this.#operations.run("setQuorum", signal, async (both) => {
-      this.#requireRunning("set what its commits wait for");
+      this.#requireRunning("set its synchronous standbys");
       const { state } = this.#file;
       if (state.role !== "primary" || state.epoch !== request.epoch)
         throw new DatabaseError(
           "HOLDFAST_PG_EPOCH",
-          `cannot set what commits wait for in epoch ${request.epoch}: ${state.member} is ${state.role} of epoch ${state.epoch}`,
+          `cannot set the synchronous standbys in epoch ${request.epoch}: ${state.member} is ${state.role} of epoch ${state.epoch}`,
         );
       const { epoch, acknowledgements, standbys } = request;
       await this.#commits.setQuorum({ epoch, acknowledgements, standbys }, both);

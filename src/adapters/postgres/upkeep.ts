@@ -202,7 +202,7 @@ export class Upkeep {
   }
 
   #letReplayGo(): void {
-    void this.#operations.run("let replay go on", AbortSignal.timeout(restartWithinMs), async (both) => {
+    void this.#operations.run("resume WAL replay", AbortSignal.timeout(restartWithinMs), async (both) => {
       if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, both);
       return {};
     });

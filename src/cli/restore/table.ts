@@ -79,7 +79,7 @@ export async function copyBack(
   const request = { server, tables, as: as ?? null, into: await waysTo(target, first) };
   const copied = await copyTables(request, signal);
   for (const { table, rows, remarks } of copied)
-    print(`${table} is there, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
+    print(`${table} is restored, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
   if (copied.some(({ isPartial }) => isPartial))
     complain(
       "the rows are restored, but the statements above failed: fix their causes, and run them",

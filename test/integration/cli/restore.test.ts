@@ -41,7 +41,7 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
   const both = `archive: ${JSON.stringify({ places: [far, own] })}`;
   writeFileSync(topologyFile, topologyText.replace(/archive:.*(\n {4}.*)*/, both));
   const { code, stdout, stderr } = await holdfast(["restore", "--verify", "--topology", topologyFile]);
-  assert.match(stderr, /^not read: the place far is the folder/);
+  assert.match(stderr, /^not read: the archive destination far is the directory/);
   // The destination of this host is empty.
   assert.deepEqual([code, stdout.split(":")[0]], [8, "own"]);
 });

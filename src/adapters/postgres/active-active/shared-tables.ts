@@ -52,7 +52,7 @@ export class SharedTables {
       if (this.#thread === thread) this.#view = view;
     });
     thread.on("error", (error) =>
-      this.#server.log(`the tables of ${this.#member.name} are not shared: ${error.message}`),
+      this.#server.log(`the tables of ${this.#member.name} are not replicated: ${error.message}`),
     );
     thread.on("exit", () => {
       if (this.#thread === thread) this.#thread = null;

@@ -67,7 +67,7 @@ interface Restored {
 const markOf = (stateDir: string) => join(stateDir, "restored.json");
 
 function readRestored(stateDir: string): Restored | null {
-  return readMarker(markOf(stateDir), "it says how far a restore is");
+  return readMarker(markOf(stateDir), "it records the progress of a restore");
 }
 
 /** As an inspection tells it. */
@@ -198,7 +198,10 @@ async function recoverKept(
   // What an earlier restore has set aside lacks everything that was written after it.
   const data = all.findLast((kept) => {
     const { epoch } =
-      readMarker<{ readonly epoch?: Epoch }>(join(kept, beforeRestoreMarker), "it names its restore") ?? {};
+      readMarker<{ readonly epoch?: Epoch }>(
+        join(kept, beforeRestoreMarker),
+        "it identifies the restore that created the data",
+      ) ?? {};
     return restoredAt === undefined || epoch === restoredAt;
   });
   const control = data === undefined ? null : readControlFile(data);

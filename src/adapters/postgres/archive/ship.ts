@@ -80,7 +80,7 @@ export class WalShipper {
     const history = readOwnHistory(dataDir, end);
     const last = history.at(-1);
     if (systemId === undefined || last?.timeline !== timeline)
-      throw new Error(`${this.#server.context.conf.member.name} is on its way to timeline ${timeline}`);
+      throw new Error(`${this.#server.context.conf.member.name} is switching to timeline ${timeline}`);
     const idOf = (stretch: TimelineRange) => timelineId(systemId, stretch.timeline, writer.incarnation);
     const startOf = (lsn: Lsn) => lsn - (lsn % segmentBytes);
     const newest = idOf(last);

@@ -118,7 +118,7 @@ export async function followPromoted(
   if (promotedAt < positionOf(row) && promotedAt < endOfRecords(server.dataDir, row))
     throw new DatabaseError(
       "HOLDFAST_PG_DIVERGED",
-      `${server.context.conf.member.name} cannot follow ${upstream.member} unseen: its own WAL ends beyond the promotion; compare the histories`,
+      `${server.context.conf.member.name} cannot follow ${upstream.member} without a history check: its own WAL ends beyond the promotion; compare the histories`,
     );
   if (fork) await installTimelineHistory(server, fork, row, signal);
   const goal = { timeline: fork?.timeline ?? null, position: promotedAt };

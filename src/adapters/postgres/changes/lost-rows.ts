@@ -125,7 +125,7 @@ export async function saveLostRows(
 
 /** A line break in the table's name would end the comment. */
 const omittedRowsComment = ({ path }: ChangedTable) =>
-  `-- ${path.replace(/[\r\n]/g, " ")} has more, which only the WAL beside this file holds.\n`;
+  `-- ${path.replace(/[\r\n]/g, " ")} has more rows, which are only in the WAL beside this file.\n`;
 
 /** Creates the table if the primary lacks it, because its CREATE TABLE may have been lost too. */
 function createIfMissingSql(path: string, columns: readonly Column[]): string {

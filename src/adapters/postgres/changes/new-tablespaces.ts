@@ -49,7 +49,9 @@ async function createMissingDirectories(server: Server, signal: AbortSignal): Pr
         `${name} needs the directory ${path} on its host for a new tablespace of its primary, and the agent cannot make it (${because}); run there: install -d -m 700 -o ${account.name} ${path}`,
         { retryable: true },
       );
-    server.log(`${name} got the folder ${path} on its host, for a new tablespace of its primary`);
+    server.log(
+      `the directory ${path} was created on the host of ${name}, for a new tablespace of its primary`,
+    );
   }
   return unusable.length > 0;
 }

@@ -167,7 +167,7 @@ function warnOfVersionMismatch(
 /** Runs before the copy: without programs of the upstream's major version, the copy could not start. */
 async function requirePrograms(server: Server, upstream: Upstream, upstreamVersion: string): Promise<void> {
   await server.files.resolveBinaries(Number.parseInt(upstreamVersion, 10)).catch((cause: Error) => {
-    const because = `${upstream.member} runs PostgreSQL ${upstreamVersion}, and its copy ${server.context.conf.member.name} needs the same: ${cause.message}`;
+    const because = `${upstream.member} runs PostgreSQL ${upstreamVersion}, and its standby ${server.context.conf.member.name} needs the same: ${cause.message}`;
     throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", because, { cause });
   });
 }

@@ -92,7 +92,7 @@ async function preRestoreDiagnostic(directories: readonly string[]): Promise<Rem
   return {
     key: "before-restore",
     urgency: null,
-    text: `${what} is kept in ${directories.at(-1)}${directories.length > 1 ? `, older data in ${directories.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each folder is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to be primary`,
+    text: `${what} is kept in ${directories.at(-1)}${directories.length > 1 ? `, older data in ${directories.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each directory is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to be primary`,
   };
 }
 

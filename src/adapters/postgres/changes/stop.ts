@@ -48,7 +48,7 @@ function readShutdownLsn(server: Server, file: MemberFile): Lsn {
   const control = readControlFile(server.dataDir);
   if (control === null || control.state === "other")
     throw new Error(
-      `the server of ${file.state.member} ended, but its control file does not confirm an orderly shutdown`,
+      `the server of ${file.state.member} exited, but its control file does not confirm a clean shutdown`,
     );
   return readRecordEnd(server.dataDir, control.timeline, control.position);
 }

@@ -53,10 +53,7 @@ export async function takeWal(
 ): Promise<Lsn> {
   const { member } = server.context.conf;
   const refuse = (because: string) =>
-    new DatabaseError(
-      "HOLDFAST_PG_DIVERGED",
-      `${member.name} cannot take over the end of the WAL: ${because}`,
-    );
+    new DatabaseError("HOLDFAST_PG_DIVERGED", `${member.name} cannot fetch the remaining WAL: ${because}`);
   const row = await requireStandbyStatus(server, "complete the WAL of");
   const { sealedBasis, ownEnd, sealedPosition } = file.state;
   if (sealedBasis !== request.basis || row.receiver !== null) throw refuse("it is not sealed");
@@ -71,7 +68,9 @@ export async function takeWal(
   const from = Math.max(commonEnd - (commonEnd % segmentBytes || segmentBytes), commonEnd - comparedBytes);
   const firstChunk = await request.read(from, chunkBytes, signal);
   if (firstChunk.bytes.length < commonEnd - from)
-    throw refuse(`it ends at ${formatLsn(localEnd)}, and the copy begins at ${formatLsn(firstChunk.begins)}`);
+    throw refuse(
+      `its WAL ends at ${formatLsn(localEnd)}, but the WAL copy begins at ${formatLsn(firstChunk.begins)}`,
+    );
   const newest = parseHistory(firstChunk.timeline, firstChunk.history);
   const { forkedAt } = compareHistories(
     truncateHistory(history, commonEnd),
@@ -79,7 +78,7 @@ export async function takeWal(
   );
   const localBytes = readWalRange(walDir, history, from, commonEnd);
   if (forkedAt !== null || !localBytes.equals(firstChunk.bytes.subarray(0, commonEnd - from)))
-    throw refuse(`its own WAL, up to ${formatLsn(localEnd)}, has what no other copy has`);
+    throw refuse(`its own WAL, up to ${formatLsn(localEnd)}, has records that no other member has`);
   const replay = async (stallMs: SpanMs) => {
     const before = parseLsn(row.replayed);
     const end = await replayTo(server, { from: before, to: request.position, stallMs }, signal);

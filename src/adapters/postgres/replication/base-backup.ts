@@ -189,7 +189,7 @@ export class DirectorySink implements BackupSink {
   }
 
   async beginArchive(name: string): Promise<void> {
-    if (!this.#tar.isComplete) throw new RangeError("an archive ended within a file");
+    if (!this.#tar.isComplete) throw new RangeError("the tar stream ended in the middle of a file");
     this.#tar = new TarReader();
     const [, oid] = /^(\d+)\.tar$/.exec(name) ?? [];
     this.#directory = oid === undefined ? this.#root : this.#tablespacePath(oid);

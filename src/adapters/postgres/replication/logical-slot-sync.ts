@@ -212,7 +212,7 @@ export async function finalizeSyncedSlots(server: Server, isFailover: boolean): 
     );
     await server.query("select pg_drop_replication_slot($1)", [name]);
     server.log(
-      `logical replication slot ${name} was not complete on ${server.context.conf.member.name}, and is dropped: its consumer must start from a new copy`,
+      `logical replication slot ${name} was not complete on ${server.context.conf.member.name}, and is dropped: its consumer must start from a new snapshot`,
     );
   }
   // SLOTCOPY-4

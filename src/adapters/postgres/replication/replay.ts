@@ -130,7 +130,7 @@ export async function terminateReplayBlockers(server: Server): Promise<void> {
   for (const reader of isLock ? [first, ...others] : [first]) {
     await server.query("select pg_terminate_backend($1)", [reader.pid]);
     server.log(
-      `${server.context.conf.member.name} ends a query that blocks its replay: ${describeReader(reader)}`,
+      `${server.context.conf.member.name} terminates a query that blocks its replay: ${describeReader(reader)}`,
     );
   }
   // The process checks again after up to a second, or when it receives a signal.

@@ -42,7 +42,7 @@ export function walFrom(received: WalMessage, end: Lsn): WalMessage | null {
 
 /** The standby's own WAL in the messages that an upstream would send. */
 export function* localWalMessages({ segment, end, wal }: LocalWalEnd): Generator<Buffer> {
-  if (wal.length !== end - segment) throw new Error("its own WAL is not whole");
+  if (wal.length !== end - segment) throw new Error("its own WAL is incomplete");
   for (let at = 0; at < wal.length; at += messageMaxBytes) {
     const head = Buffer.alloc(walOffset - headerBytes);
     head.write("w", "latin1");

@@ -71,7 +71,7 @@ export class WalReceiverSession {
   }
 
   async #waitForData(): Promise<void> {
-    if (this.#receiver.destroyed) throw new Error("the receiver left");
+    if (this.#receiver.destroyed) throw new Error("the WAL receiver disconnected");
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
     });

@@ -300,14 +300,15 @@ export class WarmReplication {
         const from = this.#localEnd;
         const fork = parseHistory(this.#timeline, this.#historyText).at(-2);
         if (from === null || lsn !== from.segment || fork === undefined || fork.end < from.end)
-          throw new Error("it asks for what was not taken");
+          throw new Error("the WAL receiver requested WAL that was not buffered");
         await this.#until(() => this.#hasNewWal);
         receiver.write(this.#require(this.#start));
         for (const each of this.#localMessages) receiver.write(each);
         if (Number(start[2]) === this.#timeline) return this.#relay(receiver, session);
-        if (Number(start[2]) !== fork.timeline) throw new Error("the promotion began elsewhere");
+        if (Number(start[2]) !== fork.timeline)
+          throw new Error("the promotion began at another WAL position");
         await this.#endOldTimeline(receiver, session, from.end, fork.end);
-      } else throw new Error("it asks for what was not foreseen");
+      } else throw new Error("the WAL receiver sent an unexpected command");
     }
   }
 
@@ -362,7 +363,7 @@ export class WarmReplication {
   async #until(isReady: () => boolean): Promise<void> {
     const timeout = AbortSignal.timeout(readyWithinMs);
     while (!isReady()) {
-      if (this.#isClosed || timeout.aborted) throw new Error("the upstream has not said it in time");
+      if (this.#isClosed || timeout.aborted) throw new Error("the upstream did not respond in time");
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
         this.#closeListeners.push(resolve);

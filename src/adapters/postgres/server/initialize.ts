@@ -199,7 +199,7 @@ export function localeArguments(locale: LocaleSpec | undefined, major: number): 
   if (major < requiredMajor)
     throw new DatabaseError(
       "HOLDFAST_PG_SETTING",
-      `PostgreSQL ${major} has no builtin locale ${name}: it came with ${requiredMajor}; take C.UTF-8`,
+      `PostgreSQL ${major} has no builtin locale ${name}: it was added in ${requiredMajor}; use C.UTF-8`,
     );
   return major < 17
     ? ["--locale=C", unicodeCtype]

@@ -204,14 +204,14 @@ export class Server {
       // A host that is too small for the settings that other members want still runs its standby, with lower values. The
       // primary must not exceed them (COUPLED-2).
       if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
-        const text = `${member.name} does not start with as much as other members want, and starts with less: ${error.message}`;
+        const text = `${member.name} cannot start with the limits that other members require, and starts with lower ones: ${error.message}`;
         await this.files.fallBack({ atLeast: undefined }, text);
         return this.start(signal, mode);
       }
       // The host has the memory, but does not give it to one process.
       if (context.conf.sized && /shared memory/.test(error.message)) {
         const { sized: _sized, ...conf } = context.conf;
-        const text = `${member.name} starts with little memory, because this host gives it no more: ${error.message}`;
+        const text = `${member.name} starts with reduced memory settings, because this host cannot provide more: ${error.message}`;
         await this.files.fallBack({ conf }, text);
         return this.start(signal, mode);
       }
@@ -242,7 +242,7 @@ export class Server {
       // The logging collector may still be running.
       await this.kill(signal);
       await this.#launch(signal, mode, plainLog);
-      this.#logProblem = `${conf.member.name} did not start with the settings of its log, and writes it to ${this.logFile} until its next start: ${error.message}`;
+      this.#logProblem = `${conf.member.name} did not start with its logging settings, and logs to ${this.logFile} until its next start: ${error.message}`;
       this.log(this.#logProblem);
     }
   }

@@ -60,7 +60,7 @@ export class Session {
       this.#client ??= this.#connect(Math.max(timeoutMs, this.#dropAfterMs));
       const client = await this.#client;
       const result = this.#queue.then(async () => {
-        if (hasTimedOut) throw new Error("its caller has given up");
+        if (hasTimedOut) throw new Error("the caller cancelled the query");
         const config = typeof statement === "string" ? { text: statement } : statement;
         try {
           return await client.query<R>(values.length === 0 ? config : { ...config, values: [...values] });

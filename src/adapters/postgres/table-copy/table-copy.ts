@@ -93,7 +93,7 @@ export async function copyTables(
       for (const text of [...work.unchecked, `analyze ${work.path}`])
         await target
           .query(text)
-          .catch((error: unknown) => reportFailed(work, `Not done: ${text} (${reasonOf(error)})`));
+          .catch((error: unknown) => reportFailed(work, `Failed: ${text} (${reasonOf(error)})`));
     return copies.map(({ path, rows, remarks, isPartial }) => ({
       table: path,
       rows,
@@ -213,7 +213,7 @@ function reportFailed(work: Work, remark: string): void {
 
 async function attemptOrTell(work: Work, text: string): Promise<void> {
   const refusal = await attempt(work.target, text);
-  if (refusal !== null) reportFailed(work, `Not done: ${text} (${reasonOf(refusal)})`);
+  if (refusal !== null) reportFailed(work, `Failed: ${text} (${reasonOf(refusal)})`);
 }
 
 async function isMissing(target: Client, { address }: Need | Belonging): Promise<boolean> {

@@ -207,7 +207,7 @@ class WalCopyDatabase implements Database {
     await until(
       () => {
         if (progress.isStalled())
-          throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#problem || "no WAL comes");
+          throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#problem || "no WAL is arriving");
         return goal <= this.#folder.end ? true : undefined;
       },
       5,

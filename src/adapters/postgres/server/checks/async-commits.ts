@@ -107,8 +107,8 @@ export class AsyncCommitWatch {
         ),
       })),
       ...this.#resetSettings.map((row) => ({
-        who: `${describeScope(row)} in sessions from before that was reset`,
-        mend: "let these sessions connect again",
+        who: `${describeScope(row)} in sessions that started before the setting was reset`,
+        mend: "reconnect these sessions",
       })),
       ...(await this.#findDuplicateStandbys(timeoutMs)),
     ];

@@ -152,7 +152,7 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
   if (first === undefined) return "";
   const each = rows.map(({ role, at }) => `${role} (${at} UTC)`).join(", ");
   const fix = psqlInstruction(server, `alter role ${quoteIdentifier(first.role)} valid until 'infinity'`);
-  return `PostgreSQL refuses new sessions of roles whose password has expired: ${each}; to let it count again, ${fix}`;
+  return `PostgreSQL refuses new sessions of roles whose password has expired: ${each}; to make the password valid again, ${fix}`;
 }
 
 /**

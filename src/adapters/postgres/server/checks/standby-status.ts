@@ -45,7 +45,7 @@ export async function requireStandbyStatus(server: Server, action: string, known
   if (row.standby && row.startup !== null) return { ...row, startup: row.startup };
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
-    `cannot ${action} ${server.context.conf.member.name}: it is a primary; end it first`,
+    `cannot ${action} ${server.context.conf.member.name}: it is a primary; stop it first`,
   );
 }
 

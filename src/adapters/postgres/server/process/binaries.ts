@@ -91,7 +91,7 @@ async function search(
       );
       return { ...other, searched: [...searched, ...other.searched] };
     }
-    const advice = `the folder named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${named}, cannot be used (${candidate}): name the folder that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
+    const advice = `the directory named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${named}, cannot be used (${candidate}): name the directory that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
     return { found: null, searched, advice };
   }
   let best: Binaries | null = null;
@@ -122,7 +122,7 @@ async function search(
   }
   if (directory === null) {
     if (major !== undefined) return { found: null, searched, advice: packageAdvice(major) };
-    const advice = `install PostgreSQL ${oldestMajor} to ${newestMajor} (Debian: "apt-get install postgresql"), or name a folder with binDir or HOLDFAST_PG_BIN`;
+    const advice = `install PostgreSQL ${oldestMajor} to ${newestMajor} (Debian: "apt-get install postgresql"), or name a directory with binDir or HOLDFAST_PG_BIN`;
     return { found: null, searched, advice };
   }
   const candidate = await inspectDirectory(

@@ -50,7 +50,7 @@ export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{
       if (signal.aborted) {
         const left = found.filter(isAlive).map((each) => each.pid);
         throw new Error(
-          `processes ${left.join(", ")} of ${paths.dataDir} were sent SIGKILL and still exist; a process that hangs in its disk ends only when the disk answers`,
+          `processes ${left.join(", ")} of ${paths.dataDir} were sent SIGKILL and still exist; a process that is blocked in disk I/O exits only when the disk responds`,
           { cause: signal.reason },
         );
       }
@@ -263,7 +263,7 @@ function send(signal: "SIGSTOP" | "SIGKILL", pid: number, paths: TreePaths): voi
 /** TREE-4 */
 function throwPermissionDenied(pid: number, paths: TreePaths): never {
   throw new Error(
-    `cannot end process ${pid} of ${paths.dataDir}: it belongs to another user; run as that user or as root`,
+    `cannot kill process ${pid} of ${paths.dataDir}: it belongs to another user; run as that user or as root`,
   );
 }
 

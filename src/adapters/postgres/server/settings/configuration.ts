@@ -51,7 +51,7 @@ export async function configurationFor(
   const low = findLowSettings(coupledSettingsOf(context), needed);
   for (const { name, current, needed: value } of low)
     note?.(
-      `${conf.member.name} starts with ${name} = ${value}, as its primary has or will have, and not with ${current}: with less its replay would stop`,
+      `${conf.member.name} starts with ${name} = ${value}, to match its primary, instead of ${current}: a lower value would stop WAL replay`,
     );
   const resolved = await resolveHosts(hostsOfMembers(conf.store));
   const sized = await defaultsFor(conf);

@@ -147,7 +147,7 @@ export async function dropUnfinished(
   if (found !== undefined && found !== systemId && !(await file.owns(dataDir)))
     throw new DatabaseError(
       "HOLDFAST_PG_FOREIGN_DATA",
-      `the data folder ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${found}), which stays unchanged: move it away`,
+      `the data directory ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${found}), which stays unchanged: move it away`,
     );
   await moveAside(dataDir, staging);
   await closeStaging(dataDir);

@@ -32,15 +32,15 @@ export async function requireNoForeignFiles(dataDir: string, member: string): Pr
   const isWalLink = (entry: Dirent) => entry.name === "pg_wal" && entry.isSymbolicLink();
   rejectForeignEntries(
     entries.filter((entry) => !isWalLink(entry)),
-    `the data folder ${dataDir} of ${member} holds`,
-    "set dataDir to an empty or a new folder, or move them away",
+    `the data directory ${dataDir} of ${member} holds`,
+    "set dataDir to an empty or a new directory, or move them away",
   );
   const wal = await findLinkedWal(dataDir);
   if (wal !== null)
     rejectForeignEntries(
       await listDirectory(wal),
-      `pg_wal in the data folder ${dataDir} of ${member} links to ${wal}, which holds`,
-      "point it to an empty folder, or remove the link",
+      `pg_wal in the data directory ${dataDir} of ${member} links to ${wal}, which holds`,
+      "point it to an empty directory, or remove the link",
     );
 }
 

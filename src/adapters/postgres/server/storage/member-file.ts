@@ -103,7 +103,7 @@ export class MemberFile {
     if (!isAdoptable && state.unfinished === "" && hasData && marker?.incarnation !== state.incarnation)
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data folder ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${state.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}", if that has no primary yet), set dataDir to an empty or a new folder, or move the data away`,
+        `the data directory ${dataDir} of ${member} was not made by this member (${marker === null ? `it has no ${markerFile}` : `incarnation ${marker.incarnation}`}, expected ${state.incarnation ?? "no data"}): it is left as it is; take it over as it is ("holdfast adopt ${store}", if that has no primary yet), set dataDir to an empty or a new directory, or move the data away`,
       );
     try {
       await mkdir(dirname(dataDir), { recursive: true, mode: 0o755 });
@@ -153,7 +153,7 @@ export class MemberFile {
     if (change.floor !== undefined && change.floor < this.#state.floor)
       throw new DatabaseError(
         "HOLDFAST_PG_EPOCH",
-        `the floor of ${this.#state.member} is ${this.#state.floor} and never goes down to ${change.floor}`,
+        `the epoch floor of ${this.#state.member} is ${this.#state.floor} and cannot be lowered to ${change.floor}`,
       );
     const isHigher = change.floor !== undefined && change.floor > this.#state.floor;
     const next = { ...this.#state, ...(isHigher && { publication: 0 }), ...change };

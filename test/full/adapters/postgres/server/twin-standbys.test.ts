@@ -45,6 +45,6 @@ test("two receivers under the name of one standby are named, if they stay", {
   await receive();
   assert.deepEqual(await watch.check(0), [], "it may be a standby that has connected again");
   const [told] = await watch.check(0);
-  assert.match(told?.cause ?? "", /^2 receivers of WAL confirm them as pg-b_e1, from 127\.0\.0\.1:\d+, 127/);
+  assert.match(told?.cause ?? "", /^2 WAL receivers confirm commits as pg-b_e1, from 127\.0\.0\.1:\d+, 127/);
   await admin.end();
 });

@@ -214,7 +214,7 @@ test("rows whose parents are gone since come back, and are named", async () => {
   );
   const { rows, remark, isPartial } = await copy("visits");
   assert.deepEqual({ rows, isPartial }, { rows: 1, isPartial: true });
-  assert.match(remark, /^Not done: alter table public.visits validate .*Key \(buyer\)=\(7\) is not present/);
+  assert.match(remark, /^Failed: alter table public.visits validate .*Key \(buyer\)=\(7\) is not present/);
 });
 
 test("a parent does not take the rows of the tables that inherit from it", async () => {
