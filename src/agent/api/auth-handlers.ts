@@ -140,6 +140,8 @@ function noLogin(isWithoutProvider: boolean): Response {
     : refusal("HOLDFAST_REQUEST_FORBIDDEN", "only the console of this agent can start a browser login");
 }
 
+export type SessionBody = ReturnType<typeof tellSession>;
+
 function tellSession({ token, session: { id, name, grant, until } }: LoggedIn) {
   return { token, id, name, ...grant, until };
 }

@@ -164,7 +164,15 @@ export const peopleRoutes = {
           tokens: z.array(z.looseObject({ id: text, until: wall, by: text, at: wall })),
         }),
       ),
-      provider: z.looseObject({ issuer: text, clientId: text, claim: text }).nullable(),
+      provider: z
+        .looseObject({
+          issuer: text,
+          clientId: text,
+          claim: text,
+          groups: z.record(text, text).describe("group -> role"),
+        })
+        .nullable(),
+      sessionsSince: wall.describe("sessions created before this time are invalid"),
       sharedToken: text,
       proposals: z.array(proposal),
     }),

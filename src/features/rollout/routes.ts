@@ -56,6 +56,9 @@ const topologyAnswer = z.looseObject({
       isWell: z
         .boolean()
         .describe("all regions are healthy with the new topology: only the confirmation is missing"),
+      known: z.array(text).describe("problems that predate the rollout"),
+      wellForMs: millis.describe("how long a region must stay healthy with the new topology"),
+      silentMs: millis.describe("an agent without a heartbeat for this long counts as a problem"),
       confirmWithinMs: millis,
       confirmedBy: text,
       ended: z.looseObject({ how: text, because: text, at: millis }).nullable(),
