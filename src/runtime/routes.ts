@@ -24,5 +24,5 @@ export const text = z.string();
 /** Today's values; a later version may have more. */
 export const word = <const Known extends string>(...known: readonly Known[]) =>
   z.union([z.enum(known), z.string()]);
-export const by = z.string().min(1).max(200).describe("who asks");
+export const by = z.string().min(1).max(200).describe("the requesting user");
 export const why = z.string().max(1000).default("");

@@ -211,7 +211,7 @@ export const reviewRoutes = {
     needs: ["review"],
     takes: reviewBodySchema,
     answers: {
-      204: "taken",
+      204: "accepted",
       409: "the change was refused; the response gives the reason",
       422: "the body is not a valid change to a review",
     },

@@ -67,14 +67,14 @@ export const routes = {
     path: "/livez",
     gives: liveAnswer,
     summary: "Whether the agent is alive",
-    answers: { 200: "it does" },
+    answers: { 200: "the agent is alive" },
   },
   ready: {
     ...open,
     path: "/readyz",
     gives: readyAnswer,
     summary: "Whether the agent can take part in failover decisions",
-    answers: { 200: "it can", 503: "the agent is not ready; the response gives the reason" },
+    answers: { 200: "the agent is ready", 503: "the agent is not ready; the response gives the reason" },
   },
   metrics: {
     ...open,
@@ -192,7 +192,7 @@ export const routes = {
     summary: "Another region's agent reports that its member is sealed, or has stopped being primary",
     needs: ["process"],
     takes: sealNoticeSchema,
-    answers: { 204: "taken", 422: "the body is not a valid notification" },
+    answers: { 204: "accepted", 422: "the body is not a valid notification" },
   },
   wal: {
     ...acts,

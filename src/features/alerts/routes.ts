@@ -13,7 +13,7 @@ export const alertRoutes = {
     needs: ["acknowledge"],
     takes: actorBodySchema,
     answers: {
-      204: "taken",
+      204: "accepted",
       409: "there is no open alert, or the acknowledgement could not be saved to the control store",
     },
   },

@@ -288,7 +288,7 @@ export const peopleRoutes = {
     needs: ["review"],
     takes: evidenceBodySchema,
     gives: z.looseObject({ publicKey: text.describe("PEM"), signature: text.describe("Ed25519, base64") }),
-    answers: { 200: "the signature", 409: "another audit", 422: "no digests" },
+    answers: { 200: "the signature", 409: "the audit log does not match", 422: "no digests" },
   },
   audit: {
     ...looks,
@@ -304,7 +304,7 @@ export const peopleRoutes = {
       {
         in: "query",
         name: "max",
-        description: "how many",
+        description: "maximum number of entries",
         schema: { type: "integer", minimum: 1, maximum: 1000, default: 1000 },
       },
     ],

@@ -32,7 +32,7 @@ export const answerBodySchema = z
       .optional()
       .describe("absent: the only step that waits for an operator; undo and stop apply to all steps"),
     answer: z.enum(runAnswers),
-    by: by.describe("who answers"),
+    by: by.describe("the user who decides"),
     why,
   })
   .superRefine(({ answer, why }, context) => {

@@ -25,7 +25,7 @@ const secretsBodySchema = z.strictObject({
     .min(1)
     .max(50)
     .optional()
-    .describe("to revoke"),
+    .describe("the certificates to revoke"),
   after: z.int().min(0).describe("refused unless this is the number of the last change"),
   by,
 });

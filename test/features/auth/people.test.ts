@@ -219,7 +219,7 @@ test("an emergency access needs neither store nor provider, is told everywhere, 
   );
   assert.equal(other.told().breakGlass, undefined);
   await west.ask(west.secrets.token, "POST", "/v1/break-glass", { ...body, forMs: 0 });
-  assert.match((await west.ask(token, "GET", "/v1/status")).json.detail, /was stopped/);
+  assert.match((await west.ask(token, "GET", "/v1/status")).json.detail, /was revoked/);
 });
 
 test("the shared token is for processes once people say so", async (t) => {
