@@ -20,14 +20,16 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { loadavg } from "node:os";
 import { dirname, join } from "node:path";
+import { text as readText } from "node:stream/consumers";
 import { Client } from "pg";
 import { parseAllDocuments } from "yaml";
 import { treePathsOf } from "../src/adapters/postgres/server/process/postmaster.ts";
 import { killTree } from "../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../src/adapters/postgres/until.ts";
-import { archiveTasks } from "../src/agent/process/archive-task.ts";
+import type { TaskAnswer, TaskInput } from "../src/agent/process/archive-task.ts";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import type { Member } from "../src/core/model/topology.ts";
+import { programFile } from "../src/host/program-file.ts";
 import { regionNames } from "../src/lab/layout.ts";
 import { untilRedundant } from "../src/lab/rehearsal.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
@@ -201,15 +203,24 @@ async function updatePages(megabytes: number): Promise<void> {
     await sql(`update filler set n = n + 1 where ctid >= '(${page},0)' and ctid < '(${page + 8192},0)'`);
 }
 
-/** Runs the agent's tasks, which its schedule would start only once a day. */
+/** Runs a task of the primary's agent in its network, without waiting for the schedule. */
+async function runTask(order: TaskInput["order"]) {
+  const program = [process.execPath, programFile("src/agent/process/archive-main.ts")];
+  const [command = "", ...args] = [...world.region(primary.region).prefix, ...program];
+  const child = spawn(command, args, { stdio: ["pipe", "pipe", "inherit"] });
+  child.stdin.write(`${JSON.stringify({ order, secretsDir: world.layout.secretsDir })}\n`);
+  const response = JSON.parse(await readText(child.stdout)) as TaskAnswer;
+  if ("outcome" in response) return response.outcome;
+  throw new Error(JSON.stringify(response));
+}
+
 async function trial() {
   const [store] = lab.topology.dataStores;
   const [place] = store?.archive?.places ?? [];
   if (!store || !place) throw new Error("the lab has no archive");
-  const run = archiveTasks({ secretsDir: world.layout.secretsDir, pgBin: undefined, pgUser: undefined });
   const order = { topology: lab.topology.name, region: primary.region, store, place };
   const since = Date.now();
-  await run({ ...order, kind: "back-up", keepMs: 86_400_000, dueAfter: since, walFrom: 0 }, signal);
+  await runTask({ ...order, kind: "back-up", keepMs: 86_400_000, dueAfter: since, walFrom: 0 });
   await updatePages(fifthMb);
   const commit = () => sql("insert into bulk values ('') returning pg_current_xact_id()");
   const before = await commit();
@@ -220,7 +231,7 @@ async function trial() {
   await waitFor(async () => (await sql(`select ${archived} >= '${position}'`)) === "true");
   const from = performance.now();
   const folder = `${primary.dataDir}.holdfast/proof-bench`;
-  const { proof } = await run({ ...order, kind: "prove", to, xids, since, folder }, signal);
+  const { proof } = await runTask({ ...order, kind: "prove", to, xids, since, folder });
   return { from, problem: proof?.problem, isExpected: proof?.problem === "" };
 }
 
