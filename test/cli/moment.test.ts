@@ -19,3 +19,23 @@ test("a moment is taken with its zone as psql, PostgreSQL's log, date and git pr
 test("the name of a zone, which may mean several, is refused with the way to write it", () => {
   assert.throws(() => parseMoment("2026-12-23 14:03:20 IST"), /14:03:20\+01/);
 });
+
+test("a time of day is its last occurrence, also across a change of the clocks", (t) => {
+  const { TZ } = process.env;
+  t.after(() => (TZ === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ })));
+  process.env.TZ = "Europe/Berlin";
+  for (const [text, now, expected] of [
+    ["23:00", "2026-10-25T08:00Z", "2026-10-24T21:00Z"],
+    ["23:00", "2026-03-29T08:00Z", "2026-03-28T22:00Z"],
+    ["0:10", "2026-12-23T23:30Z", "2026-12-23T23:10Z"],
+    ["14:03 UTC", "2026-12-23T14:00Z", "2026-12-22T14:03Z"],
+    ["14:03+02", "2026-12-23T14:00Z", "2026-12-23T12:03Z"],
+    ["2026-12-23 9:03", "2026-12-23T14:00Z", "2026-12-23T08:03Z"],
+  ] as const)
+    assert.equal(parseMoment(text, Date.parse(now)), Date.parse(expected), text);
+});
+
+test("a date or time that does not exist is refused", () => {
+  for (const text of ["2026-11-31 14:00", "2026-13-01 14:00", "25:00", "14:03:75"])
+    assert.throws(() => parseMoment(text), { code: "commander.invalidArgument" }, text);
+});

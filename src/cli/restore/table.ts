@@ -52,7 +52,7 @@ export async function copyBack(
         ? await findDatabase(server, database ?? "", signal)
         : await findSchema(server, schema, named, signal);
     const target = (schema === undefined ? as : named) ?? scope.database;
-    const { tables, remarks } = await copyScope(
+    const { tables, remarks, isPartial } = await copyScope(
       {
         ...{ server, scope, folder, binDir: options.pgBin, onProgress: say },
         into: await waysTo(target, scope),
@@ -60,10 +60,12 @@ export async function copyBack(
       },
       signal,
     );
-    return print(
+    print(
       `${scope.title} is restored, with ${tables} tables as of ${server.to}, in the database ${target}`,
       remarks,
     );
+    if (isPartial) reportPartial();
+    return;
   }
 
   const tables: FoundTable[] = [];
@@ -80,11 +82,11 @@ export async function copyBack(
   const copied = await copyTables(request, signal);
   for (const { table, rows, remarks } of copied)
     print(`${table} is restored, with ${rows} rows as of ${server.to}, in the database ${target}`, remarks);
-  if (copied.some(({ isPartial }) => isPartial))
-    complain(
-      "the rows are restored, but the statements above failed: fix their causes, and run them",
-      exit.objectivesNotMet,
-    );
+  if (copied.some(({ isPartial }) => isPartial)) reportPartial();
+}
+
+function reportPartial(): void {
+  complain("the restore is committed, but incomplete: finish it with the steps above", exit.objectivesNotMet);
 }
 
 type Owners = Pick<FoundTable, "owner" | "databaseOwner">;

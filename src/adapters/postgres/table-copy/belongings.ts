@@ -70,7 +70,10 @@ const belongings = `
     union all
     select 7, tableoid, oid, stxrelid, pg_get_statisticsobjdef(oid), null, false, null from pg_statistic_ext
     union all
-    select 7, tableoid, oid, ev_class, pg_get_ruledef(oid), null, false, null from pg_rewrite where rulename <> '_RETURN'
+    select 7, tableoid, oid, ev_class, concat(pg_get_ruledef(oid), ' alter table ' || ev_class::regclass || ' '
+      || case ev_enabled when 'D' then 'disable' when 'R' then 'enable replica' when 'A' then 'enable always' end || ' rule ' || quote_ident(rulename)),
+      null, false, null
+    from pg_rewrite where rulename <> '_RETURN'
     union all
     select 8, r.tableoid, r.oid, 0, concat(format('alter publication %I add table %s', pubname, prrelid::regclass),
       (select ' (' || string_agg(quote_ident(attname), ', ') || ')' from pg_attribute where attrelid = prrelid and attnum = any (prattrs)),

@@ -16,8 +16,10 @@ import { runTool } from "../server/process/postmaster.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { conninfoText } from "../server/settings/settings.ts";
 import { createDatabase, databaseRemarks } from "./create-database.ts";
-import { createPublicSchema, withoutExisting } from "./existing-objects.ts";
+import { createPublicSchema, findConflict, withoutExisting } from "./existing-objects.ts";
 import type { FoundScope } from "./find-scope.ts";
+import { trackPrivileges } from "./privileges.ts";
+import { lostDependents } from "./schema-dependents.ts";
 import { openPrimary, openRestored, type PrimaryClient, type RestoredServer } from "./sessions.ts";
 
 export interface DumpCopy {
@@ -36,6 +38,8 @@ export interface DumpCopy {
 export interface CopiedScope {
   readonly tables: number;
   readonly remarks: readonly string[];
+  /** Rows in other schemas are missing, or privileges differ. */
+  readonly isPartial: boolean;
 }
 
 export const dumpFiles = ["copy.dump", "copy.list"] as const;
@@ -73,6 +77,9 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   await using opened = await openOrCreate(request, source, signal);
   const { target } = opened;
   await requireEmpty(target, scope);
+  const conflict = await findConflict(source, target, scope.schema);
+  if (conflict !== null) throw refusal(`${scope.title} was not copied, because ${conflict}`);
+  const restorePrivileges = await trackPrivileges(source, target);
   const [dump, list] = dumpFiles.map((name) => join(folder, name)) as [string, string];
   const run = (program: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}) =>
     runProgram({ binaries, program, args, environment, scope, cwd: folder }, signal);
@@ -114,6 +121,17 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   } finally {
     for (const file of [dump, list]) await rm(file, { force: true });
   }
+  const gaps: string[] = [];
+  await target.query("set default_transaction_read_only = off");
+  await restorePrivileges((text) =>
+    target.query(text).catch((error: Error) => gaps.push(`Not done: ${text} (${error.message})`)),
+  );
+  for (const { title, hasRows } of scope.schema === null
+    ? []
+    : await lostDependents(source, target, scope.schema))
+    if (hasRows)
+      gaps.push(`The rows of ${title} are missing from its parent: restore it with --table, and attach it`);
+    else remarks.push(`The ${title} used this schema, and is missing or uses the renamed one: recreate it`);
   if (scope.schema === null) remarks.push(...(await databaseRemarks(source)));
   const unlogged = all.filter(({ isUnlogged }) => isUnlogged).map(({ name }) => name);
   if (unlogged.length > 0) remarks.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
@@ -123,7 +141,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
     await target
       .query(`analyze ${name}`)
       .catch((error: Error) => remarks.push(`Failed: analyze ${name} (${error.message})`));
-  return { tables: tables.length, remarks };
+  return { tables: tables.length, remarks: [...remarks, ...gaps], isPartial: gaps.length > 0 };
 }
 
 const refusal = (because: string, cause?: unknown) =>

@@ -1,8 +1,8 @@
-/** Fits a dump to the schemas and extensions that the primary already has. */
+/** Fits a dump to the schemas, extensions and publications that the primary already has. */
 import type { Client } from "pg";
 
 interface Container {
-  readonly kind: "SCHEMA" | "EXTENSION";
+  readonly kind: "SCHEMA" | "EXTENSION" | "PUBLICATION";
   /** Quoted where necessary, as `pg_restore --list` shows it. */
   readonly name: string;
   /** The OIDs of its catalog and of itself. */
@@ -12,7 +12,8 @@ interface Container {
 
 const containers = `
   select 'SCHEMA' as kind, quote_ident(nspname) as name, tableoid || ' ' || oid as id, nspowner::regrole::text as owner from pg_namespace
-  union all select 'EXTENSION', quote_ident(extname), tableoid || ' ' || oid, '' from pg_extension`;
+  union all select 'EXTENSION', quote_ident(extname), tableoid || ' ' || oid, '' from pg_extension
+  union all select 'PUBLICATION', quote_ident(pubname), tableoid || ' ' || oid, '' from pg_publication`;
 
 const containersIn = async (client: Client) => (await client.query<Container>(containers)).rows;
 
@@ -49,4 +50,31 @@ export async function withoutExisting(
     lines = lines.filter((line) => !isItself(line) && !isComment(line));
   }
   return { contents: lines.join("\n"), remarks };
+}
+
+/** Why the load would fail on an object that the primary still has; null: none is known. `schema`: null for a database. */
+export async function findConflict(
+  source: Client,
+  target: Client,
+  schema: string | null,
+): Promise<string | null> {
+  const extensions = `select quote_ident(extname) as name, quote_ident(nspname) as schema
+    from pg_extension join pg_namespace n on n.oid = extnamespace where nspname = coalesce($1, nspname)`;
+  type Extension = { readonly name: string; readonly schema: string };
+  const { rows: present } = await target.query<Extension>(extensions, [null]);
+  for (const was of (await source.query<Extension>(extensions, [schema])).rows) {
+    const moved = present.find((one) => one.name === was.name && one.schema !== was.schema);
+    if (moved)
+      return `the extension ${was.name} is now in the schema ${moved.schema}. Move it back as a superuser, into a schema ${was.schema} of the same owner: alter extension ${was.name} set schema ${was.schema}`;
+  }
+  if (schema !== null) return null;
+  const { rows } = await target.query(
+    "select array(select oid from pg_largeobject_metadata order by 1 limit 1000) as oids",
+  );
+  const { rowCount } = await source.query("select from pg_largeobject_metadata where oid = any ($1)", [
+    rows[0].oids,
+  ]);
+  return rowCount === 0
+    ? null
+    : "the primary still has its large objects. Restore each schema with --schema, or the database under another name with --as";
 }

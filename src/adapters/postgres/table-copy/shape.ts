@@ -13,6 +13,7 @@ export interface Shape {
   readonly columns: readonly string[];
   readonly encoding: string;
   readonly isUnlogged: boolean;
+  readonly unloggedPartitions: readonly string[];
   readonly hasRowSecurity: boolean;
   /** Those of its serial and identity columns. */
   readonly sequences: readonly {
@@ -52,7 +53,8 @@ const shape = `
         (select string_agg(format('; alter table %s alter %I set not null', $2::text, attname), '')
           from pg_attribute where attrelid = c.oid and attnotnull and not attislocal)) end) as create, inherits,
     concat(' partition by ' || pg_get_partkeydef(c.oid),
-      (select string_agg(format('; create table %s partition of %s %s%s', relid, parentrelid, pg_get_expr(p.relpartbound, p.oid),
+      (select string_agg(format('; create %stable %s partition of %s %s%s',
+          case when (p.relpersistence, p.relkind) = ('u', 'r') then 'unlogged ' end, relid, parentrelid, pg_get_expr(p.relpartbound, p.oid),
           ' partition by ' || pg_get_partkeydef(p.oid)), '' order by level)
         from tree join pg_class p on p.oid = relid where 0 < level)) as partitioning,
     array(select quote_ident(attname) from pg_attribute
@@ -66,6 +68,8 @@ const shape = `
         else format('alter table %s inherit %s', c.oid::regclass, inhparent::regclass) end, '; ' order by inhseqno)
       from pg_inherits where inhrelid = c.oid) as attach,
     array(select inhrelid::regclass::text from pg_inherits where inhparent = c.oid and relkind = 'r' order by inhrelid) as children,
+    array(select relid::text from tree join pg_class p on p.oid = relid
+      where 0 < level and (p.relpersistence, p.relkind) = ('u', 'r')) as "unloggedPartitions",
     array(select relid::text from tree order by level) as tables,
     array(select text from tree join pg_class t on t.oid = relid, unnest(array[
         'comment on table ' || relid || ' is ' || quote_literal(obj_description(relid, 'pg_class')),
@@ -81,6 +85,8 @@ const shape = `
               case attstorage when 'p' then 'plain' when 'e' then 'external' when 'm' then 'main' else 'extended' end)
             from pg_type where oid = atttypid and typstorage <> attstorage),
           format('alter table only %s alter %I set compression ', relid, attname) || case attcompression when 'p' then 'pglz' when 'l' then 'lz4' end,
+          case when attnotnull and attname in (select p.attname from pg_attribute p where p.attrelid = parentrelid and not p.attnotnull)
+            then format('alter table %s alter %I set not null', relid, attname) end,
           case when 0 <= attstattarget then format('alter table %s alter %I set statistics %s', relid, attname, attstattarget) end]
         || ${grantsOf("attacl", "t.relowner", "'table ' || relid", "format(' (%I)', attname)")}) as text
         where attrelid = relid and 0 < attnum and not attisdropped)) as text

@@ -12,8 +12,10 @@ import { type Belonging, belongingsOf } from "./belongings.ts";
 import { type FoundTable, partsOf } from "./find-table.ts";
 import { type Need, needsOf } from "./needs.ts";
 import { pour } from "./pour.ts";
+import { trackPrivileges } from "./privileges.ts";
 import { openPrimary, openRestored, type RestoredServer } from "./sessions.ts";
 import { type Shape, shapeOf } from "./shape.ts";
+import { advanceStatement } from "./surviving-sequence.ts";
 
 export interface TableCopy {
   readonly server: RestoredServer;
@@ -69,6 +71,7 @@ export async function copyTables(
   let current = first;
   let isCommitting = false;
   try {
+    const restorePrivileges = await trackPrivileges(source, target);
     await target.query(`begin read write; set local lock_timeout = '${lockWithin}'`);
     for (const table of await parentsFirst(source, tables)) {
       current = table;
@@ -87,6 +90,10 @@ export async function copyTables(
         current = work.table;
         await step(work, copies);
       }
+    await restorePrivileges(
+      (text) => attemptOrTell(copies.at(-1) as Work, text),
+      copies.flatMap(({ isOwnName, path }) => (isOwnName ? [] : path)),
+    );
     isCommitting = true;
     await target.query("commit");
     for (const work of copies)
@@ -254,7 +261,7 @@ async function makeWithRows({ source, target, table, path, isOwnName, shape }: W
   );
 }
 
-/** Lets new sequences go on where theirs were. RETURN-1: one that the primary still has is further on. */
+/** Lets new sequences go on where theirs were. RETURN-1: one that the primary still has is left to the operator. */
 async function countOn(work: Work, made: readonly Need[]): Promise<void> {
   const { source, target, path, shape } = work;
   const moveOn = async (name: string, sequence: string) => {
@@ -270,6 +277,13 @@ async function countOn(work: Work, made: readonly Need[]): Promise<void> {
     if (isIdentity) await moveOn(name, `pg_get_serial_sequence(${quoteText(path)}, ${quoteText(column)})`);
     else if (made.some(({ sequence }) => sequence === name))
       await target.query(`alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`);
+    else if (work.isOwnName) {
+      work.remarks.push(
+        `It uses an existing sequence. Before you drop the old table: alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`,
+      );
+      const statement = await advanceStatement(target, name, path, column);
+      if (statement !== null) reportFailed(work, `New rows would repeat its numbers until: ${statement}`);
+    }
 }
 
 /** RETURN-3 */
@@ -326,6 +340,8 @@ async function giveAway(work: Work): Promise<void> {
 async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   const { target, isOwnName, shape, all, remarks } = work;
   if (shape.isUnlogged) remarks.push("It is unlogged, so no archive has its rows");
+  for (const name of shape.unloggedPartitions)
+    remarks.push(`Its partition ${name} is unlogged, so no archive has its rows`);
   const children = shape.children.filter((name) => !namesOf(copies).includes(name));
   if (children.length > 0)
     remarks.push(
@@ -339,11 +355,15 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   }
   if (shape.attach !== null && !shape.inherits)
     remarks.push(`To make its rows visible in the parent table, run: ${shape.attach}`);
+  const { rows } = await target.query("select $1::regclass::oid as oid", [work.path]);
+  const attached = await belongingsOf(target, rows[0].oid, work.path);
   for (const one of all.filter(({ isOwn }) => !isOwn)) {
+    if (attached.some(({ title }) => title === one.title)) continue;
     const statement = [one.create, one.validate].filter(Boolean).join("; ");
     if (await isMissing(target, one))
       remarks.push(
         `${lacks} ${one.title}, which used it: ${statement || "create it with its definition from the restored copy"}`,
       );
+    else remarks.push(`The ${one.title} used it, and now uses another table: recreate it`);
   }
 }

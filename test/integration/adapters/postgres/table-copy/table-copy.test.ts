@@ -8,6 +8,8 @@ import { Client } from "pg";
 import { openPlace } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive/restore.ts";
+import { copyScope } from "../../../../../src/adapters/postgres/table-copy/dump-copy.ts";
+import { findSchema } from "../../../../../src/adapters/postgres/table-copy/find-scope.ts";
 import { findTable } from "../../../../../src/adapters/postgres/table-copy/find-table.ts";
 import { copyTables } from "../../../../../src/adapters/postgres/table-copy/table-copy.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
@@ -322,4 +324,57 @@ test("a primary or a copy that does not answer is told with what to do", async (
   );
   await copyTables({ server: from, tables: [table], as: null, into: [urlOf(nowhere), urlOf(to)] }, signal);
   await assert.rejects(findTable(nowhere, "notes", null, signal), /cannot read the restored copy: .* --end/);
+});
+
+test("revoked privileges, disabled rules and the settings of partitions come back", async () => {
+  await askBoth("create role ledger_owner; create role ledger_reader");
+  await ask(
+    from,
+    `create table ledger (id int generated always as identity, n int) partition by list (id);
+    create unlogged table ledger_rest partition of ledger (n not null) default;
+    create rule swallow as on insert to ledger do instead nothing; alter table ledger disable rule swallow;
+    alter table ledger owner to ledger_owner; revoke update on ledger from ledger_owner; grant update (n) on ledger to ledger_owner;
+    grant usage on sequence ledger_id_seq to ledger_reader`,
+  );
+  assert.equal((await copy("ledger")).isPartial, undefined);
+  const facts = `select has_table_privilege('ledger_owner', 'ledger', 'update'), has_column_privilege('ledger_owner', 'ledger', 'n', 'update'),
+      has_sequence_privilege('ledger_reader', 'ledger_id_seq', 'usage'), ev_enabled, relpersistence, attnotnull
+    from pg_rewrite, pg_class c join pg_attribute on attrelid = c.oid where rulename = 'swallow' and relname = 'ledger_rest' and attname = 'n'`;
+  assert.deepEqual(await ask(to, facts), [false, true, true, "D", "u", true]);
+});
+
+test("after a rename, a restarted sequence and a view on the old table are named", async () => {
+  await askBoth(
+    "create table slips (id serial primary key); insert into slips default values; create view all_slips as table slips",
+  );
+  await ask(to, "truncate slips restart identity; alter table slips rename to slips_old");
+  const { remark, isPartial } = await copy("slips");
+  assert.deepEqual([isPartial, remark.includes("public.all_slips")], [true, true]);
+  await ask(to, /select setval.*/.exec(remark)?.[0] ?? "");
+  assert.deepEqual(await ask(to, "insert into slips default values returning id"), [2]);
+});
+
+test("a schema gains no default privileges, and names its partitions and views in other schemas", {
+  skip: !existsSync(join(binDir, "pg_dump")) && "needs pg_dump",
+}, async (t) => {
+  await askBoth("create role vault_reader");
+  await ask(
+    from,
+    `create schema vault; create table vault.cards (n int) partition by list (n);
+    create table old_cards partition of vault.cards default; create view all_cards as table vault.cards`,
+  );
+  await ask(to, "alter default privileges grant select on tables to vault_reader");
+  t.after(() => ask(to, "alter default privileges revoke select on tables from vault_reader"));
+  const scope = await findSchema(from, "orders.vault", null, signal);
+  const { remarks, isPartial } = await copyScope(
+    { ...request, server: from, scope, folder: lab.root, into: [urlOf(to)], createFrom: [] },
+    signal,
+  );
+  assert.deepEqual(
+    [isPartial, remarks.join().match(/public\.\w+/g)],
+    [true, ["public.all_cards", "public.old_cards"]],
+  );
+  assert.deepEqual(await ask(to, "select has_table_privilege('vault_reader', 'vault.cards', 'select')"), [
+    false,
+  ]);
 });
