@@ -1,7 +1,7 @@
 /** Port to one member of a data store, from the host that it runs on. */
 
 import type { Lsn } from "../core/model/database/lsn.ts";
-import type { DataRequirements } from "../core/model/host-requirements.ts";
+import type { ReadRequirements } from "../core/model/host-requirements.ts";
 import type { Epoch, Incarnation, MemberName } from "../core/model/id.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
 import type { TimelineFork } from "../core/model/record.ts";
@@ -71,7 +71,7 @@ export interface Database {
   /** Absent: it has no database. */
   readonly majorUpgrade?: MajorUpgrade;
   /** What its data needs of a host. Rejects unless the member runs. Absent: it has no database. */
-  requirements?(): Promise<DataRequirements>;
+  requirements?(): Promise<ReadRequirements>;
   /** Inspects the member; never rejects. Without an answer in `timeoutMs` its state is `hung` (processes exist) or `stopped`. */
   inspect(timeoutMs: SpanMs): Promise<MemberInspection>;
   /** Calls `tell` when the connection to the member breaks: it may have crashed, so inspect it at once. */

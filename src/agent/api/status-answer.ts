@@ -374,7 +374,14 @@ export const statusAnswer = z.looseObject({
           .describe("the span of writes that would be lost if all members failed now"),
         problem: text.describe("why archiving is stalled, and the consequence"),
         undone: z
-          .looseObject({ kind: word("back-up", "prove"), text })
+          .looseObject({
+            kind: word("back-up", "prove"),
+            text,
+            isPersistent: z
+              .literal(true)
+              .optional()
+              .describe("a trial restore keeps failing to run, although the keys allow it"),
+          })
           .optional()
           .describe("why the last base backup or trial restore could not be made"),
         isPlaceFault: z

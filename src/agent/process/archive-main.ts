@@ -18,7 +18,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { describeProgress, ratesOf, usualRates } from "../../core/archive/estimate.ts";
 import type { ArchivedBackup } from "../../core/model/archive.ts";
-import type { HoldfastError } from "../../core/model/error-code.ts";
+import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
@@ -70,11 +70,13 @@ async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<A
   const { store, to, xids, folder, since } = order;
   const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
   if (await place.isWriteOnly?.(ending.signal))
-    throw new Error(
+    throw new HoldfastError(
+      "HOLDFAST_ARCHIVE_KEY",
       'the bucket credentials are write-only: run "holdfast restore --verify" with credentials that can read',
     );
   if ((await place.keys?.())?.canDecrypt === false)
-    throw new Error(
+    throw new HoldfastError(
+      "HOLDFAST_ARCHIVE_KEY",
       'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
     );
   const known = { to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
@@ -135,7 +137,10 @@ async function main(): Promise<void> {
   const { order } = input;
   const answer = await perform(order, input).then(
     (outcome): TaskAnswer => ({ outcome }),
-    (error: unknown): TaskAnswer => ({ because: error instanceof Error ? error.message : String(error) }),
+    (error: unknown): TaskAnswer => ({
+      because: messageOf(error),
+      isKeyFault: error instanceof HoldfastError && error.code === "HOLDFAST_ARCHIVE_KEY",
+    }),
   );
   tell(answer, () => process.exit("outcome" in answer ? 0 : 1));
 }

@@ -11,7 +11,7 @@ import type { ArchiveOutcome, RunArchiveTask } from "../../ports/archive-tasks.t
 export type TaskAnswer =
   | { readonly progress: string }
   | { readonly outcome: ArchiveOutcome }
-  | { readonly because: string };
+  | { readonly because: string; readonly isKeyFault: boolean };
 
 export interface TaskInput {
   readonly order: Parameters<RunArchiveTask>[0];
@@ -45,9 +45,10 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
     signal.throwIfAborted();
     const answer = last as TaskAnswer | null;
     if (answer && "outcome" in answer) return answer.outcome;
+    const failure = answer && "because" in answer ? answer : null;
     throw new HoldfastError(
-      "HOLDFAST_ARCHIVE_PLACE",
-      answer && "because" in answer ? answer.because : `the archive process exited: ${how}`,
+      failure?.isKeyFault ? "HOLDFAST_ARCHIVE_KEY" : "HOLDFAST_ARCHIVE_PLACE",
+      failure?.because ?? `the archive process exited: ${how}`,
     );
   };
 }

@@ -55,14 +55,15 @@ export function makeKit(
     ...(archive?.places ?? []).flatMap(({ to }) => (to.kind === "s3" ? (to.credentialsFile ?? []) : [])),
   ]);
   const isElsewhere = (path: string) => !resolve(path).startsWith(`${resolve(secretsDir)}/`);
-  const paths = [...keys, ...(existsSync(commandsFile) ? [commandsFile] : [])].filter(isElsewhere);
+  const paths = [...keys, ...(existsSync(commandsFile) ? [commandsFile] : [])];
+  const files = paths.map((path) => [path, readTextFile(path)] as const);
   return {
     schema: 1,
     about: `everything that ${topology.name} needs, besides its archives, to be restored on new hosts: "holdfast init --kit FILE". Keep it as secret as a password`,
     by: version,
     topology: text,
     secrets: readBaggage(secretsDir),
-    files: Object.fromEntries(paths.map((path) => [path, readTextFile(path)])),
+    files: Object.fromEntries(files.filter(([path]) => isElsewhere(path))),
     requirements,
   };
 }

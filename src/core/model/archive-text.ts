@@ -44,7 +44,9 @@ export function describeArchive(
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
     },
     { text: describeRestoreTest(proof, now), isBad: Boolean(proof?.problem) },
-    ...(undone ? [{ text: undone.text, isBad: undone.kind === "back-up" }] : []),
+    ...(undone
+      ? [{ text: undone.text, isBad: undone.kind === "back-up" || undone.isPersistent === true }]
+      : []),
     ...keys,
   ];
 }

@@ -51,8 +51,14 @@ export interface ArchiveRecord {
   readonly replaces?: true | undefined;
   /** WAL that was removed before or after it was archived. Recovery from an earlier backup cannot pass this gap. */
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
-  /** The oldest base backup and the newest. Absent: none is known. */
-  readonly backups?: { readonly first: BackupSummary; readonly last: BackupSummary } | undefined;
+  /** The oldest base backup, the newest, and the first after a gap between them. Absent: none is known. */
+  readonly backups?:
+    | {
+        readonly first: BackupSummary;
+        readonly last: BackupSummary;
+        readonly afterGap?: BackupSummary | undefined;
+      }
+    | undefined;
   /** What could be restored before each of the last changes of the major version, the oldest first. */
   readonly earlier?: readonly RestoreRange[] | undefined;
   /** Marker transactions, oldest first. */
@@ -117,6 +123,8 @@ export interface ArchiveProof {
 export interface FailedArchiveTask {
   readonly kind: "back-up" | "prove";
   readonly text: string;
+  /** A trial restore keeps failing to run, although the keys allow it. */
+  readonly isPersistent?: true | undefined;
 }
 
 export interface RestoreRates {

@@ -11,6 +11,11 @@ export interface DataRequirements {
   readonly extensions: readonly string[];
 }
 
+export interface ReadRequirements extends DataRequirements {
+  /** A database did not respond, so its extensions are missing. */
+  readonly isPartial?: true;
+}
+
 /** A data store without an entry has had no primary yet, or its primary's agent is older than 0.5.0. */
 export type RequirementsByStore = Readonly<Record<StoreName, DataRequirements>>;
 

@@ -7,7 +7,7 @@ import { describeSize, describeSpan } from "../../core/model/primitives/describe
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
 import { keylessUntil, missingKeys } from "./decisions/keys.ts";
-import { earlierRanges, restorableFrom, restoreMsOf } from "./decisions/schedule.ts";
+import { earlierRanges, restoreMsOf, retainedFrom } from "./decisions/schedule.ts";
 
 interface ViewFacts {
   readonly now: WallMs;
@@ -32,7 +32,7 @@ export function viewArchive(
     ? "archiving starts when the agents of all regions have a version that supports archives"
     : record?.problem || (standsMs < stillMs && isReached ? "" : whyUnwritten(to));
   const problem = because === "" ? "" : tellStill(because, behindMs, facts.keptBytes);
-  const from = restorableFrom(record ?? null);
+  const from = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   return {
     ...{ dataStore, place, by: record?.by ?? "", from, completeAt, behindMs, problem },

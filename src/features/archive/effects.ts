@@ -10,7 +10,7 @@ import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { keylessUntil } from "./decisions/keys.ts";
-import { afterShipping, nextTask, type Upkeep } from "./decisions/progress.ts";
+import { afterBackup, afterShipping, nextTask, type Upkeep } from "./decisions/progress.ts";
 import { withMark } from "./decisions/schedule.ts";
 import { completeUntil, givesAway, isAlive, type Source } from "./decisions/turn.ts";
 import { describeKeyless } from "./diagnostics.ts";
@@ -119,7 +119,7 @@ export function createUpkeep(
         await update(() => ({ backingUp: { by: region, since: now } }));
         const { backups } = await run({ ...order, ...task }, signal);
         log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
-        return await update(() => ({ backups, undone: undefined, backingUp: undefined }));
+        return await update((before) => afterBackup(before, backups));
       }
       case "find-loss": {
         findLossAt = clock.now() + findLossEveryMs;
@@ -147,41 +147,52 @@ export function createUpkeep(
           proof?.problem ? "alarm" : "info",
           `${text}: ${proof?.problem || "the restored data was complete"}`,
         );
-        return await update(() => ({ proof, undone: undefined }));
+        return await update(({ undone }) => ({
+          proof,
+          undone: undone?.kind === "back-up" ? undone : undefined,
+        }));
       }
       default:
         return task satisfies never;
     }
   };
 
-  const fail = async ({ kind }: Upkeep, because: string, before: FailedArchiveTask | undefined) => {
+  const fail = async ({ kind }: Upkeep, error: unknown, before: FailedArchiveTask | undefined) => {
     if (signal.aborted) return;
+    const because = messageOf(error);
     const isFirst = !retryAt.has(kind);
     retryAt.set(kind, clock.now() + (isFirst ? taskSoonMs : taskAgainMs));
     if (isFirst)
       return log("info", `work on ${objects.title} was interrupted, and will be retried: ${because}`);
     const text = `the last attempt at a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and will be retried; the error was: ${because}`;
     if (text !== before?.text) log("warning", text);
-    await update(() => ({ undone: { kind: kind === "back-up" ? kind : "prove", text } }));
+    // The record has room for one failure, and that of a backup matters more.
+    if (kind !== "back-up" && before?.kind === "back-up") return;
+    const isPersistent =
+      kind === "prove" && before !== undefined && (error as HoldfastError).code !== "HOLDFAST_ARCHIVE_KEY";
+    await update(() => ({
+      undone: { kind: kind === "back-up" ? kind : "prove", text, ...(isPersistent && { isPersistent }) },
+    }));
   };
 
   return {
     isBusy: () => isBusy,
     async runDue(wal: MemberWal, source: Source, record: ArchiveRecord) {
       if (!store.archive || isBusy) return;
+      const paused = [...retryAt].flatMap(([kind, at]) => (clock.now() < at ? kind : []));
       const task = nextTask(record, store.archive, {
         self: region,
         now: clock.wall(),
         isBackupAlive: isAlive(state(), record.backingUp?.by, clock.now()),
         isLossCheckDue: findLossAt <= clock.now(),
+        paused: restoreTest.isRunning ? [...paused, "prove"] : paused,
         chance: Math.random(),
       });
-      if (!task || clock.now() < (retryAt.get(task.kind) ?? 0)) return;
-      if (task.kind === "prove" && restoreTest.isRunning) return;
+      if (!task) return;
       isBusy = true;
       await perform(task, wal, source).then(
         () => retryAt.delete(task.kind),
-        (error) => fail(task, messageOf(error), record.undone),
+        (error) => fail(task, error, record.undone),
       );
       isBusy = false;
     },

@@ -40,11 +40,19 @@ const archiveRecord = z.looseObject({
   walFrom: z.number().optional(),
   completeAt: z.number().nullable(),
   problem: z.string(),
-  undone: z.looseObject({ kind: z.enum(["back-up", "prove"]), text: z.string() }).optional(),
+  undone: z
+    .looseObject({
+      kind: z.enum(["back-up", "prove"]),
+      text: z.string(),
+      isPersistent: z.literal(true).optional(),
+    })
+    .optional(),
   isPlaceFault: z.literal(true).optional(),
   replaces: z.literal(true).optional(),
   gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),
-  backups: z.looseObject({ first: backupSight, last: backupSight }).optional(),
+  backups: z
+    .looseObject({ first: backupSight, last: backupSight, afterGap: backupSight.optional() })
+    .optional(),
   earlier: z.array(z.looseObject({ from: z.number(), until: z.number() })).optional(),
   marks: z.array(mark).optional(),
   proof: proof.optional(),

@@ -2,7 +2,12 @@
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
 import type { AgentState } from "../../core/machine/state.ts";
-import type { DataRequirements, HostCheck, RequirementsByStore } from "../../core/model/host-requirements.ts";
+import type {
+  DataRequirements,
+  HostCheck,
+  ReadRequirements,
+  RequirementsByStore,
+} from "../../core/model/host-requirements.ts";
 import type { HostName, MemberName, StoreName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -15,7 +20,7 @@ export type CheckHost = (data: RequirementsByStore) => Promise<HostCheck>;
 
 interface Options {
   readonly state: () => Pick<AgentState, "self" | "dataStores">;
-  readonly readRequirements: (member: MemberName) => Promise<DataRequirements> | undefined;
+  readonly readRequirements: (member: MemberName) => Promise<ReadRequirements> | undefined;
   readonly checkHost: CheckHost;
 }
 
@@ -56,7 +61,10 @@ export function startHostChecks(
     lastReads.set(name, { epoch, nextAt: startedAt + readEveryMs });
     const data = await readRequirements(member);
     const pauseMs = Math.max(readEveryMs, pauseFactor * (clock.now() - startedAt));
-    if (data && (await requirements.publish(name, data)))
+    if (!data) return;
+    const earlier = data.isPartial ? (requirements.get(name)?.extensions ?? []) : [];
+    const extensions = [...new Set([...earlier, ...data.extensions])].sort();
+    if (await requirements.publish(name, { major: data.major, extensions }))
       lastReads.set(name, { epoch, nextAt: startedAt + pauseMs });
   };
   for (const name of Object.keys(state().dataStores))

@@ -15,7 +15,7 @@ import {
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
-import { afterShipping } from "../../../src/features/archive/decisions/progress.ts";
+import { afterBackup, afterShipping, nextTask } from "../../../src/features/archive/decisions/progress.ts";
 import {
   backupDueAfter,
   earlierRanges,
@@ -24,6 +24,7 @@ import {
   nextProof,
   restorableFrom,
   restoreMsOf,
+  retainedFrom,
   withMark,
 } from "../../../src/features/archive/decisions/schedule.ts";
 import {
@@ -204,4 +205,39 @@ test("the range from before a major upgrade is shown until the retention period 
   assert.deepEqual(earlierRanges(after(true), noon - day), [{ from: noon - day, until: noon }]);
   assert.deepEqual(earlierRanges(after(true), noon), []);
   assert.deepEqual(earlierRanges(after(false), 0), []);
+});
+
+test("the first backup after a gap stays the start of the restorable range", () => {
+  let current = record({ gap: { at: noon - day, from: 0, to: 1 } });
+  const from = restorableFrom(current);
+  for (const days of [1, 2, 3])
+    current = {
+      ...current,
+      ...afterBackup(current, { first: sight(noon - 9 * day), last: sight(noon + days * day) }),
+    };
+  assert.equal(restorableFrom(current), from);
+});
+
+test("an unfinished backup may have pruned everything before the retention period", () => {
+  const keptSince = noon - 3 * day;
+  assert.equal(retainedFrom(record(), keptSince), restorableFrom(record()));
+  assert.equal(retainedFrom(record({ backingUp: { by: "west", since: noon } }), keptSince), keptSince);
+});
+
+test("backups that fail or outlast their interval leave time for the checks", () => {
+  const next = (change: Partial<ArchiveRecord>, paused: readonly string[] = []) =>
+    nextTask(record(change), policy, {
+      self: "west",
+      now: noon,
+      isBackupAlive: false,
+      isLossCheckDue: true,
+      chance: 0,
+      paused,
+    })?.kind;
+  const slow = { backups: { first: sight(noon - 9 * day), last: { ...sight(noon - day), endedAt: noon } } };
+  assert.equal(next({}), "back-up");
+  assert.equal(next(slow), "find-loss");
+  assert.equal(next(slow, ["find-loss", "mark"]), "back-up");
+  assert.equal(next({ ...slow, gap: { at: noon, from: 0, to: 1 } }), "back-up");
+  assert.equal(next({ undone: { kind: "back-up", text: "" } }, ["back-up"]), "find-loss");
 });

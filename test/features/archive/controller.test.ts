@@ -80,6 +80,10 @@ function agentAt(
   return {
     archiving: { ...archiving, hear: runtime.hear },
     records,
+    seeAllAt(at: number): void {
+      state.dataStores["orders-db"].local.sightAt = at;
+      for (const agent of Object.values(state.agents)) agent.seenAt = at;
+    },
     async end(): Promise<ArchiveRecord> {
       await pause(50);
       ending.abort();
@@ -305,3 +309,28 @@ test("a failed restore test does not delay a base backup", async (t) => {
   await agent.round();
   assert.deepEqual(kinds, ["back-up", "prove", "back-up"]);
 });
+
+for (const [code, isPersistent] of [
+  ["HOLDFAST_ARCHIVE_PLACE", true],
+  ["HOLDFAST_ARCHIVE_KEY", undefined],
+] as const)
+  test(`a trial restore that keeps failing with ${code} is ${isPersistent ? "an" : "no"} alert`, async (t) => {
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    let elapsed = 0;
+    const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
+    const runArchiveTask = async ({ kind }: BackUpOrder | ProveOrder) => {
+      if (kind === "prove") throw new HoldfastError(code, "it cannot run");
+      return { backups: { first: backup, last: backup } };
+    };
+    const clock = { ...systemClock, now: () => startedAt + elapsed, wall: () => 9e7 + elapsed };
+    const agent = agentAt(900, undefined, { runArchiveTask, clock }, "");
+    while (elapsed < 500_000) {
+      elapsed += 5100;
+      agent.seeAllAt(clock.now());
+      t.mock.timers.tick(5100);
+      await new Promise(setImmediate);
+    }
+    t.mock.timers.reset();
+    const { undone } = await agent.end();
+    assert.deepEqual([undone?.kind, undone?.isPersistent], ["prove", isPersistent]);
+  });

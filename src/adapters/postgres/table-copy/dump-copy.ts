@@ -124,7 +124,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   const gaps: string[] = [];
   await target.query("set default_transaction_read_only = off");
   await restorePrivileges((text) =>
-    target.query(text).catch((error: Error) => gaps.push(`Not done: ${text} (${error.message})`)),
+    target.query(text).catch((error: Error) => gaps.push(`Failed: ${text} (${error.message})`)),
   );
   for (const { title, hasRows } of scope.schema === null
     ? []

@@ -278,7 +278,8 @@ export function ofArchives(view: StatusView): readonly Diagnostic[] {
           { hurtsInMs: archivePageMs },
         ),
       );
-    // Not for a trial restore, which a key that may only write rules out for good.
+    if (undone?.isPersistent && problem === "")
+      found.push(diagnostic("archive", `${subject}/trial`, "warning", undone.text));
     if (undone?.kind === "back-up" && problem === "")
       found.push(diagnostic("archive", `${subject}/backup`, "warning", undone.text));
     if (archive.keyless)

@@ -5,7 +5,7 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
-import { backupDueAfter, isMarkDue, nextProof, restorableFrom } from "./schedule.ts";
+import { backupDueAfter, isMarkDue, nextProof, oldestUsableBackup, restorableFrom } from "./schedule.ts";
 
 export interface Shipment extends Shipped {
   readonly startedAt: WallMs;
@@ -53,6 +53,8 @@ interface UpkeepFacts {
   /** Whether the agent that `backingUp` names is alive. */
   readonly isBackupAlive: boolean;
   readonly isLossCheckDue: boolean;
+  /** The kinds of task that cannot start now, as after a failure. */
+  readonly paused: readonly string[];
   /** 0 to 1: chooses the target time of a restore test. */
   readonly chance: number;
 }
@@ -64,20 +66,51 @@ export type Upkeep = NonNullable<ReturnType<typeof nextTask>>;
 
 /** The most urgent task that is due; null: none. */
 export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: UpkeepFacts) {
-  const { backups, backingUp, upTo, walFrom = 0 } = record;
-  const { self, now } = facts;
+  const { backups, backingUp, undone, walFrom = 0 } = record;
+  const { self, now, paused } = facts;
+  const check = dueChecks(record, policy, facts).find(({ kind }) => !paused.includes(kind)) ?? null;
   const dueAfter = backupDueAfter(record, now, policy);
-  if ((backups?.last.takenAt ?? 0) < dueAfter) {
-    // During an outage of the bucket the turn moves on, while the backup waits and then continues.
-    const isOthers = backingUp && backingUp.by !== self && now < backingUp.since + backupWaitMs;
-    if (isOthers && facts.isBackupAlive) return null;
-    return { kind: "back-up", keepMs: policy.keepMs, dueAfter, walFrom, before: backups } as const;
-  }
-  if (backups && upTo && facts.isLossCheckDue)
-    return { kind: "find-loss", backup: backups.last.name, upTo } as const;
-  if (isMarkDue(record, now)) return { kind: "mark" } as const;
-  const proof = nextProof(record, now, policy, facts.chance);
-  return proof && ({ kind: "prove", ...proof, since: restorableFrom(record) ?? 0 } as const);
+  if (backups && dueAfter <= backups.last.takenAt) return check;
+  // During an outage of the bucket the turn moves on, while the backup waits and then continues.
+  const isOthers = backingUp && backingUp.by !== self && now < backingUp.since + backupWaitMs;
+  if (isOthers && facts.isBackupAlive) return null;
+  // Backups that keep failing, or that outlast their interval, are always due.
+  const isPaused = paused.includes("back-up");
+  const yields = (isPaused && undone?.kind === "back-up") || dueAfter <= (backups?.last.endedAt ?? 0);
+  if (check && yields && restorableFrom(record) !== null) return check;
+  return isPaused
+    ? null
+    : ({ kind: "back-up", keepMs: policy.keepMs, dueAfter, walFrom, before: backups } as const);
+}
+
+function dueChecks(
+  record: ArchiveRecord,
+  policy: ArchivePolicy,
+  { now, chance, isLossCheckDue }: UpkeepFacts,
+) {
+  const { backups, upTo } = record;
+  const proof = nextProof(record, now, policy, chance);
+  return [
+    ...(backups && upTo && isLossCheckDue
+      ? [{ kind: "find-loss", backup: backups.last.name, upTo } as const]
+      : []),
+    ...(isMarkDue(record, now) ? [{ kind: "mark" } as const] : []),
+    ...(proof ? [{ kind: "prove", ...proof, since: restorableFrom(record) ?? 0 } as const] : []),
+  ];
+}
+
+/** The record after a base backup, which says nothing about a failing trial restore. */
+export function afterBackup(
+  before: ArchiveRecord,
+  backups: ArchiveRecord["backups"],
+): Partial<ArchiveRecord> {
+  const afterGap = oldestUsableBackup(before);
+  return {
+    backups:
+      backups && afterGap && backups.first.takenAt < afterGap.takenAt ? { ...backups, afterGap } : backups,
+    undone: before.undone?.isPersistent ? before.undone : undefined,
+    backingUp: undefined,
+  };
 }
 
 /** ARCHIVESLOT-1: the position from which a member on `timeline` keeps WAL; null: no destination has begun. */

@@ -22,13 +22,22 @@ function brokenAt(record: ArchiveRecord | null): WallMs {
   return Math.max(record?.gap?.at ?? 0, keylessUntil(record?.keys));
 }
 
-/** Since when any moment can be restored; null: nothing can. After a gap, only the last backup is known to have none behind it. */
+/** Since when any moment can be restored; null: nothing can. */
 export function restorableFrom(record: ArchiveRecord | null): WallMs | null {
-  if (!record?.backups) return null;
-  const { first, last } = record.backups;
-  const gapAt = brokenAt(record);
-  if (gapAt <= first.takenAt) return first.endedAt;
-  return gapAt <= last.takenAt ? last.endedAt : null;
+  return oldestUsableBackup(record)?.endedAt ?? null;
+}
+
+/** The oldest known base backup that can be rolled forward to today. */
+export function oldestUsableBackup(record: ArchiveRecord | null) {
+  const { first, afterGap, last } = record?.backups ?? {};
+  return [first, afterGap, last].find((one) => one && brokenAt(record) <= one.takenAt);
+}
+
+/** Like `restorableFrom`, but allows for a running or failed backup, which has pruned the archive without recording the result. */
+export function retainedFrom(record: ArchiveRecord | null, keptSince: WallMs): WallMs | null {
+  const from = restorableFrom(record);
+  if (from === null || !record?.backingUp || !record.backups) return from;
+  return Math.max(from, Math.min(keptSince, record.backups.last.endedAt));
 }
 
 /** The ranges from before major upgrades that `restorableFrom` does not cover. `keptSince`: where the retention period begins. */
