@@ -1,3 +1,4 @@
+/** How far a bulk copy can get ahead of its disk. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { unpacedBytes, WritePacer } from "../../../../src/adapters/postgres/server/storage/write-pacer.ts";
