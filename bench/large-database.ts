@@ -258,9 +258,16 @@ async function switchover() {
     ).catch(String)) === "1";
   try {
     await waitFor(async () => (await hasSlot("active", primary)) && hasSlot("not temporary", standby));
+    // Nothing may clean the buffers before the switchover does.
+    for (const setting of [
+      "bgwriter_lru_maxpages = 0",
+      "checkpoint_timeout = '1h'",
+      `max_wal_size = ${2 * dataMb}`,
+    ])
+      await sql(`alter system set ${setting}`);
+    await sql("select pg_reload_conf()");
     await sql("checkpoint");
-    // The background writer cleans some of them.
-    await updatePages(1.15 * fifthMb);
+    await updatePages(fifthMb);
     await untilReplayed();
     const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
     const from = performance.now();
@@ -269,7 +276,7 @@ async function switchover() {
     const steps = /stopped for the handover: ([^"\n]*)/.exec(agentLog(primary))?.[1];
     if (isDone) await waitFor(() => hasSlot("active", standby));
     await untilRedundant(observer, lab.topology, stepWithinMs, signal);
-    return { from, dirtyMb, seconds, steps, isExpected: isDone && steps !== undefined };
+    return { from, dirtyMb, seconds, steps, isExpected: isDone && steps !== undefined && fifthMb <= dirtyMb };
   } finally {
     consumer.kill();
   }
@@ -313,6 +320,10 @@ try {
     console.log(JSON.stringify(results.at(-1)));
   }
   await writers.stop();
+  const changeAt = writers.acknowledged.findIndex(({ epoch }, _, [first]) => epoch !== first?.epoch);
+  const [last, next] = [writers.acknowledged[changeAt - 1], writers.acknowledged[changeAt]];
+  if (last && next)
+    console.log(`${Math.round(next.at - last.at)} ms between the commits of the two primaries`);
   const client = await connect(edgeUrl(standby));
   const lost = await writers.lost(client);
   await client.end();
