@@ -14,16 +14,20 @@ const limitPercent = 10;
 const significantExcess = 70;
 /** One interruption shows as loss for its own length and ten more seconds. After five, the other agents' reports expire. */
 const secondsMin = 16;
+/** For one direction of one link, which is measured more roughly. A second adds at most `limitPercent`, so 15 % take about a minute. */
+const significantOneWayExcess = 200;
 /** One lost beacon of twenty. */
 const cleanPercent = 5;
 
 export interface LossEvidence {
   readonly seconds: number;
   readonly excess: number;
+  /** The excess of each direction of each link, by `from to`. */
+  readonly oneWay: Readonly<Record<string, number>>;
   readonly verdict: LossyLinks | null;
 }
 
-export const noLoss: LossEvidence = { seconds: 0, excess: 0, verdict: null };
+export const noLoss: LossEvidence = { seconds: 0, excess: 0, oneWay: {}, verdict: null };
 
 /** Call once a second. The verdict stays the same object while its clean links do. */
 export function observeLoss(
@@ -43,13 +47,30 @@ export function observeLoss(
   const clean = peers.flatMap((from) =>
     peers.filter((to) => lossOf(from, to) + lossOf(to, from) <= cleanPercent).map((to) => ({ from, to })),
   );
-  if (clean.length === 0 || losses.includes(0)) return noLoss;
+  if (clean.length === 0) return noLoss;
+  const oneWay: Record<string, number> = {};
+  const addOneWay = (from: HostName, to: HostName) => {
+    const sum =
+      (before.oneWay[`${from} ${to}`] ?? 0) + Math.min(limitPercent, lossOf(from, to) - limitPercent);
+    if (0 < sum) oneWay[`${from} ${to}`] = Math.min(sum, 1.5 * significantOneWayExcess);
+    return sum;
+  };
+  const oneWayExcess = Math.min(
+    ...peers.map((peer) => Math.max(addOneWay(self, peer), addOneWay(peer, self))),
+  );
+  if (losses.includes(0)) return Object.keys(oneWay).length === 0 ? noLoss : { ...noLoss, oneWay };
   // One terrible link must not make up for a nearly good one.
   const mean = losses.reduce((sum, loss) => sum + loss, 0) / losses.length;
   const percent = Math.min(mean, 2 * Math.min(...losses));
   const seconds = before.seconds + 1;
   const excess = Math.max(0, Math.min(2 * significantExcess, before.excess + percent - limitPercent));
-  if (seconds < secondsMin || excess < significantExcess) return { seconds, excess, verdict: null };
+  const isSignificant = significantExcess <= excess || significantOneWayExcess <= oneWayExcess;
+  if (seconds < secondsMin || !isSignificant) return { seconds, excess, oneWay, verdict: null };
   const isSame = JSON.stringify(before.verdict?.clean) === JSON.stringify(clean);
-  return { seconds, excess, verdict: isSame ? before.verdict : { lostPercent: Math.round(mean), clean } };
+  return {
+    seconds,
+    excess,
+    oneWay,
+    verdict: isSame ? before.verdict : { lostPercent: Math.round(mean), clean },
+  };
 }

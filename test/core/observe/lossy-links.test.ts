@@ -30,6 +30,10 @@ test("only lasting loss on all of its links, and on no others, counts against a 
     verdictAt((link) => (/west/.test(link) ? 15 : 0)),
     16,
   );
+  assert.equal(
+    verdictAt((link) => (link.startsWith("west") ? 15 : 0)),
+    40,
+  );
   const harmless: Record<string, Parameters<typeof verdictAt>[0]> = {
     "light loss": (link) => (/west/.test(link) ? 5 : 0),
     "loss everywhere": () => 15,
