@@ -9,7 +9,7 @@ if [ ! -e installed ]; then
 import os
 from project.settings import *
 DEBUG = False
-ALLOWED_HOSTS = ["localhost", "127.0.0.1"]
+ALLOWED_HOSTS = ["localhost", os.environ.get("BIND", "127.0.0.1")]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"]}}
 LOGGING = {"version": 1, "handlers": {"log": {"class": "logging.StreamHandler"}}, "root": {"handlers": ["log"]}}
 SETTINGS
@@ -17,4 +17,4 @@ SETTINGS
   "$1" manage.py createsuperuser --noinput --username staff --email staff@example.com
   touch installed
 fi
-exec "$1" -m gunicorn --bind "127.0.0.1:$PORT" --threads 4 project.wsgi
+exec "$1" -m gunicorn --bind "${BIND:-127.0.0.1}:$PORT" --threads 4 project.wsgi

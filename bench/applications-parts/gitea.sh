@@ -13,7 +13,7 @@ if [ ! -e installed ]; then
 fi
 cat >"$REGION/custom/conf/app.ini" <<SETTINGS
 [server]
-HTTP_ADDR = 127.0.0.1
+HTTP_ADDR = ${BIND:-127.0.0.1}
 HTTP_PORT = $PORT
 DISABLE_SSH = true
 OFFLINE_MODE = true

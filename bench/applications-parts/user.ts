@@ -28,9 +28,9 @@ export class User {
   region = "";
 
   /** `number` selects the client address, and with it the region. */
-  constructor(name: string, port: number, number: number) {
+  constructor(name: string, port: number, number: number, host?: string) {
     this.name = name;
-    this.#visitor = new Visitor(port, number, {});
+    this.#visitor = new Visitor(port, number, {}, host);
   }
 
   /** Returns the page. Some applications report errors with status 200, so it must match `expected`. */

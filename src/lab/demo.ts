@@ -66,6 +66,10 @@ export interface Demo {
   readonly load: Load | null;
   /** null: clients do not use names. */
   readonly nameClient: NameClient | null;
+  /** null: the regions share the loopback interface. */
+  readonly network: Network | null;
+  /** Between each two regions of `network`. */
+  setRoundTrips(ms: readonly (readonly number[])[]): void;
   stats(): LiveStats | null;
   rehearse(drill: {
     readonly fault: FaultName;
@@ -181,6 +185,8 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       control,
       load,
       nameClient,
+      network,
+      setRoundTrips: (ms) => void hub?.stdin?.write(`${JSON.stringify(ms)}\n`),
       stats: () => load?.latest() ?? latest,
       rehearse: (drill) =>
         rehearse({

@@ -33,15 +33,17 @@ export function isVisitor(address: string): boolean {
 
 export class Visitor {
   readonly #port: number;
-  readonly #address: string;
+  readonly #host: string;
+  readonly #address: string | undefined;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #agent = new Agent({ keepAlive: true });
   readonly cookies = new Map<string, string>();
 
   /** `number`: 0 to 200. `headers`: in each request, such as an `Authorization`. */
-  constructor(port: number, number: number, headers: Readonly<Record<string, string>>) {
+  constructor(port: number, number: number, headers: Readonly<Record<string, string>>, host?: string) {
     this.#port = port;
-    this.#address = `127.0.0.${number + firstAddress}`;
+    this.#host = host ?? "127.0.0.1";
+    this.#address = host === undefined ? `127.0.0.${number + firstAddress}` : undefined;
     this.#headers = headers;
   }
 
@@ -107,7 +109,7 @@ export class Visitor {
         .filter((one) => one !== "" && !this.cookies.has(one.split("=")[0] ?? ""));
       const cookie = [...given, ...[...this.cookies].map(([name, value]) => `${name}=${value}`)].join("; ");
       const request = httpRequest({
-        host: "127.0.0.1",
+        host: this.#host,
         port: this.#port,
         localAddress: this.#address,
         agent: this.#agent,

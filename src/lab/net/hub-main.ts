@@ -2,9 +2,11 @@
  * Carries packets between the TUN devices of the places, with delay, loss and a limited rate: `node hub-main.ts CONFIG
  * FD,FD,...`.
  *
+ * A line of JSON on its standard input sets the round trip between each two regions, as a matrix.
  * It ends when its standard input closes. Packets to and from the machine's own address pass without delay or loss (NETWORK-3).
  */
 import { read, readFileSync, writeSync } from "node:fs";
+import { createInterface } from "node:readline";
 import { comeFirst } from "../../host/priority.ts";
 import { enter, type Line, type LineQuality, leave, newLine } from "./hub-line.ts";
 
@@ -36,12 +38,18 @@ const { quality } = config;
 const descriptors = (process.argv[3] ?? "").split(",").map(Number);
 const numberOf = new Map(config.addresses.map((address, index) => [toNumber(address), index]));
 const lines = descriptors.map((_, from) =>
-  descriptors.map((_, to) => ({ from, to, line: newLine(), kept: [] as Kept[], next: 0 })),
+  descriptors.map((_, to) => ({ from, to, quality, line: newLine(), kept: [] as Kept[], next: 0 })),
 );
 let timer: NodeJS.Timeout | null = null;
 let timerAt = Number.POSITIVE_INFINITY;
 
-process.stdin.resume();
+createInterface(process.stdin).on("line", (text) => {
+  const roundTripsMs = JSON.parse(text) as number[][];
+  for (const way of lines.flat()) {
+    const ms = roundTripsMs[way.from - 1]?.[way.to - 1];
+    if (ms !== undefined) way.quality = { ...quality, delayMs: ms / 2 };
+  }
+});
 // SIGKILL, because `exit` would wait for the threads that read.
 process.stdin.on("close", () => process.kill(process.pid, "SIGKILL"));
 for (const from of descriptors.keys()) listen(from);
@@ -76,7 +84,7 @@ function carry(from: number, packet: Buffer): void {
   if (from === 0 || to === 0) return deliver(to, packet);
   const now = performance.now();
   const chance = { loss: Math.random(), jitter: Math.random() };
-  const leavesAt = enter(way.line, quality, { bytes: packet.length, now }, chance);
+  const leavesAt = enter(way.line, way.quality, { bytes: packet.length, now }, chance);
   if (leavesAt === null) return;
   if (leavesAt <= now) {
     leave(way.line, packet.length);
