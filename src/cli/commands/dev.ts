@@ -85,7 +85,11 @@ export function register(program: Command): void {
       "SQL file that initializes the database, optionally compressed; repeat it for several. Default: those that docker-compose.yml names",
       (file, others?: readonly string[]) => [...(others ?? []), resolve(file)],
     )
-    .addOption(distanceOption("Before any fault, prints the time of each route from each region"))
+    .addOption(
+      distanceOption(
+        "Prints the time of each route from each region, and delays their queries during faults",
+      ),
+    )
     .option("--rate <number>", "requests per second; slow routes get fewer", parseRate, 15)
     .option(
       "--json <file>",
@@ -145,6 +149,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       headers: options.header ?? {},
       perSecond: options.rate,
       withDisks,
+      roundTripMs: options.distance,
       say,
       show: (region, line) => {
         if (!regions.includes(region)) regions.push(region);

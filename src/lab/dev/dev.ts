@@ -48,6 +48,8 @@ export interface DevOptions {
   readonly requests: readonly Shape[];
   readonly headers: Readonly<Record<string, string>>;
   readonly perSecond: number;
+  /** During faults, between the primary and the instances of other regions. */
+  readonly roundTripMs?: number | undefined;
   /** Whether each member gets a volume that can hang. Needs root. */
   readonly withDisks?: boolean;
   readonly say: (text: string) => void;

@@ -21,7 +21,7 @@ const baselineVisits = 50;
 const slowLinkMs = 8000;
 const afterMs = 2000;
 /** As between two continents. */
-const farMs = 80;
+const defaultFarMs = 80;
 
 const actions = {
   "region-kill": "killing everything",
@@ -32,7 +32,7 @@ const actions = {
 
 export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { observer, topology, world, options } = dev;
-  const { say, signal, perSecond } = options;
+  const { say, signal, perSecond, roundTripMs: farMs = defaultFarMs } = options;
   const { routes } = await dev.routes();
   if (routes.length === 0)
     throw new DevError(
@@ -45,6 +45,8 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const epoch = dev.lease?.epoch ?? 0;
   const { word, pattern } = wordsOf(makeRun());
   dev.brief(true);
+  // `link-slow` compares with the time before, so it adds the distance itself.
+  await using _distance = keepDistance(dev, fault === "link-slow" ? undefined : options.roundTripMs);
   const sqlBefore = await dev.sqlSnapshot();
   const beganAt = monotonicNow();
   // Only a region's own edge judges its latency, and the edge in front belongs to no region.
@@ -74,7 +76,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       }
     } else if (fault === "link-slow") {
       say(`the database in ${region} is ${farMs} ms away from everywhere else`);
-      await delayOthers(dev, region, farMs / 2);
+      await delayOthers(dev, region, Math.round(farMs / 2));
       try {
         await sleep(slowLinkMs, undefined, { signal });
       } finally {
@@ -130,6 +132,24 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
 
 /** Their sessions at the database pass through their doors. */
 export async function delayOthers(dev: Dev, primary: string, ms: number): Promise<void> {
-  const others = dev.places.layout.regions.filter(({ name }) => name !== primary);
-  await Promise.all(others.map(({ name }) => dev.ask(name, `/delay/${ms}`)));
+  const { regions } = dev.places.layout;
+  await Promise.all(regions.map(({ name }) => dev.ask(name, `/delay/${name === primary ? 0 : ms}`)));
+}
+
+/** Sets the delays repeatedly, because the primary moves and a restarted region forgets its delay. */
+function keepDistance(dev: Dev, roundTripMs: number | undefined): AsyncDisposable | null {
+  if (roundTripMs === undefined) return null;
+  let latest = Promise.resolve();
+  const update = () => {
+    latest = delayOthers(dev, dev.primaryRegion, Math.round(roundTripMs / 2));
+  };
+  update();
+  const timer = setInterval(update, 500);
+  return {
+    async [Symbol.asyncDispose]() {
+      clearInterval(timer);
+      await latest;
+      await delayOthers(dev, dev.primaryRegion, 0);
+    },
+  };
 }

@@ -84,6 +84,6 @@ export function describeRouteTimes(times: readonly RouteTimes[], roundTripMs: Sp
   return [
     `\nResponse times with ${roundTripMs} ms between the regions, served in each region:`,
     ...rows.map((row) => `  ${row.map(pad).join("  ")}`),
-    `By default edges forward requests to ${primary}, which adds one round trip. If that is slower, set "balance: { regions: local-first }".\n\n`,
+    `By default edges forward requests to ${primary}, which adds one round trip, unless they measure that it is slower.\n\n`,
   ].join("\n");
 }

@@ -21,6 +21,11 @@ test("every scenario that comes with Holdfast can be read, and bears the name of
   }
 });
 
+test("new scenarios have a distance", () => {
+  const near = files.filter((file) => !/^links:.*delay/m.test(readFileSync(new URL(file, folder), "utf8")));
+  assert.ok(near.length <= 55, 'add "links: { delay: 40ms }" to the new scenario');
+});
+
 test("what a scenario leaves out has the value that costs nothing", () => {
   const read = readScenario(valid, "a");
   assert.ok(read.kind === "valid");
