@@ -48,6 +48,7 @@ import { createPerformer } from "./loop/perform.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
 import { type Planning, startPlanning } from "./planning.ts";
 import { createReaders } from "./readers.ts";
+import { withLocalRegions } from "./status/placement-view.ts";
 import { wasHeard } from "./status/served-by.ts";
 import { withProblems } from "./status/service-view.ts";
 import { shownStatus } from "./status/view.ts";
@@ -244,16 +245,18 @@ export function startAgent(options: AgentOptions): Agent {
   const view = (): StatusView => {
     const archives = archiving.view();
     const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
-    const traffic = trafficFailover.view(livingOf(hostViews(status)));
+    const living = livingOf(hostViews(status));
+    const traffic = trafficFailover.view(living);
     return {
       ...status,
+      services: withLocalRegions(status.services, trafficFailover.fasterLocally(living)),
       ...(traffic && { traffic }),
       saidAt: parts.clock.wall(),
       ...alertStatus(notifying, topology),
       ...(journeys.view().length > 0 && { journeys: journeys.view() }),
       ...(dependencies.view().length > 0 && { dependencies: dependencies.view() }),
       ...(archives.length > 0 && { archives }),
-      ...hostChecks?.status(livingOf(hostViews(status))),
+      ...hostChecks?.status(living),
       ...planning.told(),
       ...liveDrills.told(),
       ...parts.toldOfAccess?.(),

@@ -93,10 +93,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     monitor,
     client,
     checkServices: () => front.checkServices(),
-    onChange: ({ services, isRefusing }) => {
-      dnsServer?.withdraw(config.region, services);
-      front.refuseClients(isRefusing);
-    },
+    withdraw: (services) => dnsServer?.withdraw(config.region, services),
+    refuseClients: (isRefusing) => front.refuseClients(isRefusing),
   });
   metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reaches).length);
   metrics.gauge("holdfast_edge_second_paths", {}, () => Object.keys(monitor.view.detours).length);

@@ -7,14 +7,14 @@
  * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS. In an installation without TLS, the link key
  *   opens second paths, but no private instance.
  * - RELAY-4. It connects only to current instances that the routing table lists as private in its region, and to the
- *   table's gates and instances whose sovereignty permits this region.
+ *   table's gates, instances and relays whose sovereignty permits this region.
  */
 
 import type { IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import type { RoutingTable, Target } from "../core/model/routing.ts";
 import type { SpanMs } from "../core/model/time.ts";
-import { type Destination, destinationsOf } from "../core/traffic/distance/sites.ts";
+import { type Destination, destinationsOf, isDiscovered } from "../core/traffic/distance/sites.ts";
 import { Discovery } from "../host/instances/discovery.ts";
 import { authorityOf, relayPathOf } from "../host/instances/relay-client.ts";
 import type { LiveTrust } from "../host/trust/live-trust.ts";
@@ -44,6 +44,7 @@ export class Relay {
     this.#tunnelsMax = tunnelsMax;
     const onChange = () => {
       this.#allowed = null;
+      this.#destinations = null;
     };
     this.#discovery = new Discovery({ ownRegion: region, relay: null, file, onChange });
     metrics.gauge("holdfast_edge_relay_tunnels", {}, () => this.#tunnels.size);
@@ -57,7 +58,8 @@ export class Relay {
       .filter(({ region }) => region === this.#region);
     this.#groups = new Map(own.map((group) => [relayPathOf(group), group]));
     this.#allowed = null;
-    this.#discovery.keepOnly(own);
+    const discovered = Object.values(table.services).flatMap(({ targets }) => targets.filter(isDiscovered));
+    this.#discovery.keepOnly([...own, ...discovered]);
     for (const group of own) this.#discovery.find(group);
   }
 
@@ -135,7 +137,9 @@ export class Relay {
 
   /** RELAY-4 */
   #isDestination(authority: string): boolean {
-    this.#destinations ??= this.#table && destinationsOf(this.#table, authorityOf);
+    // The lookups begin with the first second path. Until they finish, its edge is refused and retries.
+    const urlsOf = (target: Target) => this.#discovery.find(target).instances?.map(({ url }) => url) ?? [];
+    this.#destinations ??= this.#table && destinationsOf(this.#table, authorityOf, urlsOf);
     return this.#destinations?.get(authority)?.via.includes(this.#region) ?? false;
   }
 }

@@ -1,6 +1,6 @@
 /** Explains where the requests of a service are served, relative to its primary. */
 import type { AgentState } from "../../core/machine/state.ts";
-import type { PlacementView } from "../../core/model/status.ts";
+import type { PlacementView, ServiceView } from "../../core/model/status.ts";
 import type { Service } from "../../core/model/topology.ts";
 import { type LocalReason, placeService } from "../../core/traffic/distance/placement.ts";
 import { roundTripsIn } from "../../core/traffic/distance/round-trips.ts";
@@ -37,9 +37,25 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
     }
     // The publisher of the table may be an older agent.
     if (!route.prefer) return undefined;
-    const subject = route.prefer.writesOnly ? "writes" : "requests";
+    const isKeyed = (service.traffic?.affinity?.kind ?? "cookie") !== "cookie";
+    const subject =
+      (route.prefer.writesOnly ? "writes" : "requests") + (isKeyed ? " without an affinity key" : "");
+    const where = route.prefer.regions.includes(primary) ? "beside" : "nearest to";
     const why = reason === "faster" ? `each query would take ${cost}` : localReasons.configured;
-    const text = `${subject} go to ${route.prefer.regions.join(", ")}, beside the primary (${why})`;
+    const text = `${subject} go to ${route.prefer.regions.join(", ")}, ${where} the primary (${why})`;
     return { regions: route.prefer.regions, reason, text };
   };
+}
+
+/** Adds the regions whose edges have measured that forwarding is slower. */
+export function withLocalRegions(
+  services: readonly ServiceView[],
+  fasterLocally: readonly { readonly service: string; readonly region: string }[],
+): readonly ServiceView[] {
+  return services.map((view) => {
+    const regions = fasterLocally.flatMap(({ service, region }) => (service === view.name ? region : []));
+    if (view.placement?.reason !== "faster" || regions.length === 0) return view;
+    const text = `${view.placement.text}, but stay in ${[...new Set(regions)].join(", ")}, where that measured faster`;
+    return { ...view, placement: { ...view.placement, text } };
+  });
 }

@@ -108,6 +108,8 @@ export interface Preference {
   readonly regions: readonly RegionName[];
   /** Only requests with unsafe methods go there. */
   readonly writesOnly?: boolean | undefined;
+  /** Regions whose edges ignore the preference while they measure that serving locally is faster. */
+  readonly optionalIn?: readonly RegionName[] | undefined;
 }
 
 export interface RegionCapacity {

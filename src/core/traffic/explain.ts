@@ -70,7 +70,10 @@ function explainServices(before: TableContent, after: TableContent): string[] {
       return [
         `service ${name} is served from ${placesOf(service) || "nowhere"}, before from ${placesOf(old)}`,
       ];
-    if (!isSameJson(old.prefer, service.prefer))
+    if (
+      !isSameJson(old.prefer?.regions, service.prefer?.regions) ||
+      old.prefer?.writesOnly !== service.prefer?.writesOnly
+    )
       return [`service ${name} prefers ${service.prefer?.regions.join(", ") ?? "the region of each edge"}`];
     const keeps = tellKept(service);
     if (keeps !== tellKept(old))

@@ -14,7 +14,7 @@ import { logEvent } from "../telemetry/process-log.ts";
 import { LinkProbe } from "./link-probe.ts";
 
 export class LinkMonitor {
-  readonly #region: string;
+  readonly region: string;
   readonly #client: RelayClient;
   readonly #onChange: (view: PathsView) => void;
   #probes: readonly LinkProbe[] = [];
@@ -24,7 +24,7 @@ export class LinkMonitor {
   view = directPaths;
 
   constructor(region: string, client: RelayClient, onChange: (view: PathsView) => void) {
-    this.#region = region;
+    this.region = region;
     this.#client = client;
     this.#onChange = onChange;
   }
@@ -37,13 +37,13 @@ export class LinkMonitor {
     const reaches: Record<string, number> = {};
     for (const { region, health } of this.#probes) {
       const costMs = linkCostMs(health);
-      if (costMs !== null) reaches[region] = costMs;
+      if (costMs !== null) reaches[region] = Math.min(costMs, reaches[region] ?? costMs);
     }
     return reaches;
   }
 
   follow(table: RoutingTable): void {
-    const sites = (table.sites ?? []).filter(({ region }) => region !== this.#region);
+    const sites = (table.sites ?? []).filter(({ region }) => region !== this.region);
     if (isSameJson(sites, this.sites)) return;
     this.sites = sites;
     const before = this.#probes;

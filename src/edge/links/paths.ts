@@ -4,7 +4,7 @@ import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { isSameJson } from "../../core/traffic/canonical.ts";
 import { directPaths, type PathsView, type PeerEdge } from "../../core/traffic/distance/link-health.ts";
-import { type Destination, destinationsOf } from "../../core/traffic/distance/sites.ts";
+import { authorityOfAddress, type Destination, destinationsOf } from "../../core/traffic/distance/sites.ts";
 import { authorityOf, type RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
@@ -45,6 +45,10 @@ export class Paths {
     if (!isSameJson([before.cut, before.detours], [view.cut, view.detours])) this.#notify();
   }
 
+  hasDetourTo(region: string): boolean {
+    return region in this.#view.detours;
+  }
+
   silentSince(region: string): InstantMs | undefined {
     return this.#silentSince.get(region);
   }
@@ -54,6 +58,12 @@ export class Paths {
     return this.#relaysTo(authority)[0] ?? null;
   }
 
+  /** Whether new connections to the primary of a data store pass through a third region. */
+  isDetoured(store: string): boolean {
+    const writer = this.#table?.stores[store]?.writer;
+    return writer ? this.pathTo(authorityOfAddress(writer.gate)) !== null : false;
+  }
+
   /** Judges the path of an open connection. `outdated`: replace the connection when it is idle. `broken`: close it now. */
   judge(path: Path, authority: string, region: string): "current" | "outdated" | "broken" {
     const relays = this.#relaysTo(authority);
@@ -61,8 +71,11 @@ export class Paths {
     if (isCurrent) return "current";
     const { cut } = this.#view;
     // Without another path, the connection may still recover.
-    if (cut.includes(region)) return relays.length > 0 ? "broken" : "current";
-    return path !== null && cut.includes(path.region) ? "broken" : "outdated";
+    if (cut.includes(region) && relays.length === 0) return "current";
+    if (cut.includes(path?.region ?? region)) return "broken";
+    if (!cut.includes(region)) return "outdated";
+    // A silent relay gets as long to recover as a direct link. One that responds has lost the destination.
+    return path !== null && this.#view.silent.includes(path.region) ? "current" : "broken";
   }
 
   /** Resolves once the relay has connected to the destination, so a failure means that nothing was sent. */

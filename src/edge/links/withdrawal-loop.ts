@@ -6,6 +6,8 @@ import type { Address } from "../../core/model/topology.ts";
 import { cutAfterProbes } from "../../core/traffic/distance/link-health.ts";
 import {
   decideWithdrawal,
+  hasLostMajority,
+  isTurnToListen,
   noWithdrawal,
   type ServiceCheck,
   type Withdrawal,
@@ -17,6 +19,7 @@ import type { LinkMonitor } from "./link-monitor.ts";
 import { isUnreachable } from "./link-probe.ts";
 
 const everyMs: SpanMs = 1000;
+const turnCheckEveryMs: SpanMs = 50;
 const connectWithinMs: SpanMs = 900;
 const servingShape = z.object({ services: z.array(z.string()) });
 
@@ -24,12 +27,15 @@ export interface WithdrawalOptions {
   readonly monitor: LinkMonitor;
   readonly client: RelayClient;
   checkServices(): Promise<readonly ServiceCheck[]>;
-  onChange(withdrawal: Withdrawal): void;
+  withdraw(services: Withdrawal["services"]): void;
+  refuseClients(isRefusing: boolean): void;
 }
 
 export class WithdrawalLoop {
   readonly #options: WithdrawalOptions;
   #timer: NodeJS.Timeout | null = null;
+  #turnTimer: NodeJS.Timeout | undefined;
+  #areListenersClosed = false;
   #isClosed = false;
   current = noWithdrawal;
 
@@ -46,6 +52,7 @@ export class WithdrawalLoop {
   close(): void {
     this.#isClosed = true;
     if (this.#timer) clearTimeout(this.#timer);
+    clearTimeout(this.#turnTimer);
   }
 
   async #round(): Promise<void> {
@@ -56,10 +63,23 @@ export class WithdrawalLoop {
     const { services, isRefusing } = this.current;
     if (isRefusing !== before.isRefusing || services.join() !== before.services.join()) {
       logEvent({ event: "withdrawal-changed", services, isRefusing });
-      this.#options.onChange(this.current);
+      this.#options.withdraw(services);
     }
+    this.#updateListeners();
     this.#timer = null;
     this.wake(Math.max(0, beganAt + everyMs - monotonicNow()));
+  }
+
+  #updateListeners(): void {
+    const { monitor } = this.#options;
+    const { isRefusing, isConfirmed } = this.current;
+    const takesTurns = isRefusing && !isConfirmed;
+    const others = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
+    const areClosed = takesTurns ? !isTurnToListen(monitor.region, others, Date.now()) : isRefusing;
+    if (areClosed !== this.#areListenersClosed) this.#options.refuseClients(areClosed);
+    this.#areListenersClosed = areClosed;
+    clearTimeout(this.#turnTimer);
+    if (takesTurns) this.#turnTimer = setTimeout(() => this.#updateListeners(), turnCheckEveryMs).unref();
   }
 
   async #decide(now: number): Promise<Withdrawal> {
@@ -87,16 +107,8 @@ export class WithdrawalLoop {
   }
 
   async #isIsolated(): Promise<boolean> {
-    const { sites, links, view } = this.#options.monitor;
-    const withEdges = sites.filter(({ edges }) => edges.length > 0);
-    // One other region cannot elect a primary alone.
-    if (sites.length < 2 || !withEdges.every(({ region }) => view.cut.includes(region))) return false;
-    // Regions that fell silent one after the other have probably failed, and this is the last one.
-    const silences = view.cut.map((name) => {
-      const known = links.filter(({ region, health }) => region === name && health.roundTripsMs.length > 0);
-      return Math.min(...known.map(({ health }) => health.unanswered));
-    });
-    if (cutAfterProbes < Math.max(...silences) - Math.min(...silences)) return false;
+    const { sites, links } = this.#options.monitor;
+    if (!hasLostMajority(sites, links)) return false;
     // A witness has no edge, and a host may outlive its edge.
     const reached = await Promise.all(sites.flatMap(({ agents }) => agents).map(isHostReachable));
     return !reached.includes(true);

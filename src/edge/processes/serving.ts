@@ -258,8 +258,14 @@ export class Serving implements Frontend {
     const { failing } = this.#writers;
     return [...this.#plans.all].flatMap((plan) => {
       const traffic = plan.trafficAt(now);
-      const unreached = traffic ? failing.filter((store) => plan.route.dataStores.includes(store)) : [];
-      return traffic && 0 < unreached.length ? { ...traffic, unreached } : (traffic ?? []);
+      if (traffic === null) return [];
+      const unreached = failing.filter((store) => plan.route.dataStores.includes(store));
+      const detoured = plan.route.dataStores.filter((store) => this.#paths.isDetoured(store));
+      return {
+        ...traffic,
+        ...(0 < unreached.length && { unreached }),
+        ...(0 < detoured.length && { detoured }),
+      };
     });
   }
 

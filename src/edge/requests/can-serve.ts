@@ -62,10 +62,10 @@ export class ServingCheck {
     if (withdrawalServicesMax < enabled.length) return Promise.resolve([]);
     const checks = enabled.map(async (plan) => {
       const isOk = (await this.#resultOf(plan)) === "ok";
-      const { name: service, route, requests, successes } = plan;
+      const { name: service, route, requests, successes, active } = plan;
       const lacksPrimary = route.mode === "rw" && this.#outages.hasOutage(route.dataStores);
       const { staleMaxMs } = route.rules;
-      return { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes };
+      return { service, canServe: isOk && !lacksPrimary, staleMaxMs, requests, successes, active };
     });
     return Promise.all(checks);
   }

@@ -8,9 +8,11 @@ import { hashOf } from "../../core/traffic/rendezvous.ts";
 import type { TryEnd } from "../../core/traffic/repeat.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { type ExchangeScope, isStream, waitsSince } from "./exchange-context.ts";
+import { silenceOf } from "./silent-region.ts";
 
 /** An older response is a stream or a download, which any restart of its instance breaks. */
 const breakCountsForMs = 10_000;
@@ -28,6 +30,10 @@ export class Measurement {
   #key: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
+  #hasResponse = false;
+  /** The trial that counts this try, and whether it chose the region. */
+  #forwarding: Forwarding | null = null;
+  #isForwardingSample = false;
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
@@ -45,13 +51,18 @@ export class Measurement {
     // A canary is judged by its plan.
     if (plan.versions !== null) return chosen;
     this.#region = chosen.region;
-    if (!plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#since)) return chosen;
+    this.#forwarding = plan.forwarding;
+    const isCalm = !plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#since);
+    if (isCalm && this.#forwarding === null) return chosen;
     // A WebSocket would stay in the other region.
     if (isPinned || request.upstream.webSocketKey) return chosen;
     if (this.#scope.context.outages.hadOutageSince(plan.route.dataStores, this.#since)) return chosen;
+    if (isCalm) return this.#sampleForwarding(chosen, picker);
     const isByChance = picker.spreadsOverRegions(key !== null);
     const other =
-      isByChance || key !== null ? null : alternativeTo(chosen, picker, this.#scope.class.priority);
+      isByChance || key !== null
+        ? null
+        : this.#unlessSilent(alternativeTo(chosen, picker, this.#scope.class.priority));
     const placement = { region: chosen.region, alternative: other?.region ?? null, isByChance };
     this.#sample = plan.sampler.place(this.#origin(), placement, this.#since);
     this.#region = this.#sample?.region ?? chosen.region;
@@ -76,6 +87,21 @@ export class Measurement {
     this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(plan.route.dataStores, this.#since));
   }
 
+  #sampleForwarding(chosen: Upstream, picker: TargetPicker): Upstream {
+    const other = this.#forwarding?.sample(chosen, this.#since, (region) =>
+      this.#unlessSilent(picker.chooseIn(region, [], this.#scope.class.priority)),
+    );
+    if (!other) return chosen;
+    this.#isForwardingSample = true;
+    this.#region = other.region;
+    this.#upstream = other;
+    return other;
+  }
+
+  #unlessSilent(upstream: Upstream | null): Upstream | null {
+    return upstream && silenceOf(this.#scope, upstream) === null ? upstream : null;
+  }
+
   /** The try has had no response for a while. */
   timedOut(): void {
     if (this.#region === null || this.#wasOverdue || this.headAt !== null) return;
@@ -84,6 +110,7 @@ export class Measurement {
   }
 
   responded(status: number): void {
+    this.#hasResponse = true;
     if (500 <= status) this.#end("failed");
     else this.#end(400 <= status ? "rejected" : "ok", status === 429);
   }
@@ -117,6 +144,9 @@ export class Measurement {
     const now = monotonicNow();
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
+    const isServed = this.#hasResponse && outcome !== "failed" && !isUnserved;
+    this.#forwarding?.count(upstream.region, isServed ? tookMs : null, this.#isForwardingSample, now);
+    this.#forwarding = null;
     if (outcome === "open" && !isUnserved) return;
     const { plan } = this.#scope;
     const isFailed = outcome === "failed";

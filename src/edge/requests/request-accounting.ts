@@ -48,7 +48,7 @@ export class RequestAccounting {
     const now = monotonicNow();
     const tookMs = Math.max(0, (headAt ?? now) - waitsSince(request, this.arrivedAt));
     if (!intendedRefusals.has(code)) plan.sampler.responded(500 <= status, tookMs, now);
-    if (status < 400) plan.successes++;
+    if (status < 500) plan.successes++;
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };
     context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });

@@ -7,15 +7,35 @@ import type { ExchangeScope } from "./exchange-context.ts";
 
 /** A shorter silence may be a lost packet, which must not move a session to another region. */
 const avoidAfterMs: SpanMs = 1000;
+/** While the edges stay silent, a response shows for this long that the upstream is alive. */
+const aliveForMs: SpanMs = 500;
+
+/** Since when the upstream may be dead; null: it is alive. Probes it in the first case. */
+export function silenceOf(
+  { context: { paths }, plan }: ExchangeScope,
+  { region, liveness }: Upstream,
+): InstantMs | null {
+  const since = paths.silentSince(region);
+  if (since === undefined) return null;
+  const hasResponded = liveness.since(since) === "answers";
+  // A detour exists only while its relay gets responses from the region.
+  if (
+    hasResponded &&
+    (paths.hasDetourTo(region) || liveness.since(monotonicNow() - aliveForMs) === "answers")
+  )
+    return null;
+  liveness.probe(plan.route.rules.tryTimeoutMs);
+  return hasResponded ? liveness.unansweredSince : since;
+}
 
 export function checkSilence(
-  { context, plan, request }: ExchangeScope,
+  scope: ExchangeScope,
   upstream: Upstream,
   arrivedAt: InstantMs,
 ): "send" | "hold" | "avoid" {
-  const since = context.paths.silentSince(upstream.region);
-  if (since === undefined || upstream.liveness.since(since) === "answers") return "send";
-  upstream.liveness.probe(plan.route.rules.tryTimeoutMs);
+  const { context, plan, request } = scope;
+  const since = silenceOf(scope, upstream);
+  if (since === null) return "send";
   context.writers.suspect(plan.route.dataStores);
   if (since + avoidAfterMs <= monotonicNow()) return "avoid";
   return request.safe || holdLeftMs(plan, arrivedAt) <= avoidAfterMs ? "send" : "hold";

@@ -51,7 +51,13 @@ const serviceRoute = z.object({
   mode: openEnum(["rw", "ro", "static", "off"], "ro"),
   dataStores: z.array(z.string()),
   targets: z.array(target),
-  prefer: z.object({ regions: z.array(z.string()), writesOnly: z.boolean().optional() }).optional(),
+  prefer: z
+    .object({
+      regions: z.array(z.string()),
+      writesOnly: z.boolean().optional(),
+      optionalIn: z.array(z.string()).optional(),
+    })
+    .optional(),
   relayed: z.array(target).optional(),
   routes: z.array(z.object({ host: z.string().optional(), prefix: z.string() })).optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),

@@ -2,10 +2,11 @@
 
 import type { ServiceRoute, Target } from "../../core/model/routing.ts";
 import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";
-import { targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
+import { pathUrlOf } from "../../core/traffic/distance/sites.ts";
+import { type InstanceTarget, targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
 import { Discovery, type Found } from "../../host/instances/discovery.ts";
 import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
-import { RelayClient } from "../../host/instances/relay-client.ts";
+import { authorityOf, RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { logEvent } from "../telemetry/process-log.ts";
 import type { UpstreamPaths } from "./upstream-paths.ts";
@@ -50,9 +51,15 @@ export class InstanceRoutes {
     if (groups.length === 0) return route;
     this.#groups.set(service, new Map(groups.map((group) => [groupKey(group), group])));
     const targets = route.targets.flatMap((target) =>
-      target.instances ? targetsOfInstances(target, this.#discovery.find(target).instances ?? []) : [target],
+      target.instances ? this.#instancesOf(target) : [target],
     );
     return { ...route, targets };
+  }
+
+  #instancesOf(target: Target): readonly InstanceTarget[] {
+    const pathUrl = pathUrlOf(target);
+    const instances = this.#discovery.find(target).instances ?? [];
+    return targetsOfInstances(target, instances).map((instance) => ({ ...instance, pathUrl }));
   }
 
   forget(service: string): void {
@@ -67,14 +74,16 @@ export class InstanceRoutes {
   }
 
   /** Do not copy the result: its `tunnel` changes with the path to the region. */
-  addressOf(target: Target): Target & InstanceAddress {
+  addressOf(target: InstanceTarget): InstanceTarget & InstanceAddress {
     const [relay, paths] = [this.#relay, this.#paths];
+    const detour = () => paths?.detourTo(target.pathUrl ?? target.url);
     if (relay && this.#discovery.isRelayed(target))
-      return { ...target, tunnel: () => relay.tunnel(target, target.url) };
+      return { ...target, tunnel: () => relay.tunnel(target, target.url, detour()) };
     return {
       ...target,
       get tunnel() {
-        return paths?.tunnelTo(target.url);
+        const connect = detour();
+        return connect && (() => connect(authorityOf(target.url)));
       },
     };
   }

@@ -34,6 +34,8 @@ export class Liveness {
   #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #probedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When the first probe since the last response was requested; null: none was. */
+  unansweredSince: InstantMs | null = null;
   #runningProbe: Pick<UpstreamConnection, "abandon"> | null = null;
   /** The delay before the next probe, or the timeout of the running one. */
   #timer: NodeJS.Timeout | null = null;
@@ -45,6 +47,7 @@ export class Liveness {
 
   recordResponse(): void {
     this.#respondedAt = monotonicNow();
+    this.unansweredSince = null;
     if (this.#respondedAt < this.#sampleAt + graceMs) return;
     this.#previousSampleAt = this.#sampleAt;
     this.#sampleAt = this.#respondedAt;
@@ -69,6 +72,7 @@ export class Liveness {
 
   /** Sends a liveness probe with the timeout `withinMs`. Any response counts, including an error. */
   probe(withinMs: SpanMs): void {
+    this.unansweredSince ??= monotonicNow();
     if (this.#timer !== null) return;
     const waitMs = this.#probedAt + Math.min(probeEveryMs, withinMs / 4) - monotonicNow();
     if (waitMs <= 0) this.#sendProbe(withinMs);

@@ -20,6 +20,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
+import { Forwarding } from "./forwarding.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { type PlanRules, planRules } from "./plan-rules.ts";
 import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
@@ -62,6 +63,8 @@ export class ServicePlan {
   /** null: the service never had an endpoint with several instances. */
   outliers: Outliers<Upstream> | null = null;
   #upstreams: readonly Upstream[] | null = null;
+  /** null: the routing table alone orders the regions. */
+  forwarding: Forwarding | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingWorld) {
     this.#sampling = sampling;
@@ -99,7 +102,8 @@ export class ServicePlan {
 
   /** null: the service had no recent requests. */
   trafficAt(now: InstantMs): ServiceTraffic | null {
-    return this.#sampler?.report(this.name, now) ?? null;
+    const traffic = this.#sampler?.report(this.name, now) ?? null;
+    return traffic && this.forwarding?.isLocal ? { ...traffic, isFasterLocally: true } : traffic;
   }
 
   /** A request that has waited through a long pause keeps its extended timeouts, because the normal ones would expire at once. */
@@ -119,8 +123,21 @@ export class ServicePlan {
     this.route = route;
     this.versions = versionsOf(route);
     this.rules = planRules(route.traffic);
-    this.picker.follow(route, this.rules);
+    this.forwarding = Forwarding.for(route, this.#context.ownRegion, this.forwarding, () => {
+      this.#sampler?.primaryChanged(monotonicNow());
+      this.#updatePickers();
+    });
+    this.#updatePickers();
+  }
+
+  #updatePickers(): void {
+    this.picker.follow(this.#pickerRoute, this.rules);
     this.#limited = null;
+  }
+
+  get #pickerRoute(): ServiceRoute {
+    if (!this.forwarding?.isLocal) return this.route;
+    return { ...this.route, prefer: { regions: [this.#context.ownRegion] } };
   }
 
   get upstreams(): readonly Upstream[] {
@@ -159,7 +176,7 @@ export class ServicePlan {
     this.#limited ??= new WeakMap();
     const known = this.#limited.get(limit);
     if (known) return known;
-    const picker = new TargetPicker(this.#context, this.route, this.rules, limit);
+    const picker = new TargetPicker(this.#context, this.#pickerRoute, this.rules, limit);
     this.#limited.set(limit, picker);
     return picker;
   }

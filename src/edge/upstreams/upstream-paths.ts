@@ -1,12 +1,11 @@
 /** Keeps the HTTP connections of each upstream on the current path to its region. */
-import type { Socket } from "node:net";
-import { authorityOf } from "../../host/instances/relay-client.ts";
+import { authorityOf, type Detour } from "../../host/instances/relay-client.ts";
 import type { Path, Paths } from "../links/paths.ts";
 import type { Upstream } from "./upstream.ts";
 
 export class UpstreamPaths {
   readonly #paths: Paths;
-  /** By URL, for the upstreams on a second path. */
+  /** By `pathUrl`, for the upstreams on a second path. */
   #relays = new Map<string, Path>();
 
   constructor(paths: Paths, upstreams: () => Iterable<Upstream>) {
@@ -15,13 +14,13 @@ export class UpstreamPaths {
   }
 
   /** undefined: the instance is reached directly. */
-  tunnelTo(url: string): (() => Promise<Socket>) | undefined {
-    const relay = this.#relays.get(url);
-    return relay ? () => this.#paths.tunnel(relay, authorityOf(url)) : undefined;
+  detourTo(pathUrl: string): Detour | undefined {
+    const relay = this.#relays.get(pathUrl);
+    return relay ? (authority) => this.#paths.tunnel(relay, authority) : undefined;
   }
 
   #reroute(upstreams: Iterable<Upstream>): void {
-    const judged = [...upstreams].map(({ url, region, pool, liveness }) => {
+    const judged = [...upstreams].map(({ pathUrl: url, region, pool, liveness }) => {
       const before = this.#relays.get(url) ?? null;
       const verdict = this.#paths.judge(before, authorityOf(url), region);
       const path = verdict === "current" ? before : this.#paths.pathTo(authorityOf(url));

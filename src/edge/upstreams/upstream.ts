@@ -44,6 +44,8 @@ const trackersMax = 500;
 
 export class Upstream implements AttemptTarget {
   readonly url: string;
+  /** The destination whose path between the regions it uses. */
+  readonly pathUrl: string;
   readonly region: string;
   readonly hash: number;
   /** Whether it is one of the instances of an endpoint. */
@@ -91,6 +93,7 @@ export class Upstream implements AttemptTarget {
     onEjectionChange: () => void,
   ) {
     this.url = target.url;
+    this.pathUrl = target.pathUrl ?? target.url;
     this.isInstance = target.priority !== undefined;
     this.#needsChecks = this.isInstance || target.version !== undefined;
     this.#limits = limits;

@@ -111,6 +111,22 @@ export class Measurements {
     );
   }
 
+  /** Whether the edges of this region have a second path to the primary. */
+  isDetoured(store: StoreName): boolean {
+    return [...(this.#byEdges.get(this.#region)?.values() ?? [])].some((one) =>
+      one.detoured?.includes(store),
+    );
+  }
+
+  /** Services that edges do not forward to their primary's region, because that measured slower. */
+  get fasterLocally(): { service: ServiceName; region: RegionName }[] {
+    return [...this.#byEdges].flatMap(([region, services]) =>
+      [...services.values()].flatMap(({ service, isFasterLocally }) =>
+        isFasterLocally ? { service, region } : [],
+      ),
+    );
+  }
+
   isSurge(service: ServiceName): boolean {
     return isSurge(this.#rates.get(service) ?? unknownRate, this.#rateOf(service));
   }

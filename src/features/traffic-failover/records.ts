@@ -27,6 +27,8 @@ const reportShape = z.object({
   ),
   /** `service/dependency`, or `/store` for a primary -> `failing`, or `passing` while another region reports it as failing. */
   dependencies: z.record(z.string(), z.string()),
+  /** See `ServiceTraffic.isFasterLocally`. Absent: none. */
+  fasterLocally: z.array(z.object(about)).optional(),
   /** See `ShiftResults`. Absent: no traffic is shifted. */
   results: z
     .array(
@@ -106,11 +108,12 @@ export function createTrafficRecords(region: RegionName, runtime: Runtime): Traf
   };
 }
 
-function gistOf({ held, failing, dependencies, results }: TrafficReport): string {
+function gistOf({ held, failing, dependencies, results, fasterLocally }: TrafficReport): string {
   return JSON.stringify([
     held.map(({ service, region, brake }) => [service, region, brake]),
     failing.map(({ service }) => service),
     dependencies,
     results,
+    fasterLocally,
   ]);
 }

@@ -38,6 +38,7 @@ export interface TrafficFailover {
   look(): Promise<void>;
   /** `living`: the regions whose reports count. */
   view(living: readonly RegionName[]): TrafficView;
+  fasterLocally(living: readonly RegionName[]): Measurements["fasterLocally"];
 }
 
 export const trafficEveryMs = 1000;
@@ -134,7 +135,10 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       const others = living.filter((name) => name !== self && regions.has(name));
       const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
       const reports = new Map(others.map((name) => [name, reportFrom(name)]));
-      return [store, dependencies.checkPrimary(store, gate, unreached.has(store), reports)] as const;
+      const result = dependencies.checkPrimary(store, gate, unreached.has(store), reports);
+      // The agent's direct check keeps failing while a second path works.
+      const isReached = result === passing || (!unreached.has(store) && measurements.isDetoured(store));
+      return [store, isReached ? passing : result] as const;
     });
     return new Map(results.filter(([, result]) => result !== passing));
   };
@@ -249,6 +253,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     held = found.slice(0, reportedMax);
     const failing = measurements.failing.slice(0, reportedMax);
     const results = [...shifted.values()].flatMap((one) => one.results ?? []).slice(0, reportedMax);
+    const fasterLocally = measurements.fasterLocally.slice(0, reportedMax);
     if (!signal.aborted)
       await records.publish({
         schema: 1,
@@ -256,11 +261,13 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
         failing,
         dependencies: dependencies.states(),
         ...(0 < results.length && { results }),
+        ...(0 < fasterLocally.length && { fasterLocally }),
       });
   };
 
   return {
     look,
+    fasterLocally: (living) => living.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
     view(living) {
       const others = living.filter((name) => name !== host).map(records.reportOf);
       return {

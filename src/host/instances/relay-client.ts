@@ -13,6 +13,7 @@ import { json } from "node:stream/consumers";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { groupKey, type Instance, type RegionalGroup } from "../../core/model/traffic/instances.ts";
+import { authorityOfAddress } from "../../core/traffic/distance/sites.ts";
 import { monotonicNow } from "../monotonic.ts";
 import { request } from "../network/http.ts";
 import { KnownServers } from "../trust/known-servers.ts";
@@ -33,6 +34,9 @@ export function authorityOf(url: string): string {
   const { hostname, port, protocol } = new URL(url);
   return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
 }
+
+/** Connects to `host:port` through a third region. */
+export type Detour = (authority: string) => Promise<Socket>;
 
 interface RemoteEdge {
   readonly region: string;
@@ -63,15 +67,16 @@ export class RelayClient {
   }
 
   /** RELAY-2. A connection to the instance at `url`. */
-  async tunnel(group: RegionalGroup, url: string): Promise<Socket> {
-    const opened = await this.#atAnyEdge(group, async (socket) => {
+  async tunnel(group: RegionalGroup, url: string, detour?: Detour): Promise<Socket> {
+    const open = async (socket: Socket) => {
       const { response } = await exchange(socket, "CONNECT", authorityOf(url));
       if (response.statusCode === 200) return socket;
       socket.destroy();
       // The instance has failed, and would fail through another edge too.
       if (response.statusCode === 502) return null;
       throw new Error(`status ${response.statusCode}`);
-    });
+    };
+    const opened = await this.#atAnyEdge(group, open, detour);
     if (opened === null) throw new Error(`the edge of ${group.region} cannot connect to it`);
     return opened;
   }
@@ -100,6 +105,7 @@ export class RelayClient {
   async #atAnyEdge<T>(
     { region, relays = [] }: RegionalGroup,
     use: (socket: Socket) => Promise<T>,
+    detour?: Detour,
   ): Promise<T> {
     const now = monotonicNow();
     const ranked = relays.map((relay) => {
@@ -109,9 +115,12 @@ export class RelayClient {
     });
     let problem = `${region} has no edge`;
     for (const { relay, where } of ranked.sort((a, b) => a.rank - b.rank)) {
+      let socket: Socket | undefined;
       try {
-        return await this.#atEdge(relay, where, region, use);
+        socket = await detour?.(authorityOfAddress(relay));
+        return await this.#atEdge(socket ? { socket } : relay, where, region, use);
       } catch (error) {
+        socket?.destroy();
         this.#failedAt.set(where, monotonicNow());
         problem = `through the edge at ${where}: ${(error as Error).message}`;
       }
@@ -120,7 +129,12 @@ export class RelayClient {
   }
 
   /** RELAY-1 */
-  #atEdge<T>(relay: Address, where: string, region: string, use: (socket: Socket) => Promise<T>): Promise<T> {
+  #atEdge<T>(
+    relay: Address | { socket: Socket },
+    where: string,
+    region: string,
+    use: (socket: Socket) => Promise<T>,
+  ): Promise<T> {
     const { credentials } = this.#trust;
     if (credentials === null)
       return Promise.reject(

@@ -44,3 +44,27 @@ test("requests go to a preferred standby region, within sovereignty, affinity an
   await apply({ targets: [west, { ...east, keeps: 1e-9 }] });
   assert.equal(await regionOf(), "west");
 });
+
+test("an edge stops forwarding a service that is faster locally, until the primary moves", async () => {
+  using state = folder();
+  await using near = await startOrigin((_, response) => response.end());
+  await using far = await startOrigin((_, response) => void setTimeout(() => response.end(), 200));
+  await using edge = await startHere(edgeConfig(state.path));
+  const targets = [target("west", near.port), target("central", far.port), target("east", far.port)];
+  const apply = (generation: number, region: string) => {
+    const orders = service(targets, { rules: patient, prefer: { regions: [region], optionalIn: ["west"] } });
+    return edge.apply(signed(table(generation, { services: { orders } })));
+  };
+  const regionOf = async () => (await fetch(edge.http)).headers.get("x-holdfast-region");
+  const regionsOf = async (length: number) => [
+    ...new Set(await Promise.all(Array.from({ length }, regionOf))),
+  ];
+
+  await apply(1, "east");
+  assert.deepEqual([await regionsOf(10), await regionsOf(10)], [["east"], ["east"]]);
+  for (let sample = 0; sample < 20; sample++) await regionOf();
+  await apply(2, "east");
+  assert.deepEqual(await regionsOf(5), ["west"]);
+  await apply(3, "central");
+  assert.deepEqual(await regionsOf(5), ["central"]);
+});

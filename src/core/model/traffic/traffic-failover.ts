@@ -80,6 +80,10 @@ export interface ServiceTraffic {
   readonly samples: readonly RequestSample[];
   /** Data stores of the service whose primary does not respond to the edge. Absent: none. */
   readonly unreached?: readonly StoreName[];
+  /** Those whose primary it reaches through a third region. Absent: none. */
+  readonly detoured?: readonly StoreName[];
+  /** The edge has measured that forwarding to the primary's region is slower, and does not forward. */
+  readonly isFasterLocally?: true;
 }
 
 /** The first tries of one `totalsOverMs` at the edges of one agent, while traffic of the service is shifted. */
@@ -170,6 +174,7 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
   return [...groupBy(all, ({ service }) => service)].map(([service, reports]) => {
     const successes = reports.flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
     const unreached = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
+    const detoured = [...new Set(reports.flatMap((report) => report.detoured ?? []))];
     const regions = groupBy(
       reports.flatMap((report) => report.regions),
       ({ region }) => region,
@@ -183,6 +188,8 @@ export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTr
       slowed: [...new Set(reports.flatMap(({ slowed }) => slowed))],
       samples: reports.flatMap(({ samples }) => samples),
       ...(0 < unreached.length && { unreached }),
+      ...(0 < detoured.length && { detoured }),
+      ...(reports.some(({ isFasterLocally }) => isFasterLocally) && { isFasterLocally: true }),
     };
   });
 }

@@ -53,11 +53,27 @@ export function placeService(service: Service, targets: readonly Target[], facts
   if ((active.length > 0 ? active : serving).every(isNear)) return { kind: "anywhere" };
   const reason = reasonToStayLocal(service, facts.topology);
   if (reason !== null) return local(reason);
-  const near = active.some(isNear) ? active.filter(isNear) : serving.filter((region) => region === primary);
+  const beside = active.some(isNear) ? active.filter(isNear) : serving.filter((region) => region === primary);
+  const near = beside.length > 0 ? beside : muchNearer(active, primary, facts);
   if (near.length === 0) return local("no-target");
   const regions = [...new Set(near.includes(primary) ? [primary, ...near] : near)];
   if (!hasCapacity(regions, facts)) return local("capacity");
-  return { kind: "follow", primary, reason: "faster", prefer: { regions } };
+  // A sample would move a session, and all edges must agree on the region of a key.
+  const optionalIn = service.traffic?.affinity
+    ? []
+    : [...new Set(active.filter((region) => !near.includes(region)))];
+  return { kind: "follow", primary, reason: "faster", prefer: { regions, optionalIn } };
+}
+
+/** The regions that are less than twice as far from the primary as the nearest; none if all are. */
+function muchNearer(
+  regions: readonly RegionName[],
+  primary: RegionName,
+  { roundTripOf }: PlacementFacts,
+): readonly RegionName[] {
+  const shortestMs = Math.min(...regions.map((region) => roundTripOf(region, primary)));
+  const near = regions.filter((region) => roundTripOf(region, primary) < 2 * shortestMs);
+  return near.length < regions.length ? near : [];
 }
 
 /** null: the service has no data store, an active-active one, or primaries in several regions. */

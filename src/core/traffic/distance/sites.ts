@@ -1,7 +1,7 @@
 /** Lists in the routing table how edges reach the other regions, and derives which connections may pass through a third one. */
 import { hostNamed, hostOf, hostsIn } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
-import type { RoutingTable, Site } from "../../model/routing.ts";
+import type { RoutingTable, Site, Target } from "../../model/routing.ts";
 import type { Address, Edge, Topology } from "../../model/topology.ts";
 
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
@@ -42,12 +42,13 @@ export function authorityOfAddress({ host, port }: Address): string {
 }
 
 /**
- * The primaries' gates and the listed instances, by `host:port`. Requests share connections, so a third region must satisfy every
+ * The primaries' gates, the instances, and the edges in front of private instances, by `host:port`. Requests share connections, so a third region must satisfy every
  * sovereignty limit under which any request can reach the destination (SAFE-14).
  */
 export function destinationsOf(
   { sites = [], stores, services, regions }: RoutingTable,
   authorityOf: (url: string) => string,
+  discoveredUrlsOf: (target: Target) => readonly string[] = ({ url }) => [url],
 ): ReadonlyMap<string, Destination> {
   const usable = sites.filter(
     ({ region }) => regions[region] !== "forbidden" && regions[region] !== "fenced",
@@ -65,13 +66,27 @@ export function destinationsOf(
   for (const [name, { writer }] of Object.entries(stores))
     if (writer) add(authorityOfAddress(writer.gate), writer.region, (site) => site.stores.includes(name));
   for (const { targets, allow, traffic } of Object.values(services))
-    for (const { region, url, instances, relays } of targets) {
-      if (relays) continue;
+    for (const target of targets) {
+      const { region, url, instances = [{ url }], relays } = target;
       const limits = (traffic?.sovereignty?.limits ?? []).filter((limit) => limit.regions.includes(region));
       const permits = (site: Site) =>
         allow.includes(site.region) && limits.every((limit) => limit.regions.includes(site.region));
-      const urls = instances?.filter(({ discover }) => !discover).map((instance) => instance.url) ?? [url];
-      for (const each of urls) add(authorityOf(each), region, permits);
+      const urls = isDiscovered(target)
+        ? discoveredUrlsOf(target)
+        : instances.map((instance) => instance.url);
+      for (const each of relays?.map(authorityOfAddress) ?? urls.map(authorityOf)) add(each, region, permits);
     }
   return destinations;
+}
+
+/** Whether edges of other regions find the instances in DNS. */
+export function isDiscovered({ instances = [], relays }: Target): boolean {
+  return relays === undefined && instances.some(({ discover }) => discover !== undefined);
+}
+
+/** The destination whose path all instances of a target share; undefined: each instance is a destination itself. */
+export function pathUrlOf(target: Target): string | undefined {
+  const [relay] = target.relays ?? [];
+  if (relay) return `http://${authorityOfAddress(relay)}`;
+  return isDiscovered(target) ? target.url : undefined;
 }

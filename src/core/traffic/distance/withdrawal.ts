@@ -3,19 +3,28 @@
  *
  * It withdraws a service only if the service fails here and another region can be expected to do better: an edge there says so, or this
  * region has lost all others at once. The edge cannot tell that isolation from the failure of all other regions, so without a
- * confirmation it refuses connections only for a limited time.
+ * confirmation it refuses connections only for a limited time, and not during its turn to listen.
  */
 
-import type { ServiceName } from "../../model/id.ts";
+import type { RegionName, ServiceName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { cutAfterProbes, type PeerLink, probeEveryMs } from "./link-health.ts";
 
 /** Half of the default hold time, as for `servez`. */
 const failingForMs: SpanMs = 5000;
+/** Well below half, because the static files of a failing page still load. */
+const failingShare = 0.25;
+/** Tunnels and BGP sessions time out one after the other. */
+const togetherWithinMs: SpanMs = 60_000;
 /** Another edge may get the table of a failover a moment earlier than this one. */
 const betterForMs: SpanMs = 2000;
 /** Long enough for the DNS caches of resolvers and browsers to expire. */
 const unconfirmedRefusalMs: SpanMs = 300_000;
+/** Longer: the users of an isolated edge may have to wait longer until it sends them away. */
+const turnMs: SpanMs = 3000;
+/** For differences between the regions' clocks, and the time to open a listener. */
+const turnOverlapMs: SpanMs = 300;
 
 export interface ServiceCheck {
   readonly service: ServiceName;
@@ -26,6 +35,8 @@ export interface ServiceCheck {
   /** Totals since the edge started. */
   readonly requests: number;
   readonly successes: number;
+  /** Requests in flight. */
+  readonly active: number;
 }
 
 export interface WithdrawalFacts {
@@ -34,7 +45,7 @@ export interface WithdrawalFacts {
   readonly checks: readonly ServiceCheck[];
   /** Services that a reachable edge of another region can serve. */
   readonly servedElsewhere: ReadonlySet<ServiceName>;
-  /** Whether all other regions, which can elect a primary without this one, fell silent together. */
+  /** Whether `hasLostMajority` holds, and no host of another region responds. */
   readonly isIsolated: boolean;
 }
 
@@ -43,6 +54,9 @@ interface Outage {
   /** The check from which requests are counted, and its time. */
   readonly baseline: ServiceCheck;
   readonly baselineAt: InstantMs;
+  readonly previous: ServiceCheck;
+  /** What its requests have shown. */
+  readonly evidence: "none" | "works" | "fails";
   readonly betterSince: InstantMs | null;
   readonly withdrawnAt: InstantMs | null;
 }
@@ -51,11 +65,18 @@ export interface Withdrawal {
   readonly outages: ReadonlyMap<ServiceName, Outage>;
   /** Services whose DNS names no longer point to this region. */
   readonly services: readonly ServiceName[];
-  /** All services share the listeners, so they close only if all services are withdrawn. */
+  /** All services share the listeners, so they close only if all services are withdrawn, and requests have failed. */
   readonly isRefusing: boolean;
+  /** Whether another edge is known to serve. */
+  readonly isConfirmed: boolean;
 }
 
-export const noWithdrawal: Withdrawal = { outages: new Map(), services: [], isRefusing: false };
+export const noWithdrawal: Withdrawal = {
+  outages: new Map(),
+  services: [],
+  isRefusing: false,
+  isConfirmed: false,
+};
 
 export function decideWithdrawal(before: Withdrawal, facts: WithdrawalFacts): Withdrawal {
   const { checks, now, servedElsewhere } = facts;
@@ -69,32 +90,70 @@ export function decideWithdrawal(before: Withdrawal, facts: WithdrawalFacts): Wi
   );
   const mayRefuse = ({ service }: ServiceCheck) => {
     const withdrawnAt = outages.get(service)?.withdrawnAt ?? null;
-    return withdrawnAt !== null && (servedElsewhere.has(service) || now < withdrawnAt + unconfirmedRefusalMs);
+    if (withdrawnAt === null) return false;
+    return servedElsewhere.has(service) || now < withdrawnAt + unconfirmedRefusalMs;
   };
-  return { outages, services, isRefusing: checks.length > 0 && checks.every(mayRefuse) };
+  const isRefusing =
+    [...outages.values()].some(({ evidence }) => evidence === "fails") && checks.every(mayRefuse);
+  return { outages, services, isRefusing, isConfirmed: servedElsewhere.size > 0 };
+}
+
+/** If all links fail, every edge finds itself isolated. The regions take turns by the wall clock, so that one always accepts connections. */
+export function isTurnToListen(own: RegionName, others: readonly RegionName[], wallMs: number): boolean {
+  const position = others.filter((region) => region < own).length;
+  return (wallMs - position * turnMs) % ((others.length + 1) * turnMs) < turnMs + turnOverlapMs;
+}
+
+/** Whether all links are cut, and the regions that were lost last can elect a primary. Those lost long before have probably failed. */
+export function hasLostMajority(
+  others: readonly { readonly region: RegionName }[],
+  links: readonly Pick<PeerLink, "region" | "health">[],
+): boolean {
+  // Nothing is known about a witness, or a region whose edge is stopped.
+  const known = links.filter(({ health }) => health.roundTripsMs.length > 0);
+  const silences = [...groupBy(known, ({ region }) => region).values()].map((all) =>
+    Math.min(...all.map(({ health }) => health.unanswered)),
+  );
+  const latest = Math.min(...silences);
+  if (silences.length === 0 || latest < cutAfterProbes) return false;
+  const failed = silences.filter((probes) => togetherWithinMs < (probes - latest) * probeEveryMs);
+  return others.length + 1 < 2 * (others.length - failed.length);
 }
 
 function nextOutage(before: Outage | undefined, check: ServiceCheck, facts: WithdrawalFacts): Outage {
   const { now } = facts;
-  const known = before ?? {
+  const known: Outage = before ?? {
     since: now,
     baseline: check,
     baselineAt: now,
+    previous: check,
+    evidence: "none",
     betterSince: null,
     withdrawnAt: null,
   };
+  const outage = { ...withEvidence(known, check, now), previous: check };
   if (!facts.isIsolated && !facts.servedElsewhere.has(check.service))
-    return { ...known, betterSince: null, withdrawnAt: null };
-  const outage = { ...known, betterSince: known.betterSince ?? now };
-  if (outage.withdrawnAt !== null || now < outage.baselineAt + failingForMs) return outage;
-  // Real responses overrule the check: the service may work from a replica or a cache.
-  const { requests, successes } = outage.baseline;
-  const stillWorks = check.requests - requests < 2 * (check.successes - successes);
-  if (stillWorks) return { ...outage, baseline: check, baselineAt: now };
-  // After it has worked, a pause in its requests proves nothing.
-  if (outage.since < outage.baselineAt && check.requests === requests) return outage;
-  const isDue = outage.betterSince + betterForMs <= now && outage.since + check.staleMaxMs <= now;
-  return isDue ? { ...outage, withdrawnAt: now } : outage;
+    return { ...outage, betterSince: null, withdrawnAt: null };
+  const betterSince = outage.betterSince ?? now;
+  const dueAt = Math.max(betterSince + betterForMs, outage.since + Math.max(failingForMs, check.staleMaxMs));
+  const isWithdrawn = dueAt <= now && outage.evidence !== "works";
+  return { ...outage, betterSince, withdrawnAt: isWithdrawn ? (outage.withdrawnAt ?? now) : null };
+}
+
+/** Real responses overrule the check: the service may work from a replica or a cache. */
+function withEvidence(outage: Outage, check: ServiceCheck, now: InstantMs): Outage {
+  const { baseline, baselineAt, previous } = outage;
+  // The few requests that still arrive after users were sent away are not typical.
+  const isSettled = outage.evidence === "fails" && outage.withdrawnAt !== null;
+  if (isSettled || now < baselineAt + failingForMs) return outage;
+  // Requests of the last second may still succeed.
+  const pending = Math.min(check.active, check.requests - previous.requests);
+  const requests = check.requests - pending - baseline.requests;
+  const successes = check.successes - baseline.successes;
+  const isStuck = 0 < baseline.active && 0 < check.active;
+  if (requests === 0 && successes === 0 && !isStuck) return outage;
+  const evidence = successes <= (1 - failingShare) * requests ? "fails" : "works";
+  return { ...outage, evidence, baseline: check, baselineAt: now };
 }
 
 /** Combines the checks of an edge's workers. */
@@ -105,6 +164,7 @@ export function mergeChecks(checks: readonly ServiceCheck[]): readonly ServiceCh
       staleMaxMs: check.staleMaxMs,
       canServe: sum.canServe || check.canServe,
       requests: sum.requests + check.requests,
+      active: sum.active + check.active,
       successes: sum.successes + check.successes,
     })),
   );

@@ -15,6 +15,8 @@ export interface InstanceTarget extends Target {
   readonly serverName?: string | undefined;
   /** Absent: the target of the routing table has no list of instances. */
   readonly priority?: number;
+  /** See `pathUrlOf`. */
+  readonly pathUrl?: string | undefined;
 }
 
 export function targetOf({ version: _version, ...endpoint }: Endpoint): Target {

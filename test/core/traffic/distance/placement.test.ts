@@ -24,14 +24,16 @@ const withRegion = (name: string, change: Partial<Region>) => ({
   regions: topology.regions.map((region) => (region.name === name ? { ...region, ...change } : region)),
 });
 const west = { regions: ["west"] };
+const ifFaster = { ...west, optionalIn: ["central"] };
 
 test("each setting decides the preference, near and far", () => {
   const writes = { ...west, writesOnly: true };
   for (const [service, ...expected] of [
-    [{}, undefined, west],
+    [{}, undefined, ifFaster],
+    [{ traffic: { affinity: { kind: "client" } } }, undefined, { ...west, optionalIn: [] }],
     [balance("local-first"), undefined, undefined],
     [balance("shared"), undefined, undefined],
-    [balance("shared", "latency"), undefined, west],
+    [balance("shared", "latency"), undefined, ifFaster],
     [balance("follow-primary"), west, west],
     [balance("writes-follow-primary"), writes, writes],
   ] as const)
@@ -44,14 +46,14 @@ test("the table of a promotion moves the service, into a standby region too", ()
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
   const promoted = { topology: standby, facts: { ...far, stores } };
   const next = compile({ ...promoted, previous });
-  assert.deepEqual(next.services.orders!.prefer, { regions: ["central"] });
+  assert.deepEqual(next.services.orders!.prefer, { regions: ["central"], optionalIn: ["west"] });
   assert.equal(compile({ ...promoted, previous: next }), next);
 });
 
 test("a neighbour of the primary keeps its requests", () => {
   const known = { ...facts, roundTripOf: (from: string) => (from === "east" ? 80 : 0) };
   const preference = preferenceOf({}, known, withRegion("east", { role: "active" }));
-  assert.deepEqual(preference, { regions: ["west", "central"] });
+  assert.deepEqual(preference, { regions: ["west", "central"], optionalIn: ["east"] });
 });
 
 test("sovereignty, health, capacity, read replicas and the mode keep requests local", () => {
@@ -61,7 +63,7 @@ test("sovereignty, health, capacity, read replicas and the mode keep requests lo
   assert.equal(preferenceOf({}, far, { mode: "observe" }), undefined);
   const small = withRegion("west", { capacityRps: 100 });
   assert.equal(preferenceOf({ demandRps: 101 }, far, small), undefined);
-  assert.deepEqual(preferenceOf({ demandRps: 100 }, far, small), west);
+  assert.deepEqual(preferenceOf({ demandRps: 100 }, far, small), ifFaster);
   const admin = { host: "127.0.0.1", port: 1 };
   const edge: Edge = { name: "e", region: "central", http: null, admin, tcp: {}, stateDir: "/e" };
   assert.equal(preferenceOf({}, far, { edges: [{ ...edge, tcpReads: { "orders-db": admin } }] }), undefined);
@@ -74,4 +76,13 @@ test("jitter around a step does not change the published round trip", () => {
     return published?.central;
   });
   assert.deepEqual(seen, [undefined, undefined, 10, 10, 10, 70, 70, 0]);
+});
+
+test("a service that is down beside its primary prefers a region that is much nearer than the others", () => {
+  const regionsAt = (centralMs: number) => {
+    const roundTripOf = (from: string) => (from === "central" ? centralMs : 140);
+    const known = { ...facts, roundTripOf, health: { orders: { west: "down" as const } } };
+    return preferenceOf({}, known, withRegion("east", { role: "active" }))?.regions;
+  };
+  assert.deepEqual([regionsAt(10), regionsAt(100)], [["central"], undefined]);
 });

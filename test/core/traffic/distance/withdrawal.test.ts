@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   decideWithdrawal,
+  hasLostMajority,
+  isTurnToListen,
   noWithdrawal,
   type WithdrawalFacts,
 } from "../../../../src/core/traffic/distance/withdrawal.ts";
 
-const shop = { service: "shop", canServe: false, staleMaxMs: 0, requests: 0, successes: 0 };
+const shop = { service: "shop", canServe: false, staleMaxMs: 0, requests: 0, successes: 0, active: 1 };
 const [stays, leavesDns, refuses] = [
   [[], false],
   [["shop"], false],
@@ -59,5 +61,45 @@ test("a service that works or degrades here keeps its users", () => {
   const succeeding = (ofTen: number) => (second: number) => ({
     checks: [{ ...shop, requests: 10 * second, successes: ofTen * second }],
   });
-  assert.deepEqual([after(60, succeeding(8)), after(60, succeeding(2))], [stays, refuses]);
+  assert.deepEqual([after(60, succeeding(8)), after(60, succeeding(6.6))], [stays, refuses]);
+});
+
+test("when all links fail, some region listens at every moment, even if clocks differ by 0.2 s", () => {
+  const regions = ["west", "central", "north"];
+  const listening = Array.from({ length: 900 }, (_, step) =>
+    regions.filter((own, at) => isTurnToListen(own, regions.toSpliced(at, 1), 1.8e12 + 10 * step + 100 * at)),
+  );
+  assert.ok(listening.every(({ length }) => 0 < length));
+  assert.equal(listening.filter((some) => some.includes("west")).length, 330);
+});
+
+test("a service without requests only leaves DNS, and returns with its first success", () => {
+  const quiet = (second: number) => ({
+    checks: [
+      { ...shop, active: Number(second % 10 === 9), requests: Math.floor((second + 1) / 10), successes: Math.floor(second / 10) },
+    ],
+  });
+  assert.deepEqual(
+    [9, 10, 119].map((seconds) => after(seconds, quiet)),
+    [leavesDns, stays, stays],
+  );
+});
+
+test("an edge is isolated if the regions that it lost last are a majority", () => {
+  /** The seconds of silence of each other region; null: its edge was stopped. */
+  const isLost = (silences: readonly (number | null)[]) => {
+    const links = silences.map((seconds, at) => ({
+      region: `r${at}`,
+      health: { roundTripsMs: seconds === null ? [] : [70], unanswered: 10 * (seconds ?? 0), penalty: 0 },
+    }));
+    return hasLostMajority(links, links);
+  };
+  for (const silences of [
+    [5, 9],
+    [5, null],
+    [5, 5, 5, 900],
+  ])
+    assert.ok(isLost(silences), `${silences}`);
+  for (const silences of [[5], [5, 0], [5, 900], [null, null], [5, 5, 900, 900]])
+    assert.ok(!isLost(silences), `${silences}`);
 });

@@ -6,10 +6,12 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { describe, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
 import type { PathsView } from "../../../../src/core/traffic/distance/link-health.ts";
+import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
 import { RelayClient } from "../../../../src/host/instances/relay-client.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import { edgeConfig, folder, startHere, type TestEdge, until } from "../../../edge/parts/edges.ts";
+import { endpointOf, srvName, srvRecords, srvSource, startDns } from "../../../edge/parts/instances.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
 import { adminToken, rules, service, sign, signed, table, target } from "../../../edge/parts/tables.ts";
@@ -65,10 +67,12 @@ async function startRegions(stack: AsyncDisposableStack, processes: number, post
   const toService = await startLink(stack, origin.port);
   const toWest = await startLink(stack, portOf(west.admin));
   const toEast = await startLink(stack, portOf(east.admin));
-  const tableWith = (ports: Record<string, number>) =>
-    table(1, {
+  let generation = 0;
+  const tableWith = (ports: Record<string, number>, orders = target("west", toService.port)) =>
+    table(++generation, {
       services: {
-        orders: service([target("west", toService.port)], {
+        orders: service([orders], {
+          relayed: orders.relays ? [orders] : [],
           rules: { ...rules, tryTimeoutMs: 2000, holdMaxMs: 60_000 },
         }),
       },
@@ -85,7 +89,7 @@ async function startRegions(stack: AsyncDisposableStack, processes: number, post
   await east.apply(signed(tableWith({ west: portOf(west.admin), east: portOf(east.admin) })));
   await central.apply(signed(tableWith({ west: toWest.port, east: toEast.port })));
   await until(async () => Object.keys((await pathsOf(central)).reaches).length === 2, "both links are up");
-  return { west, central, east, toService, toWest, toEast, authority };
+  return { west, central, east, toService, toWest, toEast, authority, tableWith };
 }
 
 describe("bad links", { concurrency: true }, () => {
@@ -150,6 +154,42 @@ describe("bad links", { concurrency: true }, () => {
       await until(async () => (await tunnelsOf(east)) === 0, "all connections are direct again", 90_000);
       assert.ok(await isMoved());
     });
+
+  for (const kind of ["discovered", "private"])
+    test(`${kind} instances have a second path`, async () => {
+      await using stack = new AsyncDisposableStack();
+      const { west, central, east, toService, toWest, toEast, tableWith } = await startRegions(stack, 1);
+      const dns = stack.use(await startDns());
+      dns.records.set(srvName, srvRecords([toService]));
+      const relays = kind === "private" ? { relays: [at(portOf(west.admin))] } : {};
+      const orders = targetOf({ ...endpointOf("west", [srvSource(dns)]), ...relays });
+      for (const edge of [west, east])
+        await edge.apply(signed(tableWith({ west: portOf(west.admin), east: portOf(east.admin) }, orders)));
+      await central.apply(signed(tableWith({ west: toWest.port, east: toEast.port }, orders)));
+      assert.equal((await fetch(central.http)).status, 200);
+      assert.equal(await tunnelsOf(east), 0);
+
+      toWest.isCut = true;
+      await until(async () => "west" in (await pathsOf(central)).detours, "there is a second path");
+      assert.equal((await fetch(central.http, { method: "POST" })).status, 200);
+      assert.ok(1 <= (await tunnelsOf(east)));
+    });
+
+  test("a POST is held when a service dies after the edge of its region", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { central, toService, toWest, toEast } = await startRegions(stack, 1);
+    toWest.isCut = toEast.isCut = true;
+    await until(async () => (await pathsOf(central)).silent.includes("west"), "west is silent");
+    assert.equal((await fetch(central.http, { method: "POST" })).status, 200);
+    toService.isCut = true;
+    const staleAt = performance.now() + 600;
+    await until(async () => staleAt < performance.now(), "the last response is old");
+    const posted = fetch(central.http, { method: "POST" });
+    await until(async () => toService.discarded !== "", "the edge has sent something");
+    toService.isCut = toWest.isCut = toEast.isCut = false;
+    assert.equal((await posted).status, 200);
+    assert.doesNotMatch(toService.discarded, /POST/);
+  });
 
   test("an isolated edge holds a POST and refuses connections, until its links return", async () => {
     await using stack = new AsyncDisposableStack();

@@ -1,0 +1,50 @@
+/** Applies a `ForwardingTrial` to the requests of a service that follows its primary only where that is faster. */
+import type { ServiceRoute } from "../../core/model/routing.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { ForwardingTrial, type Way } from "../../core/traffic/distance/forwarding-trial.ts";
+import type { Upstream } from "./upstream.ts";
+
+export class Forwarding {
+  readonly #trial = new ForwardingTrial();
+  readonly #regions: Readonly<Record<Way, string>>;
+  readonly #onChange: () => void;
+
+  constructor(regions: Readonly<Record<Way, string>>, onChange: () => void) {
+    this.#regions = regions;
+    this.#onChange = onChange;
+  }
+
+  /** The trial for a new route, which is `before` if it compares the same regions; null: this edge has no choice. */
+  static for(
+    route: ServiceRoute,
+    local: string,
+    before: Forwarding | null,
+    onChange: () => void,
+  ): Forwarding | null {
+    const [forwarded] = route.prefer?.regions ?? [];
+    if (forwarded === undefined || !route.prefer?.optionalIn?.includes(local)) return null;
+    if (before !== null && before.#regions.forwarded === forwarded) return before;
+    return new Forwarding({ local, forwarded }, onChange);
+  }
+
+  get isLocal(): boolean {
+    return this.#trial.way === "local";
+  }
+
+  /** The upstream to use instead of `chosen`, if a sample is due. Its result must be passed to `count`. */
+  sample(chosen: Upstream, now: InstantMs, chooseIn: (region: string) => Upstream | null): Upstream | null {
+    if (!this.#trial.wantsSample(now) || chosen.region !== this.#regions[this.#trial.way]) return null;
+    const other = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
+    if (other !== null) this.#trial.beginSample();
+    return other;
+  }
+
+  /** `tookMs` null: the first try got no usable response. */
+  count(region: string, tookMs: SpanMs | null, isSample: boolean, now: InstantMs): void {
+    const before = this.#trial.way;
+    const way = region === this.#regions.local ? "local" : "forwarded";
+    if (isSample) this.#trial.endSample(way, tookMs, now);
+    else if (tookMs !== null && region === this.#regions[way]) this.#trial.count(way, tookMs, now);
+    if (this.#trial.way !== before) this.#onChange();
+  }
+}
