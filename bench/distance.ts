@@ -63,7 +63,7 @@ async function start(folder: string): Promise<Demo> {
     rpoMs: 0,
     folder,
     stateFile: null,
-    // Short for the installation's thousands of queries, but long enough for standbys to open warm connections.
+    // Short for a quick start, but long enough for standbys to open warm connections.
     roundTripMs: 12,
     withLoad: false,
     rates: { orders: 0, reads: 0 },
@@ -111,6 +111,8 @@ async function measure(): Promise<boolean> {
   const { regions } = demo.world.layout;
   const lease = () => demo.observer.seen.leases.get(dataStoreName);
   const primary = () => regions.findIndex(({ member }) => member?.name === lease()?.holder);
+  // An installation makes thousands of queries.
+  if (name) demo.setRoundTrips(roundTripsMs.map((row) => row.map(() => 0)));
   const users = name
     ? await startApplication(demo.world, name, resolve(values[name] ?? ""), stack, signal)
     : [];

@@ -66,6 +66,7 @@ export async function startApplication(
       if (child.exitCode !== null) throw new Error(`${name} exited in ${region}`);
       await sleep(300, undefined, { signal });
     }
+    console.error(`${name} runs in ${region}`);
     users.push(new User(`user${users.length}`, ports.edge, 0, host));
   }
   for (const user of users) await applications[name].logIn(user, password);
