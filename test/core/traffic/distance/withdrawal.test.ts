@@ -76,7 +76,12 @@ test("when all links fail, some region listens at every moment, even if clocks d
 test("a service without requests only leaves DNS, and returns with its first success", () => {
   const quiet = (second: number) => ({
     checks: [
-      { ...shop, active: Number(second % 10 === 9), requests: Math.floor((second + 1) / 10), successes: Math.floor(second / 10) },
+      {
+        ...shop,
+        active: Number(second % 10 === 9),
+        requests: Math.floor((second + 1) / 10),
+        successes: Math.floor(second / 10),
+      },
     ],
   });
   assert.deepEqual(
