@@ -8,12 +8,11 @@
 
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import { connect, type Socket } from "node:net";
+import { connect, isIPv6, type Socket } from "node:net";
 import { json } from "node:stream/consumers";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { groupKey, type Instance, type RegionalGroup } from "../../core/model/traffic/instances.ts";
-import { authorityOfAddress } from "../../core/traffic/distance/sites.ts";
 import { monotonicNow } from "../monotonic.ts";
 import { request } from "../network/http.ts";
 import { KnownServers } from "../trust/known-servers.ts";
@@ -117,7 +116,7 @@ export class RelayClient {
     for (const { relay, where } of ranked.sort((a, b) => a.rank - b.rank)) {
       let socket: Socket | undefined;
       try {
-        socket = await detour?.(authorityOfAddress(relay));
+        socket = await detour?.(isIPv6(relay.host) ? `[${relay.host}]:${relay.port}` : where);
         return await this.#atEdge(socket ? { socket } : relay, where, region, use);
       } catch (error) {
         socket?.destroy();
