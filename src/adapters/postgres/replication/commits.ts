@@ -90,10 +90,10 @@ export class Commits {
   }
 
   async syncStandbyNames(): Promise<string> {
-    const rows = await this.#server.query<{ syncStandbyNames: string }>(
+    const rows = await this.#server.query<{ names: string }>(
       "select current_setting('synchronous_standby_names') as names",
     );
-    return rows[0]?.syncStandbyNames ?? "";
+    return rows[0]?.names ?? "";
   }
 
   /** Once this resolves, no commit is acknowledged until `thaw`. */
@@ -148,13 +148,13 @@ export class Commits {
     await until(
       async () => {
         const rows = await this.#server.query<{
-          syncStandbyNames: string;
+          names: string;
           name: string | null;
           priority: number | null;
         }>(syncStandbysQuery);
         const isApplied = rows.every(
           (row) =>
-            row.syncStandbyNames === names &&
+            row.names === names &&
             (row.name === null || standbyNames.has(row.name) === (row.priority as number) > 0),
         );
         // ALTER SYSTEM overrides the role file until it is reverted.
