@@ -95,13 +95,20 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   };
 
   /** In the order in which this region's edges try them. */
-  const targetsOf = ({ name, allow }: Service) => {
+  const targetsOf = ({ name, allow }: Service, among?: Service["endpoints"]) => {
     const table = state().routing.signed?.table;
-    const targets = table?.services[name]?.targets ?? [];
+    const targets = among ?? table?.services[name]?.targets ?? [];
     const preferred = table?.services[name]?.prefer?.regions;
     return table
       ? orderTargets({ table, targets, allow, preferred, ownRegion: self, isEjected: () => false })
       : [];
+  };
+
+  const firstRegionOf = (service: Service) => {
+    const { balance, affinity } = service.traffic ?? {};
+    return affinity || balance?.regions === "shared"
+      ? undefined
+      : targetsOf(service, service.endpoints)[0]?.region;
   };
 
   const probe = (service: Service, probed: Probed): CheckResult => {
@@ -180,6 +187,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     if (step) await writeDrain(parts, state(), { ...about, ...step });
     const stranded = shift.percent < 100 ? shifts.stranded(region) : null;
     if (!stranded || stranded.bad < Math.max(strandedMin, rules.errorRate * stranded.total)) return null;
+    if (shifts.isGrowing(region) && shift.percent < percentMax()) return null;
     const evidence = `${Math.round(stranded.bad)} of ${Math.round(stranded.total)} requests failed there`;
     const because = `the other regions can take only ${shift.percent} % of it`;
     return { ...about, cause: shift.automatic.cause, evidence, brake: "capacity", because };
@@ -211,6 +219,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       if (signal.aborted || (!isEvacuated && probes === null && !traffic?.samples.length)) continue;
       const facts = {
         region,
+        firstRegion: firstRegionOf(service),
         rules,
         mode: topology.mode,
         traffic,

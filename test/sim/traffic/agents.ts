@@ -77,6 +77,7 @@ export class SimulatedAgents {
         probes: null,
         databaseCalmMs,
         primaryDistanceMs,
+        firstRegion: regionNames[service.orders[regionNames.indexOf(owner)]?.[0] ?? at],
         doProbesPass: true,
         percentMax,
       } as const;

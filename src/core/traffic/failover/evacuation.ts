@@ -5,6 +5,8 @@
  * - EVACUATE-2. A service leaves one region in each hold-down, and never the last that has all its traffic.
  * - EVACUATE-3. An operator's order is never replaced, and an evacuation that an operator ended is not repeated during the hold-down.
  * - EVACUATE-4. Latency that the distance to the primary can explain is no fault.
+ * - EVACUATE-5. The first move takes all the traffic, unless the fault is mild or the other regions fail under a small part of it. An
+ *   overload would then cost far more than the fault, so the move begins with a part.
  */
 
 import type { RegionName } from "../../model/id.ts";
@@ -32,6 +34,8 @@ export interface Finding {
 
 export interface RegionFacts {
   readonly region: RegionName;
+  /** Where the edges of `traffic` send requests while nothing is shifted. Absent: they use several regions. */
+  readonly firstRegion?: RegionName | undefined;
   readonly rules: TrafficFailoverRules;
   readonly mode: PolicyMode;
   /** null: the edges had no requests for the service. */
@@ -80,6 +84,10 @@ export const settleMs: SpanMs = 5000;
 const queriesMax = 200;
 const distantFromMs: SpanMs = 5;
 
+/** EVACUATE-5: shares of failed requests. */
+const severeFrom = 0.9;
+const mildBelow = 0.12;
+
 /** `brakes` is called only for a region that is worse. */
 export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): EvacuationDecision {
   if (!facts.rules.enabled || facts.mode === "observe") return { kind: "stay" };
@@ -90,7 +98,27 @@ export function decideEvacuation(facts: RegionFacts, brakes: () => BrakeFacts): 
   const known = brakes();
   const [brake, because] = brakeOn(finding, facts, known) ?? [];
   if (brake && because) return { kind: "hold", finding, brake, because };
-  return { kind: "evacuate", finding, percent: known.percentMax, relapses: known.relapses };
+  const percent = Math.min(known.percentMax, finding.cause === "errors" ? firstPercent(facts) : 100);
+  return { kind: "evacuate", finding, percent, relapses: known.relapses };
+}
+
+/** EVACUATE-5 */
+function firstPercent(facts: RegionFacts): number {
+  // Any other region gets only a part anyway, which a small drain would not reduce.
+  if (facts.firstRegion !== facts.region) return 100;
+  const ended = calmSamplesOf(facts).filter(({ outcome }) => outcome !== "open");
+  const compared = ended.filter(({ isRandomized }) => isRandomized);
+  const here = compared.filter(({ region }) => region === facts.region);
+  const elsewhere = compared.filter(({ region }) => region !== facts.region);
+  const failedShare = (some: readonly RequestSample[]) =>
+    some.filter(({ outcome }) => outcome === "failed").length / some.length;
+  const tested = Math.ceil((100 * elsewhere.length) / compared.length);
+  const { responses, failed } = totalsIn(facts.traffic, facts.region);
+  const isMild = failedShare(here) < mildBelow && (responses < 100 || failed < mildBelow * responses);
+  // Edges send so few only after the other region has failed in an earlier comparison (SUSPECT-3).
+  const isStrained =
+    tested < 25 && failedShare(ended.filter(({ region }) => region === facts.region)) < severeFrom;
+  return isMild || isStrained ? Math.min(tested, 35) : 100;
 }
 
 /** What happened without a primary says nothing about a region. */

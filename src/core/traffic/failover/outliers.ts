@@ -3,13 +3,15 @@
  * kind of requests, so a difference is due to the instance.
  *
  * - OUTLIER-1. An instance is ejected if it fails more than its siblings, by `excessMin` and by more than chance. At most half are ejected.
- * - OUTLIER-2. An ejection is undone if the remaining instances then fail more than all did before, as when they are overloaded.
+ * - OUTLIER-2. An ejection is undone if the remaining instances then fail about as much as all did before, as when they are overloaded.
  * - OUTLIER-3. An ejection lasts for a time and a number of requests, and both double when it is repeated.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { evidenceOfWorse, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
 
 const excessMin = 0.05;
+/** OUTLIER-2: the part of its expected gain that an ejection must achieve. Without a margin, a small harm never becomes significant. */
+const gainMin = 0.2;
 /** See `evidenceOfWorse`. One broken instance of four reaches the first after four failures. */
 const evidence = { toEject: 8.5, toUndo: 3 };
 /** Requests per instance after which all counts are halved. The short horizon finds a new fault, the long one a small difference. */
@@ -39,8 +41,8 @@ interface Instance {
 interface Endpoint<T> {
   readonly instances: ReadonlyMap<T, Instance>;
   readonly counted: number[];
-  /** The latest ejection, with the failures of the endpoint before it. */
-  trial: { readonly who: T; readonly before: Share } | null;
+  /** The latest ejection, with the share of failures above which it is undone. */
+  trial: { readonly who: T; readonly failedMax: number } | null;
 }
 
 /** The outliers of one service. */
@@ -97,7 +99,8 @@ export class Outliers<T> {
       if (shareOf(own) < shareOf(siblings) + excessMin) continue;
       if (evidenceOfWorse(own, siblings) < evidence.toEject) continue;
       if (endpoint.instances.size < 2 * (this.#ejectedIn(endpoint) + 1)) return;
-      endpoint.trial = { who, before: all };
+      const before = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
+      endpoint.trial = { who, failedMax: before - gainMin * (before - shareOf(siblings)) };
       this.#beginTerm(instance, 1, now);
       this.#ejected.set(who, instance);
       forget(endpoint);
@@ -112,9 +115,9 @@ export class Outliers<T> {
     const instance = trial && this.#ejected.get(trial.who);
     if (!trial || !instance) return;
     const since = totalOf(endpoint, horizons.length - 1);
-    // `before` may rest on few requests, which no number of later ones can outweigh. So it counts as exact.
-    const before = { total: since.total, bad: since.total * shareOf(trial.before) };
-    if (evidenceOfWorse(since, before) < evidence.toUndo) return;
+    // The limit may rest on few requests, which no number of later ones can outweigh. So it counts as exact.
+    const limit = { total: since.total, bad: since.total * trial.failedMax };
+    if (evidenceOfWorse(since, limit) < evidence.toUndo) return;
     this.#beginTerm(instance, 2, now);
     this.#readmit(trial.who);
   }
@@ -176,4 +179,12 @@ function scale(counts: Counts, factor: number): void {
 
 function totalOf({ instances }: Endpoint<unknown>, horizon: number): Share {
   return sumShares([...instances.values()].map(({ counts }) => counts[horizon] as Counts));
+}
+
+/** The share of failures if all instances had got equally many requests. An ejection tends to come when chance gave the outlier more. */
+function evenShareOf({ instances }: Endpoint<unknown>, horizon: number): number {
+  const used = [...instances.values()]
+    .map(({ counts }) => counts[horizon] as Counts)
+    .filter(({ total }) => 0 < total);
+  return used.reduce((sum, one) => sum + shareOf(one), 0) / used.length;
 }

@@ -211,7 +211,7 @@ export class TrafficSampler {
     this.#second = Math.floor(now / 1000);
     this.#taken.clear();
     if (
-      now < this.#reviewed.at + review.ms / 4 ||
+      now < this.#reviewed.at + review.ms / 8 ||
       this.#reviewed.samples < partOf(review.samples / 10, this.#world.part)
     )
       return;
@@ -236,9 +236,20 @@ export class TrafficSampler {
     if (!samples.some((sample) => sample.region === region)) return false;
     const comparesLatency = suspicion.hasSlowed(now);
     if (lastedMs < review.ms || samples.length < this.#limitOf(review.samples)) return false;
+    const { kind } = compareRegion({
+      samples,
+      region,
+      rules: this.rules,
+      strictness: toLeave,
+      comparesLatency,
+    });
+    if (kind !== "unclear") return kind === "same";
+    // Failures in the other region may be an overload, which also harms its own users.
+    const elsewhere = samples.filter((one) => one.region !== region);
+    const failed = elsewhere.filter(({ outcome }) => outcome === "failed").length;
     return (
-      compareRegion({ samples, region, rules: this.rules, strictness: toLeave, comparesLatency }).kind ===
-      "same"
+      partOf(quietSamples, this.#world.part) <= samples.length &&
+      this.rules.errorRate * elsewhere.length < failed
     );
   }
 

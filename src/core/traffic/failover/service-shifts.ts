@@ -13,13 +13,22 @@ import {
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 import { type RegionFacts, settleMs } from "./evacuation.ts";
-import { decideShift, freshMemory, type ShiftFacts, type ShiftMemory, type ShiftOutcome } from "./shift.ts";
+import {
+  allOf,
+  decideShift,
+  freshMemory,
+  type ShiftFacts,
+  type ShiftMemory,
+  type ShiftOutcome,
+} from "./shift.ts";
 
 /** For a routing table to reach the edges, and for the results of the other agents to arrive. */
 const tableWithinMs: SpanMs = 1000;
 const resultsWithinMs: SpanMs = 2000;
 /** Older requests lose weight beyond this number, which shows a difference of about one percentage point. */
 const requestsKept = 3000;
+const none = sumShares([]);
+const noOutcome: ShiftOutcome = { here: none, elsewhere: none, shifted: none, own: 0 };
 
 /** An automatic drain that is in force. */
 export interface Shift extends Pick<DrainOrder, "number" | "percent"> {
@@ -40,6 +49,9 @@ interface Owned {
   readonly number: number;
   /** When this process first saw the order (ORDER-2). */
   readonly since: InstantMs;
+  /** Whether this process has seen no step back. */
+  readonly isGrowing: boolean;
+  readonly percent: number;
   requests: number;
   memory: ShiftMemory;
   /** The step that was decided last. Its write may fail. */
@@ -101,12 +113,13 @@ export class ServiceShifts {
     let owned = this.#owned.get(region);
     if (owned?.number !== number) {
       const next = owned?.number === number - 1 ? owned.next : null;
-      const fresh = { ...freshMemory, usual: facts.traffic?.usual ?? freshMemory.usual };
       owned = {
         number,
         since: now,
+        percent,
+        isGrowing: !owned || (owned.isGrowing && owned.percent < percent),
         requests: 0,
-        memory: next?.percent === percent ? next.memory : fresh,
+        memory: next?.percent === percent ? next.memory : { ...freshMemory, usual: usualElsewhere(facts) },
         next: null,
       };
       this.#owned.set(region, owned);
@@ -126,6 +139,12 @@ export class ServiceShifts {
     return { percent: decision.percent, why: decision.because, automatic: { ...automatic, relapses } };
   }
 
+  /** Whether a shift that began with a part (EVACUATE-5) has yet to find a limit. */
+  isGrowing(region: RegionName): boolean {
+    const owned = this.#owned.get(region);
+    return owned !== undefined && owned.isGrowing && owned.requests < requestsKept;
+  }
+
   /** The failures in a region that keeps traffic because the others cannot take it; null: it does not, or they are not measured. */
   stranded(region: RegionName): Share | null {
     const { returnsFrom } = this.#owned.get(region)?.memory ?? {};
@@ -139,23 +158,36 @@ export class ServiceShifts {
     for (const owned of this.#owned.values()) owned.requests += sumShares(all).total;
     const room = Math.max(0, requestsKept - sumShares(all).total);
     for (const { region } of shifts) {
-      const before = this.#outcomes.get(region) ?? { here: sumShares([]), elsewhere: sumShares([]), own: 0 };
-      const kept = Math.min(1, room / Math.max(1, before.here.total + before.elsewhere.total));
-      const add = ({ total, bad }: Share, isHere: boolean) =>
+      const before = this.#outcomes.get(region) ?? noOutcome;
+      const kept = Math.min(1, room / Math.max(1, allOf(before).total));
+      const sideOf = (name: RegionName) => {
+        if (name === region) return "here";
+        return shifts.some((one) => one.region === name) ? "shifted" : "elsewhere";
+      };
+      const add = (side: ReturnType<typeof sideOf>) =>
         sumShares([
-          { total: total * kept, bad: bad * kept },
-          ...all.filter((one) => (one.region === region) === isHere),
+          { total: before[side].total * kept, bad: before[side].bad * kept },
+          ...all.filter((one) => sideOf(one.region) === side),
         ]);
-      const here = add(before.here, true);
+      const here = add("here");
       this.#outcomes.set(region, {
         here,
-        elsewhere: add(before.elsewhere, false),
+        elsewhere: add("elsewhere"),
+        shifted: add("shifted"),
         own: before.own * kept + sumShares(own).total,
       });
       this.#news.add(region);
       this.#lastHere.set(region, here);
     }
   }
+}
+
+/** A region is also evacuated for failing the requests of a comparison. The region that was suspected then failed before the shift. */
+function usualElsewhere({ traffic, region, firstRegion = region }: RegionFacts): Share {
+  const samples =
+    firstRegion === region ? [] : (traffic?.samples ?? []).filter((one) => one.region === firstRegion);
+  const bad = samples.filter(({ outcome }) => outcome === "failed").length;
+  return 0 < bad ? { total: samples.length, bad } : (traffic?.usual ?? none);
 }
 
 /** Requests that the edge refused without a try, because every target was full, count under no region. */

@@ -19,6 +19,8 @@ import { compareSince, type RegionFacts, settleMs } from "./evacuation.ts";
 export interface ShiftOutcome {
   readonly here: Share;
   readonly elsewhere: Share;
+  /** In other regions from which traffic is shifted. Their own shifts respond to their failures, so `elsewhere` omits them. */
+  readonly shifted: Share;
   /** How many of them entered at the edges of the deciding agent. */
   readonly own: number;
 }
@@ -75,7 +77,7 @@ export type ShiftDecision =
     };
 
 /** See `evidenceOfWorse`. A wrong step is undone, so it needs less evidence than an evacuation. */
-const evidence = { toStep: 5, toJudge: 3 };
+const evidence = { toStep: 5, toRelapse: 4, toJudge: 3 };
 /** No step is made to save a smaller share of all requests. */
 const gainMin = 0.004;
 /** A trial without a clear result ends after this many failures elsewhere, or a raise after this many requests. */
@@ -160,8 +162,16 @@ function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory):
 /** SHIFT-2 */
 function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): ShiftDecision | null {
   const { percent } = facts;
-  const { here, elsewhere } = outcome;
+  const { here } = outcome;
+  const elsewhere = othersOf(outcome);
   if (percent === 100 || memory.returnsFrom !== null || allOf(outcome).total < enough.requests) return null;
+  // Failures that are too few for SHIFT-1 may still be the beginning of an overload.
+  if (
+    facts.probes === null &&
+    2 <= elsewhere.bad &&
+    shareOf(memory.usual) + Math.max(0.01, shareOf(here) / 20) < shareOf(elsewhere)
+  )
+    return null;
   const gain = Math.max(0, shareOf(here) - shareOf(elsewhere)) * requestsPerPoint(outcome, percent);
   // A raise that only makes requests faster must cause almost no failures, so it is small and rare.
   const isForSpeed = facts.probes === null && !isWorse(here, elsewhere);
@@ -174,8 +184,10 @@ function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): S
   const found = compareStep(facts);
   const isWorseHere = found.kind === "worse" || (found.kind === "unclear" && isWorse(here, elsewhere));
   if (!isWorseHere && facts.probes === null) return null;
+  // Every request beyond the capacity of the others fails, so a small gain justifies only a small step.
+  const pointsMax = facts.probes ? 100 : Math.ceil(200 * (shareOf(here) - shareOf(elsewhere)));
   const higher = Math.min(
-    percent + (isForSpeed ? Math.min(freshMemory.stride, next.points) : next.points),
+    percent + Math.min(next.points, isForSpeed ? freshMemory.stride : pointsMax),
     facts.percentMax(),
   );
   if (higher <= percent) return null;
@@ -228,9 +240,10 @@ function decideReturn(facts: ShiftFacts, memory: ShiftMemory): ShiftDecision {
     };
   const sinceMs = Math.min(stoodMs, facts.databaseCalmMs - settleMs);
   if (against || found.kind === "unclear" || !doProbesPass || sinceMs < stepMinMs) return wait(memory);
-  if (found.kind === "same" && (percent <= 50 ? requestsToShow(order) : stepRequestsMin) <= found.compared)
+  const isLate = percent <= (order.relapses === 0 ? 50 : 75);
+  if (found.kind === "same" && (isLate ? requestsToShow(order) : stepRequestsMin) <= found.compared)
     return next(`${found.compared} compared requests were served as well as elsewhere`);
-  const awaitsRequests = percent <= 50 && found.kind === "same" && facts.idleMs < idleAfterMs;
+  const awaitsRequests = isLate && found.kind === "same" && facts.idleMs < idleAfterMs;
   // Requests that a cookie keeps in a region are never compared.
   const limitMs = awaitsRequests ? Math.min(holdDownMaxMs, idleAfterMs * (1 + found.compared)) : stepMaxMs;
   return limitMs <= sinceMs ? next("the probes succeed, and no comparison blames the region") : wait(memory);
@@ -257,20 +270,37 @@ function requestsPerPoint({ here, own }: ShiftOutcome, percent: number): number 
 /** Each attempt that fails costs a few requests, so the next one also waits for a number of them. */
 function hasHeld({ rules, stoodMs, requests, idleMs }: ShiftFacts, doublings: number): boolean {
   const holdDownMs = Math.min(Math.max(holdDownMaxMs, rules.holdDownMs), rules.holdDownMs * 2 ** doublings);
-  const requestsMin = enough.requests * (2 ** Math.min(3, doublings) - 1);
+  const requestsMin = enough.requests * Math.min(3, doublings) ** 2;
   return holdDownMs <= stoodMs && (requestsMin <= requests || holdDownMaxMs <= idleMs);
 }
 
+/** Half the threshold applies, so that a fault near it does not pass by chance. After a relapse, so does less evidence. */
 function compareStep(facts: ShiftFacts): RegionComparison {
-  return compareSince(facts, facts.stoodMs, toRollBack);
+  const { order, outcome, region } = facts;
+  const rules = { ...facts.rules, errorRate: facts.rules.errorRate / 2 };
+  const strictness = order.relapses === 0 ? toRollBack : { ...toRollBack, evidence: evidence.toRelapse };
+  const found = compareSince({ ...facts, rules }, facts.stoodMs, strictness);
+  if (found.kind === "worse" || outcome === null || order.cause !== "errors") return found;
+  // The region's users may enter at the edges of other agents, which publish only totals.
+  const { here } = outcome;
+  const others = othersOf(outcome);
+  const isCompared = found.kind === "same" && stepRequestsMin <= found.compared;
+  if (isCompared || shareOf(here) < shareOf(others) + facts.rules.errorRate) return found;
+  if (evidenceOfWorse(here, others) < strictness.evidence) return found;
+  const numbers = `${describe(here)} in ${region}, and ${describe(others)} elsewhere`;
+  return { kind: "worse", cause: "errors", source: "region", evidence: numbers };
+}
+
+function othersOf({ elsewhere, shifted }: ShiftOutcome): Share {
+  return elsewhere.total === 0 ? shifted : elsewhere;
 }
 
 function isWorse(one: Share, other: Share): boolean {
   return evidence.toJudge <= evidenceOfWorse(one, other);
 }
 
-function allOf({ here, elsewhere }: ShiftOutcome): Share {
-  return sumShares([here, elsewhere]);
+export function allOf({ here, elsewhere, shifted }: ShiftOutcome): Share {
+  return sumShares([here, elsewhere, shifted]);
 }
 
 function describe({ total, bad }: Share): string {

@@ -78,6 +78,8 @@ export class Suspicion {
   #accepted: { readonly failures: Share; readonly until: Deadline; readonly knownUntil: Deadline } | null =
     null;
   #inVain = 0;
+  /** A count of responses. */
+  #suspendedUntil = 0;
   #judgedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #until = passed;
   #slowUntil = passed;
@@ -154,6 +156,8 @@ export class Suspicion {
         isUnusual({ total: responses, bad: failed }, shareOf(this.usualFailures), 0),
     );
     if (!fails && !isSlow) return;
+    const failsMost = windows.some(({ responses, failed }) => 0.75 * responses < failed);
+    if (this.#last.count < this.#suspendedUntil && !isSlow && !failsMost) return;
     if (isSlow) this.#slowUntil = until;
     if (this.#accepted && (isSlow || this.#isNewFault(windows, errorRate, now))) {
       this.#accepted = null;
@@ -187,8 +191,10 @@ export class Suspicion {
     if (this.hasSlowed(now)) this.relearn(now);
   }
 
-  /** Ends the suspicion until the next bad response. */
+  /** Ends the suspicion while an ejection is on trial, because a comparison would hide the overload that it may cause. */
   suspend(): void {
+    if (0 < this.#last.over(lastResponsesMax).failed)
+      this.#suspendedUntil = this.#last.count + lastResponsesMax;
     this.#until = passed;
   }
 
