@@ -206,7 +206,7 @@ export class Exchange implements AttemptListener {
     const isPinned = upstream !== preferred || pinned !== null;
     const isFirst = this.#accounting.tries === 0;
     const target = isFirst ? this.#measurement.begin(upstream, this.#picker, key, isPinned) : upstream;
-    this.#tries.begin(target, this.#picker);
+    this.#tries.begin(target, this.#picker, this.#measurement.hedgeAfterMs);
   }
 
   /** The target in the primary's region, which a write tries first while the primary recovers; null: choose as usual. */

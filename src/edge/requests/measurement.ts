@@ -11,7 +11,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Forwarding } from "../upstreams/forwarding.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { type ExchangeScope, isStream, waitsSince } from "./exchange-context.ts";
+import { type ExchangeScope, isPlainRead, isStream, waitsSince } from "./exchange-context.ts";
 import { silenceOf } from "./silent-region.ts";
 
 /** An older response is a stream or a download, which any restart of its instance breaks. */
@@ -87,8 +87,13 @@ export class Measurement {
     this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(plan.route.dataStores, this.#since));
   }
 
+  /** Bounds the wait of a user whose request is a sample; null: it needs no bound. */
+  get hedgeAfterMs(): number | null {
+    return this.#isForwardingSample ? (this.#forwarding?.hedgeAfterMs ?? null) : null;
+  }
+
   #sampleForwarding(chosen: Upstream, picker: TargetPicker): Upstream {
-    const other = this.#forwarding?.sample(chosen, this.#since, (region) =>
+    const other = this.#forwarding?.sample(chosen, isPlainRead(this.#scope.request), this.#since, (region) =>
       this.#unlessSilent(picker.chooseIn(region, [], this.#scope.class.priority)),
     );
     if (!other) return chosen;

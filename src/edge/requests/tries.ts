@@ -90,17 +90,18 @@ export class Tries {
     return !this.#nextIsRetry || mayRetryNow(this.#scope.plan, this.#nextIsResend);
   }
 
-  begin(upstream: Upstream, picker: TargetPicker): void {
+  /** `hedgeAfterMs` replaces the setting of the service. */
+  begin(upstream: Upstream, picker: TargetPicker, hedgeAfterMs: number | null): void {
     const { plan, request } = this.#scope;
-    const { hedgeAfter } = plan.rules;
+    const afterMs = hedgeAfterMs ?? (plan.rules.hedgeAfter === null ? 0 : plan.hedgeAfterMs);
     const isRetry = this.#nextIsRetry;
     const isResend = this.#nextIsResend;
     this.#nextIsRetry = this.#nextIsResend = false;
     this.#picker = picker;
     this.#main = this.#createTry(upstream, isRetry, isResend);
     this.#start(this.#main);
-    if (hedgeAfter === null || isRetry || !isPlainRead(request) || this.#main === null) return;
-    if (plan.hedgeAfterMs > 0) this.#hedgeTimer = setTimeout(() => this.#hedge(), plan.hedgeAfterMs);
+    if (afterMs <= 0 || isRetry || !isPlainRead(request) || this.#main === null) return;
+    this.#hedgeTimer = setTimeout(() => this.#hedge(), afterMs);
   }
 
   /** Starts a second try elsewhere if the first takes longer than usual and a target has spare capacity. */

@@ -31,9 +31,20 @@ export class Forwarding {
     return this.#trial.way === "local";
   }
 
+  /** When to hedge a sample; null: never. */
+  get hedgeAfterMs(): SpanMs | null {
+    return this.isLocal ? null : this.#trial.sampleLimitMs;
+  }
+
   /** The upstream to use instead of `chosen`, if a sample is due. Its result must be passed to `count`. */
-  sample(chosen: Upstream, now: InstantMs, chooseIn: (region: string) => Upstream | null): Upstream | null {
-    if (!this.#trial.wantsSample(now) || chosen.region !== this.#regions[this.#trial.way]) return null;
+  sample(
+    chosen: Upstream,
+    isRead: boolean,
+    now: InstantMs,
+    chooseIn: (region: string) => Upstream | null,
+  ): Upstream | null {
+    if (!this.#trial.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#trial.way])
+      return null;
     const other = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
     if (other !== null) this.#trial.beginSample();
     return other;

@@ -68,3 +68,21 @@ test("an edge stops forwarding a service that is faster locally, until the prima
   await apply(3, "central");
   assert.deepEqual(await regionsOf(5), ["central"]);
 });
+
+test("the first local sample is a read, and is forwarded too if it is slow", async () => {
+  using state = folder();
+  const sampled: unknown[] = [];
+  await using near = await startOrigin(({ url, method }, response) => {
+    if (url === "/") sampled.push(method);
+    else response.end();
+  });
+  await using far = await startOrigin((_, response) => void setTimeout(() => response.end(), 10));
+  await using edge = await startHere(edgeConfig(state.path));
+  const prefer = { regions: ["east"], optionalIn: ["west"] };
+  const orders = service([target("west", near.port), target("east", far.port)], { rules: patient, prefer });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  for (const method of [...Array(22).fill("POST"), "GET", "GET"])
+    assert.equal((await fetch(edge.http, { method })).headers.get("x-holdfast-region"), "east");
+  assert.deepEqual(sampled, ["GET"]);
+  assert.match(await edge.metrics(), /^holdfast_edge_hedge\S* 1$/m);
+});

@@ -25,10 +25,18 @@ export class ForwardingTrial {
   #responsesUntilSample = compared;
   #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #isSampling = false;
+  #skippedWrites = 0;
+
+  /** A local sample that takes longer has lost, and a read should then be forwarded too. */
+  get sampleLimitMs(): SpanMs {
+    return 3 * this.#forwarded.meanMs + this.#forwarded.slowestMs;
+  }
 
   /** Whether the next request should go the other way. */
-  wantsSample(now: InstantMs): boolean {
-    return !this.#isSampling && this.#responsesUntilSample <= 0 && this.#sampleAt <= now;
+  wantsSample(now: InstantMs, isRead: boolean): boolean {
+    if (this.#isSampling || 0 < this.#responsesUntilSample || now < this.#sampleAt) return false;
+    // A slow write holds locks and cannot be hedged, so reads go first if there are any.
+    return isRead || compared / 2 <= this.#local.count || compared < ++this.#skippedWrites;
   }
 
   /** The caller must call `endSample`. */
@@ -42,7 +50,7 @@ export class ForwardingTrial {
     this.#isSampling = false;
     if (way === "forwarded") {
       if (tookMs !== null) this.#addForwarded(tookMs);
-    } else if (tookMs === null) this.#keepForwarding(now);
+    } else if (tookMs === null || this.sampleLimitMs < tookMs) this.#keepForwarding(now);
     else this.#addLocal(tookMs, now);
   }
 
@@ -80,6 +88,7 @@ export class ForwardingTrial {
 
   #keepForwarding(now: InstantMs): void {
     this.way = "forwarded";
+    this.#skippedWrites = 0;
     this.#local = { count: 0, sumMs: 0, lossMs: 0 };
     this.#responsesUntilSample = rest.responses;
     this.#sampleAt = now + rest.ms;
