@@ -17,7 +17,7 @@ import { layOut } from "../src/lab/layout.ts";
 import { startLoad } from "../src/lab/load/load.ts";
 import { type EventWindow, judgeRun } from "../src/lab/oracle/oracle.ts";
 import { readOrders } from "../src/lab/oracle/rows.ts";
-import { prepareFolders } from "../src/lab/world.ts";
+import { prepareDirectories } from "../src/lab/world.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { thisCheckout } from "./upgrade-parts/checkout.ts";
@@ -40,7 +40,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const)
 
 const root = mkdtempSync(join(tmpdir(), "hf-drain-"));
 const layout = await layOut({ root, profile, witness: false, store, rtoMs: 30_000 });
-prepareFolders(layout);
+prepareDirectories(layout);
 const compiled = compileTopology(
   { text: layout.topologyText, file: layout.topologyFile, baseDir: "/" },
   digest,

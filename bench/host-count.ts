@@ -6,9 +6,9 @@
  */
 
 import { nothingAblated } from "../src/sim/ablation.ts";
-import { fault, forGood } from "../src/sim/fault.ts";
+import { fault, forever } from "../src/sim/fault.ts";
+import { FaultInjector } from "../src/sim/fault-injector.ts";
 import { shapeWith } from "../src/sim/host-plans.ts";
-import { Inflictor } from "../src/sim/inflict.ts";
 import { millis, seconds } from "../src/sim/kernel.ts";
 import { World } from "../src/sim/world.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
@@ -49,7 +49,7 @@ function measure(hosts: number, seed: number) {
   }
   const writesPerS = store.revision - before;
   oracle.longestGap = 0;
-  new Inflictor(world).inflict(fault("kill-region", kernel.now, { lasts: forGood }));
+  new FaultInjector(world).inflict(fault("kill-region", kernel.now, { lasts: forever }));
   for (let ms = 5000; ms < 15_000 && oracle.lastAckAt < seconds(5); ms += 100) world.run(millis(ms));
   if (kernel.violation || oracle.lastAckAt < seconds(5))
     throw new Error(kernel.violation?.text ?? "writes did not resume");

@@ -26,12 +26,12 @@ import { parseAllDocuments } from "yaml";
 import { treePathsOf } from "../src/adapters/postgres/server/process/postmaster.ts";
 import { killTree } from "../src/adapters/postgres/server/process/process-tree.ts";
 import { until } from "../src/adapters/postgres/until.ts";
-import type { TaskAnswer, TaskInput } from "../src/agent/process/archive-task.ts";
+import type { TaskInput, TaskOutput } from "../src/agent/process/archive-task.ts";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import type { Member } from "../src/core/model/topology.ts";
 import { programFile } from "../src/host/program-file.ts";
+import { untilRedundant } from "../src/lab/drill.ts";
 import { regionNames } from "../src/lab/layout.ts";
-import { untilRedundant } from "../src/lab/rehearsal.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { startBenchLab } from "./parts/lab.ts";
 import { writeResults } from "./parts/results.ts";
@@ -209,7 +209,7 @@ async function runTask(order: TaskInput["order"]) {
   const [command = "", ...args] = [...world.region(primary.region).prefix, ...program];
   const child = spawn(command, args, { stdio: ["pipe", "pipe", "inherit"] });
   child.stdin.write(`${JSON.stringify({ order, secretsDir: world.layout.secretsDir })}\n`);
-  const response = JSON.parse(await readText(child.stdout)) as TaskAnswer;
+  const response = JSON.parse(await readText(child.stdout)) as TaskOutput;
   if ("outcome" in response) return response.outcome;
   throw new Error(JSON.stringify(response));
 }

@@ -11,7 +11,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "pg";
 import type { ProfileName } from "../src/core/model/profile.ts";
-import { untilRedundant } from "../src/lab/rehearsal.ts";
+import { untilRedundant } from "../src/lab/drill.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { primaryRegionOf, startBenchLab } from "./parts/lab.ts";
 import { median } from "./parts/median.ts";

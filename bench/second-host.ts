@@ -7,7 +7,7 @@
  * Exits 1 if a write is lost, if two members accepted writes at once, or if mixed versions accepted the new host.
  */
 import assert from "node:assert/strict";
-import { whatIsMissing } from "../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../src/lab/scenarios/requirements.ts";
 import { Installation } from "../test/cli/installation/installation.ts";
 import { underWrites } from "../test/cli/installation/ledger.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
@@ -16,7 +16,7 @@ import { checkOut } from "./upgrade-parts/checkout.ts";
 
 const { from, json } = benchFlags(import.meta.url, { from: { type: "string" }, json: { type: "string" } });
 if (from === undefined) refuse("--from names the version to begin with: a commit or a directory");
-for (const missing of whatIsMissing()) refuse(missing);
+for (const missing of missingForNetworks()) refuse(missing);
 
 using before = checkOut(from);
 using site = new Installation(["west", "east", "north", "west-b"]);

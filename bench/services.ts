@@ -16,7 +16,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { digest } from "../src/adapters/adapters.ts";
 import { compileTopology } from "../src/core/config/spec.ts";
 import { layOut } from "../src/lab/layout.ts";
-import { prepareFolders } from "../src/lab/world.ts";
+import { prepareDirectories } from "../src/lab/world.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { median } from "./parts/median.ts";
 import { processorSeconds } from "./parts/processor.ts";
@@ -91,7 +91,7 @@ async function measure({ services, regions }: { services: number; regions: numbe
   // The lab has a service of its own.
   const more = crowd.documents(services - 1, regions - plain.regions.length);
   const layout = { ...plain, topologyText: `${plain.topologyText}${more}` };
-  prepareFolders(layout);
+  prepareDirectories(layout);
   const file = { text: layout.topologyText, file: layout.topologyFile, baseDir: "/" };
   const compiled = compileTopology(file, digest);
   if (compiled.kind === "invalid") throw new Error(compiled.problems[0]?.message);

@@ -17,8 +17,8 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Pool } from "pg";
-import { untilRedundant } from "../src/lab/rehearsal.ts";
-import { keepLogs } from "../src/lab/scenarios/keep-logs.ts";
+import { untilRedundant } from "../src/lab/drill.ts";
+import { saveLogs } from "../src/lab/scenarios/save-logs.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { primaryRegionOf, startBenchLab } from "./parts/lab.ts";
 import { median } from "./parts/median.ts";
@@ -191,7 +191,7 @@ try {
   const wasIdle = ofPgbench.includes(0);
   if (failed > 0 || !isWhole || wasIdle || targetMs < Math.max(...gaps, ...ofPgbench)) process.exitCode = 1;
 } finally {
-  if (values.logs) keepLogs(world.layout, values.logs);
+  if (values.logs) saveLogs(world.layout, values.logs);
   await lab.close();
   rmSync(folder, { recursive: true, force: true });
 }

@@ -10,9 +10,9 @@
  */
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { untilRedundant } from "../src/lab/drill.ts";
 import type { RegionLayout } from "../src/lab/layout.ts";
 import { breakDisk } from "../src/lab/net/disk.ts";
-import { untilRedundant } from "../src/lab/rehearsal.ts";
 import { runSql } from "./partial-parts/cases.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { primaryRegionOf, startBenchLab } from "./parts/lab.ts";

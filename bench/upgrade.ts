@@ -27,7 +27,7 @@ import { layOut, type RegionLayout } from "../src/lab/layout.ts";
 import { startLoad } from "../src/lab/load/load.ts";
 import { judgeRun } from "../src/lab/oracle/oracle.ts";
 import { readOrders } from "../src/lab/oracle/rows.ts";
-import { prepareFolders } from "../src/lab/world.ts";
+import { prepareDirectories } from "../src/lab/world.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { type Checkout, checkOut, thisCheckout } from "./upgrade-parts/checkout.ts";
@@ -67,7 +67,7 @@ const text = laidOut.topologyText;
 const layout =
   profile === "none" ? { ...laidOut, topologyText: text.replace(/^ *leaseProfile:.*\n/m, "") } : laidOut;
 if (profile === "none" && layout.topologyText === text) throw new Error("the lab's file has no leaseProfile");
-prepareFolders(layout);
+prepareDirectories(layout);
 const compiled = compileTopology(
   { text: layout.topologyText, file: layout.topologyFile, baseDir: "/" },
   digest,

@@ -18,7 +18,7 @@ import { chromium } from "playwright-core";
 import type { ReadinessView } from "../src/core/model/review/readiness.ts";
 import type { EvidenceItem } from "../src/core/review/evidence.ts";
 import { startLoad } from "../src/lab/load/load.ts";
-import { clockPrefix, dropClocksOfTheDead, findFaketime, setClock } from "../src/lab/net/wall-clock.ts";
+import { clockPrefix, findFaketime, removeOrphanedClocks, setClock } from "../src/lab/net/wall-clock.ts";
 import { holdfast } from "../test/cli/run.ts";
 import { DemoProcess, eventually } from "../test/lab/demo-process.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
@@ -154,5 +154,5 @@ try {
   await demo?.remove();
   await browser.close();
   rmSync(root, { recursive: true, force: true });
-  dropClocksOfTheDead();
+  removeOrphanedClocks();
 }

@@ -17,9 +17,9 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeDelays } from "../src/agent/history/kept-delays.ts";
+import { writeDelays } from "../src/agent/history/stored-delays.ts";
 import { logFileIn } from "../src/cli/setup/background.ts";
-import { whatIsMissing } from "../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../src/lab/scenarios/requirements.ts";
 import { Installation } from "../test/cli/installation/installation.ts";
 import { underWrites } from "../test/cli/installation/ledger.ts";
 import { TopologyEdits } from "../test/cli/installation/topology-edits.ts";
@@ -47,7 +47,7 @@ const { survive, json, ...flags } = benchFlags(import.meta.url, {
 const steps = flags.steps.split(",");
 if (survive !== "zone" && survive !== "region") refuse(`--survive is zone or region, not ${survive}`);
 for (const step of steps) if (!stepNames.includes(step)) refuse(`unknown step ${step}`);
-for (const missing of whatIsMissing()) refuse(missing);
+for (const missing of missingForNetworks()) refuse(missing);
 
 const say = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
 const results: object[] = [];

@@ -1,8 +1,8 @@
 /** A user with a browser: one request at a time, each recorded with what the edge said about it. */
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { formsIn } from "../../src/lab/dev/html-page.ts";
-import { formType } from "../../src/lab/dev/shape.ts";
-import { type Told, Visitor } from "../../src/lab/dev/visitor.ts";
+import { formType } from "../../src/lab/dev/request-template.ts";
+import { Visitor, type VisitorResponse } from "../../src/lab/dev/visitor.ts";
 
 export interface Sent {
   readonly method: "GET" | "POST";
@@ -35,7 +35,7 @@ export class User {
 
   /** Returns the page. Some applications report errors with status 200, so it must match `expected`. */
   async read(path: string, expected: RegExp): Promise<string> {
-    const isRight = ({ status, text }: Told) => status === 200 && expected.test(text);
+    const isRight = ({ status, text }: VisitorResponse) => status === 200 && expected.test(text);
     return (await this.send("GET", path, isRight)).text;
   }
 
@@ -43,9 +43,9 @@ export class User {
   submit(
     page: { readonly path: string; readonly html: string },
     fields: Readonly<Record<string, string>>,
-    isRight: (told: Told) => boolean,
+    isRight: (told: VisitorResponse) => boolean,
     word: string | null = null,
-  ): Promise<Told> {
+  ): Promise<VisitorResponse> {
     const [first] = Object.keys(fields);
     const form = formsIn(page.html, page.path).find((one) => one.fields.some(({ name }) => name === first));
     if (form === undefined) throw new Error(`${page.path} has no form with the field ${first}`);
@@ -59,9 +59,9 @@ export class User {
   async send(
     method: Sent["method"],
     path: string,
-    isRight: (told: Told) => boolean,
+    isRight: (told: VisitorResponse) => boolean,
     { headers = {}, body = null, word = null }: Content = {},
-  ): Promise<Told> {
+  ): Promise<VisitorResponse> {
     const sentAt = monotonicNow();
     const told = await this.#visitor.ask({ method, path, headers, body }, { withinMs: 60_000 });
     this.region = String(told.headers["x-holdfast-region"] ?? this.region);
@@ -84,7 +84,7 @@ interface Content {
   readonly word?: string | null;
 }
 
-function describe({ status, failure, text, headers }: Told): string {
+function describe({ status, failure, text, headers }: VisitorResponse): string {
   const words = text.replace(/<(script|style)\b.*?<\/\1>|<[^>]*>/gs, " ").replace(/\s+/g, " ");
   return [status, failure, headers.location, words.trim().slice(0, 300)].filter(Boolean).join(" ");
 }

@@ -1,5 +1,5 @@
 /** What the users of each application do. The script of the same name starts and configures the application. */
-import type { Told } from "../../src/lab/dev/visitor.ts";
+import type { VisitorResponse } from "../../src/lab/dev/visitor.ts";
 import type { User } from "./user.ts";
 
 export interface Application {
@@ -12,7 +12,7 @@ export interface Application {
 
 /** The scripts create it. Each user has a session of its own. */
 const account = "staff";
-const redirectsTo = (target: RegExp) => (told: Told) =>
+const redirectsTo = (target: RegExp) => (told: VisitorResponse) =>
   300 <= told.status && told.status < 400 && target.test(told.headers.location ?? "");
 /** A complete page with `text` in it. */
 const pageWith = (text: string) => new RegExp(`${text}.*</html>\\s*$`, "s");
@@ -35,7 +35,7 @@ const django: Application = {
 };
 
 /** Gitea's forms respond with the next address in JSON. */
-const giteaTarget = ({ status, text }: Told) =>
+const giteaTarget = ({ status, text }: VisitorResponse) =>
   status === 200 ? /^\{"redirect":"([^"]+\/issues\/\d+)"/.exec(text)?.[1] : undefined;
 
 const gitea: Application = {
@@ -52,7 +52,7 @@ const gitea: Application = {
   },
   async visit(user, word) {
     const page = await open(user, `/${account}/${user.name}/issues/new`, pageWith('name="title"'));
-    const isRight = (told: Told) => giteaTarget(told) !== undefined;
+    const isRight = (told: VisitorResponse) => giteaTarget(told) !== undefined;
     const told = await user.submit(page, { title: word, content: "text" }, isRight, word);
     await user.read(giteaTarget(told) ?? "", pageWith(word));
   },

@@ -1,9 +1,9 @@
 /** The two deployments in which the continuity benchmark causes failovers. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { ProfileName } from "../../src/core/model/profile.ts";
+import { untilRedundant } from "../../src/lab/drill.ts";
 import { inject } from "../../src/lab/faults.ts";
 import type { RegionLayout } from "../../src/lab/layout.ts";
-import { untilRedundant } from "../../src/lab/rehearsal.ts";
 import { FailoverWorld } from "../../test/edge/parts/failover-world.ts";
 import { primaryRegionOf, startBenchLab } from "../parts/lab.ts";
 

@@ -1,7 +1,7 @@
 /** What TLS costs an edge: a certificate towards other processes, which no request of a client needs, and HTTPS for clients, beside HAProxy. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { issueLeaf, makeAuthority } from "../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../src/adapters/system/certificate-authority.ts";
 import { makeCertificate } from "../../test/edge/parts/certificates.ts";
 import { benchTable, startEdge } from "../parts/edge.ts";
 import { type Compared, measureInTurn, type Subject } from "./in-turn.ts";

@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
-import { writeDelays } from "../../src/agent/history/kept-delays.ts";
+import { writeDelays } from "../../src/agent/history/stored-delays.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
-import { packageFolder } from "../../src/host/program-file.ts";
+import { packageDirectory } from "../../src/host/program-file.ts";
 
 const regions = ["west", "central", "north"] as const;
 const roles = ["fencer", "edge", "agent"] as const;
@@ -90,7 +90,7 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
 
 /** What systemd gives an agent. */
 function unitEnvironment(): Record<string, string> {
-  const unit = readFileSync(join(packageFolder, "systemd/holdfast-agent.service"), "utf8");
+  const unit = readFileSync(join(packageDirectory, "systemd/holdfast-agent.service"), "utf8");
   const words = /^Environment=(.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
   return Object.fromEntries(
     words.map((word) => [word.slice(0, word.indexOf("=")), word.slice(word.indexOf("=") + 1)]),

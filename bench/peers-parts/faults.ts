@@ -4,8 +4,8 @@ import { monotonicNow } from "../../src/host/monotonic.ts";
 import { signalTo } from "../../src/host/signal.ts";
 import { heal } from "../../src/lab/net/filter.ts";
 import { processesIn } from "../../src/lab/net/network.ts";
-import { continueLater } from "../../src/lab/scenarios/break.ts";
 import { cut } from "../../src/lab/scenarios/cut.ts";
+import { continueLater } from "../../src/lab/scenarios/inject-fault.ts";
 import type { RunningSystem, SystemRegion } from "./system.ts";
 
 export const faultTexts = {

@@ -4,8 +4,8 @@ import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
 import { digest } from "../../src/host/digest.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
-import { keepLogs } from "../../src/lab/scenarios/keep-logs.ts";
 import { type Lab, startLab } from "../../src/lab/scenarios/lab.ts";
+import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
 import { postgresPrograms } from "./requirements.ts";
 import type { RunningSystem, Surroundings, System, SystemRegion } from "./system.ts";
 
@@ -64,7 +64,7 @@ async function start(
       return pid === null ? [] : [pid];
     },
     switchOver: (from, within) => switchOver(lab, from, within),
-    keepLogs: (to) => keepLogs(world.layout, to),
+    keepLogs: (to) => saveLogs(world.layout, to),
     // On its way, as the peers' are: what it may do wrong it does before it is whole.
     returnRegion: async (region) =>
       void world.returnRegion(region, closing.signal).catch((error: Error) => {

@@ -12,15 +12,15 @@ import {
   removeNetwork,
   takeSlot,
 } from "../../src/lab/net/network.ts";
-import type { NetworkPlace } from "../../src/lab/net/place.ts";
+import type { NetworkSite } from "../../src/lab/net/site.ts";
 import { writeState } from "../../src/lab/net/state-file.ts";
 import { LabProcess, type ProcessSpec, type Role } from "../../src/lab/process.ts";
 import { type Reaper, startReaper } from "../../src/lab/reaper-process.ts";
-import { folderPrefix, labsFolder, stateFileOf } from "../../src/lab/scenarios/labs.ts";
+import { directoryPrefix, labsDirectory, stateFileOf } from "../../src/lab/scenarios/labs.ts";
 
 export interface PeerRegion {
   readonly name: string;
-  readonly place: NetworkPlace;
+  readonly place: NetworkSite;
   readonly address: string;
   /** Of the unprivileged user, as everything in it. */
   readonly dir: string;
@@ -51,9 +51,9 @@ export class PeerLab {
   readonly #reaper: Reaper;
 
   constructor() {
-    mkdirSync(labsFolder, { recursive: true, mode: 0o755 });
+    mkdirSync(labsDirectory, { recursive: true, mode: 0o755 });
     this.network = describeNetwork(takeSlot(), regionNames);
-    this.root = mkdtempSync(join(tmpdir(), folderPrefix));
+    this.root = mkdtempSync(join(tmpdir(), directoryPrefix));
     chmodSync(this.root, 0o755);
     this.#stateFile = stateFileOf(this.network.record.slot);
     this.regions = this.network.regions.map((place) => {

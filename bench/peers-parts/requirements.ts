@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { findTool } from "../../src/lab/net/tool.ts";
-import { whatIsMissing } from "../../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../../src/lab/scenarios/requirements.ts";
 import type { System } from "./system.ts";
 
 /** Debian's: pg_auto_failover is an extension of this version, and all systems get the same one. */
@@ -20,7 +20,7 @@ const tools: Readonly<Record<System["family"], Readonly<Record<string, string>>>
 
 /** Empty: nothing. Else one sentence each. */
 export function whatPeersMiss(systems: readonly System[]): readonly string[] {
-  const missing = [...whatIsMissing()];
+  const missing = [...missingForNetworks()];
   if (!existsSync(join(postgresPrograms, "postgres")))
     missing.push(`there is no PostgreSQL in ${postgresPrograms} (Debian 12: postgresql-15)`);
   for (const family of new Set(systems.map((system) => system.family)))

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { digest, loadOrMakeSecrets, openStore } from "../../src/adapters/adapters.ts";
 import { compileTopology } from "../../src/core/config/spec.ts";
 import { composeTopology } from "../../src/lab/compose.ts";
+import { untilRedundant } from "../../src/lab/drill.ts";
 import { type LabLayout, layOutRegions } from "../../src/lab/layout.ts";
 import { Observer } from "../../src/lab/observer.ts";
-import { untilRedundant } from "../../src/lab/rehearsal.ts";
-import { prepareFolders, World } from "../../src/lab/world.ts";
+import { prepareDirectories, World } from "../../src/lab/world.ts";
 
 const names = ["west", "central", "north", "east", "south"];
 const profile = "balanced";
@@ -46,7 +46,7 @@ export async function startFiveRegions(signal: AbortSignal) {
   });
   await new Promise<void>((resolve) => provider.listen(0, "127.0.0.1", resolve));
   const layout = await layOutFive(root, (provider.address() as AddressInfo).port);
-  prepareFolders(layout);
+  prepareDirectories(layout);
   const compiled = compileTopology(
     { text: layout.topologyText, file: layout.topologyFile, baseDir: "/" },
     digest,

@@ -2,8 +2,8 @@
 import { viewStatus } from "../../src/agent/status/view.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import type { TakeoverView } from "../../src/core/model/status.ts";
-import { fault, forGood } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { fault, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
 import { storeName } from "../../src/sim/shapes.ts";
 import { planFor } from "../../src/sim/swarm.ts";
@@ -24,7 +24,7 @@ export function compare(seed: number): { readonly outcome: Outcome; readonly pre
   const plan = planFor(seed);
   const world = new World(plan.world);
   const { kernel, oracle, siteList } = world;
-  const faults = new Inflictor(world);
+  const faults = new FaultInjector(world);
   faults.plan(plan.faults);
   kernel.run(plan.healAt);
   faults.healAll();
@@ -36,7 +36,7 @@ export function compare(seed: number): { readonly outcome: Outcome; readonly pre
   if (!store?.takeover || primary < 0) return { outcome: "no primary, so no prediction", prediction: "" };
 
   const failedAt = kernel.now;
-  new Inflictor(world).inflict(fault("kill-region", failedAt, { a: primary, lasts: forGood }));
+  new FaultInjector(world).inflict(fault("kill-region", failedAt, { a: primary, lasts: forever }));
   const isWriting = () => oracle.lastAckAt > failedAt + millis(500);
   while (!isWriting() && !kernel.violation && kernel.now < failedAt + seconds(90))
     kernel.run(kernel.now + seconds(2));

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { openPlace, planRestore, restoreFromArchive } from "../../src/adapters/adapters.ts";
+import { openDestination, planRestore, restoreFromArchive } from "../../src/adapters/adapters.ts";
 import { ratesOf, restoreMs } from "../../src/core/archive/estimate.ts";
 import type { ArchivedUpTo } from "../../src/core/model/archive.ts";
 import type { WallMs } from "../../src/core/model/time.ts";
@@ -29,7 +29,10 @@ export class HoldfastArchiver implements Archiver {
     this.#binDir = binDir;
     const path = join(lab.root, "archive");
     mkdirSync(path);
-    this.#place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
+    this.#place = openDestination(
+      { name: "disk", to: { kind: "folder", region: "region-0", path } },
+      "orders-db",
+    );
   }
 
   async begin(member: Database): Promise<void> {

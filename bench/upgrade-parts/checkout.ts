@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { packageFolder } from "../../src/host/program-file.ts";
+import { packageDirectory } from "../../src/host/program-file.ts";
 
 export interface Checkout extends Disposable {
   readonly folder: string;
@@ -12,7 +12,11 @@ export interface Checkout extends Disposable {
 }
 
 export function thisCheckout(): Checkout {
-  return { folder: packageFolder, version: versionOf(packageFolder), [Symbol.dispose]: () => undefined };
+  return {
+    folder: packageDirectory,
+    version: versionOf(packageDirectory),
+    [Symbol.dispose]: () => undefined,
+  };
 }
 
 /** `from`: a folder with its packages installed, or a commit of this repository, which is run with the packages of this one. */
@@ -23,14 +27,14 @@ export function checkOut(from: string): Checkout {
   }
   const folder = join(mkdtempSync(join(tmpdir(), "hf-upgrade-")), "before");
   const git = (...args: readonly string[]) =>
-    execFileSync("git", ["-C", packageFolder, ...args], { stdio: ["ignore", "ignore", "pipe"] });
+    execFileSync("git", ["-C", packageDirectory, ...args], { stdio: ["ignore", "ignore", "pipe"] });
   git("worktree", "add", "--detach", folder, from);
   const remove = () => {
     git("worktree", "remove", "--force", folder);
     rmSync(join(folder, ".."), { recursive: true, force: true });
   };
   try {
-    cpSync(join(packageFolder, "node_modules"), join(folder, "node_modules"), {
+    cpSync(join(packageDirectory, "node_modules"), join(folder, "node_modules"), {
       recursive: true,
       verbatimSymlinks: true,
     });

@@ -8,14 +8,14 @@ import { terminateServer } from "../../src/adapters/postgres/server/process/term
 import { timing } from "../../src/core/machine/timing.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import { programFile } from "../../src/host/program-file.ts";
+import { untilRedundant } from "../../src/lab/drill.ts";
 import { etcdArguments } from "../../src/lab/etcd-arguments.ts";
 import { dataStoreName, type LabLayout, type RegionLayout } from "../../src/lab/layout.ts";
-import type { Place } from "../../src/lab/load/client.ts";
+import type { ClientLocation } from "../../src/lab/load/client.ts";
 import { type LabState, writeState } from "../../src/lab/net/state-file.ts";
 import { Observer } from "../../src/lab/observer.ts";
 import { LabProcess, type Role } from "../../src/lab/process.ts";
 import { type Reaper, startReaper } from "../../src/lab/reaper-process.ts";
-import { untilRedundant } from "../../src/lab/rehearsal.ts";
 import type { Checkout } from "./checkout.ts";
 
 const redundantWithinMs = 180_000;
@@ -167,7 +167,7 @@ export class MixedSystem {
     return pid;
   }
 
-  placesOf(): Place[] {
+  placesOf(): ClientLocation[] {
     const edges = this.layout.regions.map(({ name, ports }) => ({
       name,
       url: `http://127.0.0.1:${ports.edge}`,

@@ -19,17 +19,17 @@ import { readToken } from "../host/token.ts";
 import type { Router } from "../ports/router.ts";
 import type { Store } from "../ports/store.ts";
 import { openAccess } from "./etcd/access.ts";
-import { inTurn } from "./etcd/choice.ts";
+import { rotatedFrom } from "./etcd/endpoint-selector.ts";
 import type { EtcdStatus } from "./etcd/status.ts";
 import { HaproxyRouter } from "./haproxy/haproxy-router.ts";
 import { configPathOf, layoutFor, prepareFiles } from "./haproxy/prepare.ts";
-import { refuseIfMoved } from "./migration/mark.ts";
+import { refuseIfMoved } from "./migration/marker.ts";
 import { openSqliteStore } from "./sqlite/sqlite.ts";
 import { acmeAccountFile, loadOrMakeAcmeAccount } from "./system/acme-account.ts";
 import { publicKeysOf, type SigningKey, verifyingKeys } from "./system/keys.ts";
 import { readRolePasswords } from "./system/role-passwords.ts";
 import { type Passwords, readEtcdSecrets, readPasswords } from "./system/secrets.ts";
-import { SecretsFolder } from "./system/secrets-folder.ts";
+import { SecretsDirectory } from "./system/secrets-directory.ts";
 
 export { EdgeCertifier } from "./edge/edge-certifier.ts";
 export { EdgeGate } from "./edge/edge-gate.ts";
@@ -42,38 +42,44 @@ export { PeersClient } from "./http/peers-client.ts";
 export { HttpProber } from "./http/prober.ts";
 export { migrate, undo } from "./migration/migrate.ts";
 export { openChannel } from "./notify/open.ts";
-export { longJob, openPlace } from "./objects/open.ts";
-export { adoptionOf, type LookedAt, lookAtCluster, markForAdoption, unmark } from "./postgres/adopt/adopt.ts";
+export { longJobOutagePolicy, openDestination } from "./objects/open.ts";
+export {
+  adoptionOf,
+  type ClusterInspection,
+  inspectCluster,
+  markForAdoption,
+  removeAdoptionMarker,
+} from "./postgres/adopt/adopt.ts";
 export type { Obstacle } from "./postgres/adopt/cluster-obstacles.ts";
-export { maskUnit } from "./postgres/adopt/former.ts";
 export {
   beginCopy,
   cancelCopy,
+  cancelHandoverOrder,
   findHandoverNotes,
   findHandoverObstacles,
   handoverOf,
   orderHandover,
   reportStopFailure,
-  takeOrderBack,
 } from "./postgres/adopt/handover-steps.ts";
-export { type LookedFrom, lookFrom } from "./postgres/adopt/look-from.ts";
-export { addressesOf, lookAtOld, parseOldPrimary } from "./postgres/adopt/old-primary.ts";
-export { watchRoleOf } from "./postgres/adopt/old-watch.ts";
-export { readyRelease, releaseCluster } from "./postgres/adopt/release.ts";
+export { inspectRemotePrimary, type RemoteInspection } from "./postgres/adopt/inspect-remote.ts";
+export { addressesOf, inspectOldPrimary, parseOldPrimary } from "./postgres/adopt/old-primary.ts";
+export { watchRoleOf } from "./postgres/adopt/old-primary-watch.ts";
+export { maskUnit } from "./postgres/adopt/original-service.ts";
+export { prepareRelease, releaseCluster } from "./postgres/adopt/release.ts";
 export type { Survey } from "./postgres/adopt/survey.ts";
-export { beginWithRestored, requireEmpty } from "./postgres/archive/as-first.ts";
+export { takeArchivedBase } from "./postgres/archive/base-backup.ts";
+export { bootstrapFromRestored, requireEmpty } from "./postgres/archive/bootstrap.ts";
 export { type Catalogue, readCatalogue } from "./postgres/archive/catalogue.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
-export { type Proof, proveArchive } from "./postgres/archive/prove.ts";
 export { pruneArchive } from "./postgres/archive/prune.ts";
 export { restoreFromArchive } from "./postgres/archive/restore.ts";
-export { dropRestored, prepareFolder, restoreBeside } from "./postgres/archive/restored.ts";
-export { takeArchivedBase } from "./postgres/archive/take-base.ts";
+export { type RestoreTestResult, testArchiveRestore } from "./postgres/archive/restore-test.ts";
+export { dropRestored, prepareDirectory, stageRestore } from "./postgres/archive/restored.ts";
 export { verifyArchive } from "./postgres/archive/verify.ts";
+export { findBackup, listBackups } from "./postgres/backup/backup-directory.ts";
 export { testBackup } from "./postgres/backup/restore-test.ts";
-export { findBackup, listBackups } from "./postgres/backup/shelf.ts";
-export { pruneBackups, takeBackup } from "./postgres/backup/take.ts";
-export { askPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
+export { pruneBackups, takeBackup } from "./postgres/backup/take-backup.ts";
+export { inspectPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
 export { findRefusedSettings } from "./postgres/server/checks/refused-settings.ts";
 export { findExtensions, lacksExtension } from "./postgres/server/checks/used-extensions.ts";
 export { findOsUser } from "./postgres/server/os-user.ts";
@@ -92,22 +98,22 @@ export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts"
 export { copyTables } from "./postgres/table-copy/table-copy.ts";
 export { openWalCopy } from "./postgres/wal-copy/wal-copy.ts";
 export { checkCertificates, type ProcessCertificate } from "./survey/certificates.ts";
-export { sightAgent } from "./survey/clock.ts";
-export { type Knock, knock } from "./survey/entrance.ts";
-export { lookAtParts, nearestFolder, timeFsync } from "./survey/host.ts";
+export { probeAgent } from "./survey/clock.ts";
 export {
-  askMark,
-  askNameServer,
-  askZoneKeys,
+  type DnsRecord,
+  type DnsResult,
   findParentServer,
-  type NameRecord,
-  type Told,
+  queryDnsServer,
+  queryTableMark,
+  queryZoneKeys,
   type ZoneKey,
-} from "./survey/names.ts";
-export { surveyProvider } from "./survey/provider-names.ts";
+} from "./survey/dns-queries.ts";
+export { inspectHostFeatures, nearestDirectory, timeFsync } from "./survey/host.ts";
+export { type ProbeKind, probeListener } from "./survey/listener-probe.ts";
+export { surveyProvider } from "./survey/provider-records.ts";
 export { timeCommits, timeReads } from "./survey/store.ts";
 export { FileAuditCopy } from "./system/audit-file.ts";
-export { canIssue, extendCertificate, issueLeaf, makeAuthority } from "./system/authority.ts";
+export { canIssue, extendCertificate, issueLeaf, makeAuthority } from "./system/certificate-authority.ts";
 export { systemClock } from "./system/clock.ts";
 export { findFreePorts } from "./system/free-port.ts";
 export { findCommand, openHostCommands } from "./system/host-commands.ts";
@@ -115,7 +121,7 @@ export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";
 export { operatorConnector } from "./system/operator.ts";
-export { openSingletons, whyNoSingleton } from "./system/singletons.ts";
+export { openSingletons, singletonRefusal } from "./system/singletons.ts";
 export {
   isTlsRequired,
   leafFileOf,
@@ -123,11 +129,11 @@ export {
   openCredentials,
   readAuthority,
   readTrust,
+  trustDirectoryOf,
   trustFiles,
-  trustFolderOf,
-} from "./system/trust-folder.ts";
-export { revokeHere } from "./system/trust-texts.ts";
-export { digest, type EtcdStatus, makeId, readEtcdSecrets, readRolePasswords, readToken, SecretsFolder };
+} from "./system/trust-directory.ts";
+export { revokeLocally } from "./system/trust-texts.ts";
+export { digest, type EtcdStatus, makeId, readEtcdSecrets, readRolePasswords, readToken, SecretsDirectory };
 
 export interface Secrets {
   /** Bearer token between agents, edges and the command line. */
@@ -148,7 +154,7 @@ export function passwordsDigest({ token, postgres }: Pick<Secrets, "token" | "po
 /** Creates the secrets at the first start of the first region; the folder is then copied to the others. */
 export function loadOrMakeSecrets(folder: string): Secrets {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  const { token, signingKey, verifyingKeys, postgres } = new SecretsFolder(folder);
+  const { token, signingKey, verifyingKeys, postgres } = new SecretsDirectory(folder);
   return { token, signingKey, publicKeys: publicKeysOf(verifyingKeys), postgres };
 }
 
@@ -196,7 +202,7 @@ export function isSignedBy(pems: readonly string[], { table, keyId, signature }:
 }
 
 /** Signs and verifies texts of agents among themselves, with the key that all regions have. */
-export function sealOf(secrets: Pick<SecretsFolder, "signingKey" | "verifyingKeys">) {
+export function recordSignerOf(secrets: Pick<SecretsDirectory, "signingKey" | "verifyingKeys">) {
   return {
     sign: (text: string) => ({ keyId: secrets.signingKey.keyId, signature: secrets.signingKey.sign(text) }),
     verify: (text: string, keyId: string, signature: string) =>
@@ -208,7 +214,7 @@ export function sealOf(secrets: Pick<SecretsFolder, "signingKey" | "verifyingKey
 export function openForeignRouter(
   topology: Topology,
   router: ForeignRouter,
-  secrets: Pick<SecretsFolder, "verifyingKeys">,
+  secrets: Pick<SecretsDirectory, "verifyingKeys">,
 ): Router {
   switch (router.kind) {
     case "haproxy":
@@ -260,7 +266,7 @@ export async function openStore(
 ): Promise<Store> {
   const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, region);
   try {
-    await refuseIfMoved(store, placeOf(topology.store), AbortSignal.timeout(openTimeoutMs));
+    await refuseIfMoved(store, describeStore(topology.store), AbortSignal.timeout(openTimeoutMs));
     return store;
   } catch (error) {
     await store.close();
@@ -272,7 +278,7 @@ export async function openStore(
 const openTimeoutMs = 5000;
 
 /** The name of a store, for people and for comparison: `etcd at http://a:2379, http://b:2379`. */
-export function placeOf(store: Topology["store"]): string {
+export function describeStore(store: Topology["store"]): string {
   return store.kind === "embedded" ? store.path : `etcd at ${[...store.endpoints].sort().join(", ")}`;
 }
 
@@ -298,7 +304,7 @@ export async function openMarkedStore(
       // With what asks for its status later: an upgrade may have replaced the files of this process by then.
       const [{ openEtcdStore }] = await Promise.all([import("./etcd/etcd.ts"), import("./etcd/status.ts")]);
       return openEtcdStore({
-        endpoints: inTurn(store.endpoints, Math.max(0, index)),
+        endpoints: rotatedFrom(store.endpoints, Math.max(0, index)),
         topology: name,
         access: await openAccess(() => readEtcdSecrets(secretsDir)),
         get callTimeoutMs() {
@@ -312,15 +318,15 @@ export async function openMarkedStore(
 }
 
 /** The status of each endpoint; null: no answer; `refused`: it answers, but this user may not read its status. */
-export async function askEtcd(
+export async function queryEtcdEndpoints(
   endpoints: readonly string[],
   secretsDir: string,
   timeoutMs: number,
 ): Promise<readonly (EtcdStatus | "refused" | null)[]> {
-  const { askEtcdStatus } = await import("./etcd/status.ts");
+  const { fetchEtcdStatus } = await import("./etcd/status.ts");
   const access = await openAccess(() => readEtcdSecrets(secretsDir));
   const options = { endpoints, callTimeoutMs: timeoutMs, access };
-  return Promise.all(endpoints.map((endpoint) => askEtcdStatus(options, endpoint, timeoutMs)));
+  return Promise.all(endpoints.map((endpoint) => fetchEtcdStatus(options, endpoint, timeoutMs)));
 }
 export { readAdoption } from "./postgres/server/storage/adoption.ts";
 export { copyScope, dumpFiles } from "./postgres/table-copy/dump-copy.ts";

@@ -5,51 +5,51 @@ import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
 import type { StartOptions } from "../core/machine/observers/recording.ts";
 import { createRivalWatch, type Rival } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
-import { speaks } from "../core/model/formats.ts";
+import { ownVersionInfo } from "../core/model/formats.ts";
 import type { HostName, MemberName, RegionName } from "../core/model/id.ts";
-import { livingOf } from "../core/model/life.ts";
+import { livingOf } from "../core/model/liveness.ts";
+import type { MemberDiagnostic } from "../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
-import type { Remark } from "../core/model/remark.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { noLoss, observeLoss } from "../core/observe/lossy-links.ts";
 import { publishedRoundTrips } from "../core/traffic/distance/round-trips.ts";
-import { type Notifying, startAlerts } from "../features/alerts/controller.ts";
+import { type Alerting, startAlerts } from "../features/alerts/controller.ts";
 import { alertStatus } from "../features/alerts/diagnostics.ts";
 import { startArchiving } from "../features/archive/controller.ts";
 import { createLiveDrills, type LiveDrills } from "../features/drills/live-drills.ts";
-import { createRehearsals, type Rehearsals } from "../features/drills/record.ts";
+import { createDrillRecords, type DrillRecords } from "../features/drills/record.ts";
 import { startFeatureLevel } from "../features/feature-level/controller.ts";
 import { startHostChecks } from "../features/host-checks/controller.ts";
 import { type MajorUpgrades, startMajorUpgrades } from "../features/major-upgrade/controller.ts";
 import { startPackageUpdates } from "../features/package-updates/controller.ts";
 import { startRestoring } from "../features/restore/controller.ts";
-import { type SecretsKeeper, startSecrets } from "../features/secrets/controller.ts";
+import { type SecretsController, startSecrets } from "../features/secrets/controller.ts";
 import { startSingletons } from "../features/singletons/singletons.ts";
 import { whyNoEvacuation } from "../features/traffic-failover/automatic-drains.ts";
 import { createTrafficFailover, trafficEveryMs } from "../features/traffic-failover/traffic-failover.ts";
 import { expireOrders, type OrderTimes, ordersOf } from "../features/traffic-orders/orders.ts";
-import type { PeerAnswer, PeerQuestion, SealNotice } from "../ports/peers.ts";
+import type { PeerRequest, PeerResponse, SealNotice } from "../ports/peers.ts";
 import type { StoredRecord } from "../ports/store.ts";
 import { createRuntime, type Loop } from "../runtime/runtime.ts";
 import { sleep } from "../runtime/waiting.ts";
 import { startDependencies } from "./checks/dependencies.ts";
 import { startProbing } from "./checks/probing.ts";
-import { createStirs, inspectRound, neighboursRound, rolesRound } from "./checks/rounds.ts";
-import { startJourneys } from "./checks/synthetic-checks.ts";
+import { createChangeFilter, inspectRound, neighboursRound, rolesRound } from "./checks/rounds.ts";
+import { startSyntheticChecks } from "./checks/synthetic-checks.ts";
 import { countEveryMs, createDemand, type Demand } from "./history/demand.ts";
 import { createLosses, type Losses } from "./history/losses.ts";
+import { type HistoryState, type RunningHistory, startRecentHistory } from "./history/recent-history.ts";
 import { createReviews, type Reviews } from "./history/reviews.ts";
-import { type RunningTrail, startTrail, type TrailMemory } from "./history/trail.ts";
 import { createController } from "./loop/controller.ts";
 import { createPerformer } from "./loop/perform.ts";
 import type { AgentParts, MemberParts } from "./parts.ts";
 import { type Planning, startPlanning } from "./planning.ts";
 import { createReaders } from "./readers.ts";
 import { withLocalRegions } from "./status/placement-view.ts";
-import { wasHeard } from "./status/served-by.ts";
+import { wasSeenAlive } from "./status/served-by.ts";
 import { withProblems } from "./status/service-view.ts";
 import { shownStatus } from "./status/view.ts";
 import { readIncidents } from "./store/incidents.ts";
@@ -57,7 +57,7 @@ import { signTableAgain } from "./store/sign-table.ts";
 import { watchStore } from "./store/watching.ts";
 import { logOfEpochs } from "./telemetry/epoch-log.ts";
 import { createFailoverSpans } from "./telemetry/failover-spans.ts";
-import type { Counted } from "./telemetry/metrics.ts";
+import type { AgentCounters } from "./telemetry/metrics.ts";
 
 export interface AgentOptions {
   readonly topology: Topology;
@@ -70,7 +70,7 @@ export interface AgentOptions {
   /** How late this agent was before this start, for a lease that fits its host. */
   readonly delays?: StartOptions["delays"];
   /** What this process has seen in the last hour, with the topology before. */
-  readonly seenBefore?: TrailMemory | null;
+  readonly seenBefore?: HistoryState | null;
   /** Called with the options that the machine starts with. */
   readonly onStart?: (start: StartOptions) => void;
   /** Called after every event, with the resulting commands and state. */
@@ -90,12 +90,12 @@ export interface Agent {
   view(): StatusView;
   /** Target (`service/region`) -> what its last health check got, if that failed. */
   readonly healthProblems: ReadonlyMap<string, string>;
-  readonly secrets: SecretsKeeper;
-  readonly trail: RunningTrail;
-  readonly notifying: Notifying;
+  readonly secrets: SecretsController;
+  readonly trail: RunningHistory;
+  readonly notifying: Alerting;
   readonly losses: Losses;
   readonly reviews: Reviews;
-  readonly rehearsals: Rehearsals;
+  readonly rehearsals: DrillRecords;
   readonly liveDrills: LiveDrills;
   readonly majorUpgrades: MajorUpgrades;
   readonly demand: Demand;
@@ -103,9 +103,9 @@ export interface Agent {
   /** The last day of all that it looks at again and again. */
   checks(): readonly CheckView[];
   /** Numbers since the start. */
-  counted(): Counted;
+  counted(): AgentCounters;
   /** Answers a question of another region's agent (LEASE-6). */
-  answerPeer(question: PeerQuestion, timeoutMs: number): Promise<PeerAnswer>;
+  answerPeer(question: PeerRequest, timeoutMs: number): Promise<PeerResponse>;
   takeSeal(notice: SealNotice): void;
   /** Adds a member that was not in `parts.members` at the start. */
   addMember(name: MemberName, unit: MemberParts): void;
@@ -152,7 +152,7 @@ export function startAgent(options: AgentOptions): Agent {
   const start = {
     self: region,
     boot: options.boot,
-    speaks,
+    speaks: ownVersionInfo,
     topology,
     at: parts.clock.now(),
     alignsRenewals: true,
@@ -202,7 +202,7 @@ export function startAgent(options: AgentOptions): Agent {
     },
   });
 
-  const stirs = createStirs();
+  const stirs = createChangeFilter();
   const findRival = createRivalWatch(region, options.boot);
   let toldRival: Rival = null;
   const heard = (event: AgentEventBody) => {
@@ -220,11 +220,16 @@ export function startAgent(options: AgentOptions): Agent {
     ...parts,
     signTableAgain: (signal) => signTableAgain(parts, signal),
   });
-  const journeys = startJourneys(runtime, topology, region, parts.prober);
+  const journeys = startSyntheticChecks(runtime, topology, region, parts.prober);
   const dependencies = startDependencies(runtime, topology, parts.prober);
   startFeatureLevel(runtime, controller.state);
   const losses = createLosses(runtime);
-  const archiving = startArchiving(runtime, { region, parts, state: controller.state, wasHeard });
+  const archiving = startArchiving(runtime, {
+    region,
+    parts,
+    state: controller.state,
+    wasHeard: wasSeenAlive,
+  });
   const hostChecks =
     parts.checkHost &&
     startHostChecks(runtime, {
@@ -290,8 +295,8 @@ export function startAgent(options: AgentOptions): Agent {
     if (shared?.state !== state || shared.at + sharedViewMs < at) shared = { state, at, view: view() };
     return shared.view;
   };
-  const trail = startTrail(sharedView, runtime, options.seenBefore);
-  const notifying: Notifying = startAlerts(runtime, { topology, region, parts, trail, view: sharedView });
+  const trail = startRecentHistory(sharedView, runtime, options.seenBefore);
+  const notifying: Alerting = startAlerts(runtime, { topology, region, parts, trail, view: sharedView });
   const watching = watchStore(parts.store, heard, parts.log, stopping.signal, (record) => {
     for (const listener of runtime.listeners) listener(record);
     options.onOther?.(record);
@@ -375,7 +380,7 @@ export function startAgent(options: AgentOptions): Agent {
     notifying,
     losses,
     reviews,
-    rehearsals: createRehearsals(parts),
+    rehearsals: createDrillRecords(parts),
     liveDrills,
     majorUpgrades,
     demand,
@@ -420,7 +425,7 @@ export function startAgent(options: AgentOptions): Agent {
 }
 
 /** Adds remarks to an inspection. They reach the status of every region through the agent's record. */
-function withRemarks(event: AgentEventBody, more: readonly Remark[]): AgentEventBody {
+function withRemarks(event: AgentEventBody, more: readonly MemberDiagnostic[]): AgentEventBody {
   if (event.kind !== "member-inspected" || more.length === 0) return event;
   return { ...event, seen: { ...event.seen, remarks: [...(event.seen.remarks ?? []), ...more] } };
 }

@@ -1,13 +1,13 @@
 /** The ports of an agent to the outside world. The caller that starts the agent provides their implementations. */
 
-import type { PeopleRecord } from "../core/model/access/users.ts";
+import type { UsersRecord } from "../core/model/access/users.ts";
 import type { EdgeName, MemberName } from "../core/model/id.ts";
 import type { InForceView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
-import type { ToldOfAccess } from "../features/auth/handlers.ts";
+import type { AccessStatus } from "../features/auth/handlers.ts";
 import type { CheckHost } from "../features/host-checks/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
 import type { EffectParts } from "../features/plans/effects.ts";
@@ -36,9 +36,9 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonPa
   /** Host -> the shortest recent round trip to it, in milliseconds. */
   readonly distances?: () => ReadonlyMap<string, number>;
   /** What the status tells of people. Absent: nothing. */
-  readonly toldOfAccess?: () => ToldOfAccess;
+  readonly toldOfAccess?: () => AccessStatus;
   /** Who may do what. Absent: this agent knows nobody. */
-  readonly people?: () => PeopleRecord;
+  readonly people?: () => UsersRecord;
   /** Takes spans for a collector. Absent: nobody wants them. */
   readonly spans?: (span: Span) => void;
   /** Which topology this region runs, and whether others do. Absent: not known. */

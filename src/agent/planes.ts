@@ -23,7 +23,7 @@ import type {
   TableMark,
 } from "../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
-import type { Speaks } from "../core/model/version.ts";
+import type { VersionInfo } from "../core/model/version.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ApplyOutcome, Router } from "../ports/router.ts";
 import type { Log } from "../runtime/log.ts";
@@ -259,7 +259,7 @@ interface Watched extends Plane {
   ahead: Generation;
   mended: number;
   mendedLast: string;
-  speaks: Speaks | null;
+  speaks: VersionInfo | null;
   /** Before its first answer: when it began to be watched. */
   heardAt: InstantMs;
   offering: { readonly digest: string; readonly took: Promise<boolean> } | null;

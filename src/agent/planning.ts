@@ -17,9 +17,9 @@ import { whyNoDrain } from "../features/traffic-orders/drains.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { Guard } from "./api/access.ts";
 import { createGuard } from "./api/guard.ts";
-import { createOrdering, type Ordering } from "./api/ordering.ts";
+import { createOperatorOrders, type OperatorOrders } from "./api/operator-orders.ts";
 import type { AgentParts } from "./parts.ts";
-import { createRehearsing } from "./rehearsing.ts";
+import { createScheduledDrills } from "./scheduled-drills.ts";
 import { missingCapacity } from "./status/outlook.ts";
 import { readIncidents } from "./store/incidents.ts";
 
@@ -37,7 +37,7 @@ export interface Planning {
   /** null: this agent carries no plans out. */
   readonly runs: Runs | null;
   /** How people's orders are taken, and those of plans. */
-  readonly ordering: Ordering;
+  readonly ordering: OperatorOrders;
   /** What limits of people and guardrails are judged by. */
   readonly guard: Guard;
   /** Tries what plans need, and changes nothing. */
@@ -48,7 +48,7 @@ export interface Planning {
 
 export function startPlanning(runtime: Runtime, options: Options): Planning {
   const { topology, region, boot, parts, state, view } = options;
-  const ordering = createOrdering(state, parts);
+  const ordering = createOperatorOrders(state, parts);
   const measurements = createMeasurements({ topology, region, parts, view });
   const all = () => runs?.all() ?? [];
   const plans = startCatalog(runtime, {
@@ -80,7 +80,11 @@ export function startPlanning(runtime: Runtime, options: Options): Planning {
   const troubles = startDailyChecks(runtime, { topology, region, view, check });
   const guard = createGuard({ topology, view, clock: parts.clock, expand, runs: all });
   if (runs)
-    runtime.every("the scheduled drill", 15_000, createRehearsing({ topology, parts, view, runs, guard }));
+    runtime.every(
+      "the scheduled drill",
+      15_000,
+      createScheduledDrills({ topology, parts, view, runs, guard }),
+    );
   return {
     ...{ plans, runs, ordering, guard, check },
     told() {

@@ -42,7 +42,7 @@ export function writePreparedConfig(stateDir: string, text: string): string {
 }
 
 /** Why the edge must not get write access to its state folder; empty: it may. `folders`: of the host. */
-export function whyNotShared(
+export function sharingRefusal(
   { dataStores, store, routers }: Topology,
   edge: Edge,
   folders: readonly string[],

@@ -12,11 +12,11 @@ import type { InstantMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import {
   freshAt,
-  type HeardPosition,
-  hearPosition,
+  type ObservedPosition,
   readLagMaxMs,
   readTerms,
-} from "../core/traffic/copy-lag.ts";
+  recordPosition,
+} from "../core/traffic/standby-lag.ts";
 import { sleep } from "../runtime/waiting.ts";
 import type { AgentParts } from "./parts.ts";
 
@@ -32,7 +32,7 @@ export function createReaders(
   { clock, members, log }: Pick<AgentParts, "clock" | "members" | "log">,
 ): Readers {
   const asked = new Set(topology.edges.flatMap(({ tcpReads = {} }) => Object.keys(tcpReads)));
-  const heard = new Map<StoreName, readonly HeardPosition[]>();
+  const heard = new Map<StoreName, readonly ObservedPosition[]>();
   /**
    * Until when readers may be at a member, at the latest. An agent that has just started does not know what the one before it allowed,
    * perhaps by another topology.
@@ -63,7 +63,7 @@ export function createReaders(
     const isNews = told !== undefined && told.aliveSince < told.seenAt;
     // A standby that does not follow this primary may be ahead of it, and lack all that it has written.
     const follows = sight?.epoch === lease?.record.epoch;
-    const track = isNews && follows && position ? hearPosition(before, [told.seenAt, position]) : before;
+    const track = isNews && follows && position ? recordPosition(before, [told.seenAt, position]) : before;
     heard.set(dataStore.name, track);
     if (member === null || ending.has(member) || tenure !== null || sight?.state !== "standby") return;
     const replayed = sight.position - (sight.replay?.behindBytes ?? 0);

@@ -3,7 +3,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { reachedAt } from "../core/config/reached-at.ts";
+import { reachableAddress } from "../core/config/reachable-address.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import type { EdgeName, HostName } from "../core/model/id.ts";
 import { groupBy } from "../core/model/primitives/group-by.ts";
@@ -25,7 +25,7 @@ import { preparedConfigFile, writePreparedConfig } from "./prepared-edge.ts";
 
 const longestLeaseMs = Math.max(...Object.values(leaseProfiles).map(({ leaseMs }) => leaseMs));
 
-export interface UnitPlace {
+export interface UnitContext {
   readonly topology: Topology;
   /** The host: `--host`, or `--region` where a region is one host. */
   readonly region: HostName;
@@ -76,12 +76,12 @@ function listedUrlsOf({ url, instances, relays }: Endpoint): readonly string[] {
   return relays ? [] : instances.filter(({ discover }) => !discover).map((one) => one.url);
 }
 
-export function fencerSocket(place: Pick<UnitPlace, "stateDir">, member: string): string {
+export function fencerSocket(place: Pick<UnitContext, "stateDir">, member: string): string {
   return join(place.stateDir, `fencer-${member}.sock`);
 }
 
 /** Writes the configuration of a fencer for `members` to the state folder, and returns its path. */
-export function writeFencerConfig(place: UnitPlace, members: readonly Member[]): string {
+export function writeFencerConfig(place: UnitContext, members: readonly Member[]): string {
   const { leaseMs } = place.topology.profile;
   const [first, ...more] = members;
   return writeConfig(place, first && more.length === 0 ? `fencer-${first.name}.json` : "fencers.json", {
@@ -106,7 +106,7 @@ export function writeFencerConfig(place: UnitPlace, members: readonly Member[]):
  * topology does not have. A setting in both places is an error. `hasOwnAccount`: see `prepared-edge.ts`.
  */
 export function writeEdgeConfig(
-  place: UnitPlace,
+  place: UnitContext,
   secrets: {
     readonly token: string;
     readonly publicKeys: Readonly<Record<string, string>>;
@@ -189,7 +189,7 @@ function isConfigOf({ name }: Edge, text: string | null): text is string {
   return text !== null && ((JSON.parse(text) as { readonly name?: string }).name ?? name) === name;
 }
 
-function saveEdgeConfig(place: UnitPlace, path: string, config: object): string {
+function saveEdgeConfig(place: UnitContext, path: string, config: object): string {
   return path === preparedConfigFile(place.stateDir)
     ? writePreparedConfig(place.stateDir, `${JSON.stringify(config, null, 2)}\n`)
     : writeConfig(place, basename(path), config);
@@ -199,7 +199,7 @@ function saveEdgeConfig(place: UnitPlace, path: string, config: object): string 
  * Brings the addresses for SQL clients into the configurations of the edges that run on this host, which take them without a restart. All else
  * in them counts from their next start on, and is written then.
  */
-export function renewEdgeConfigs(place: UnitPlace): void {
+export function renewEdgeConfigs(place: UnitContext): void {
   const { topology, region, stateDir } = place;
   for (const edge of topology.edges.filter((one) => hostOf(one) === region))
     for (const path of configFilesOf(stateDir, edge)) {
@@ -228,7 +228,7 @@ export async function awaitedByEdges({
   topology,
   region,
   stateDir,
-}: UnitPlace): Promise<Readonly<Record<EdgeName, readonly string[]>>> {
+}: UnitContext): Promise<Readonly<Record<EdgeName, readonly string[]>>> {
   const found: Record<EdgeName, readonly string[]> = {};
   for (const edge of topology.edges) {
     if (hostOf(edge) !== region) continue;
@@ -305,7 +305,9 @@ function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
   const others = edges.flatMap((other) => {
     const listen = other.http ?? other.tls?.listen;
     if (!listen || other.region === region) return [];
-    return [{ region: other.region, at: reachedAt(topology, other, listen), isPlain: other.http !== null }];
+    return [
+      { region: other.region, at: reachableAddress(topology, other, listen), isPlain: other.http !== null },
+    ];
   });
   const entrances = Object.fromEntries(
     [...groupBy(others, (other) => other.region)].flatMap(([where, all]) => {
@@ -346,7 +348,7 @@ export function servedNames(names: DnsZone["names"], services: Topology["service
   );
 }
 
-function writeConfig(place: UnitPlace, file: string, config: object): string {
+function writeConfig(place: UnitContext, file: string, config: object): string {
   mkdirSync(place.stateDir, { recursive: true });
   const path = join(place.stateDir, file);
   // It contains the token. A running edge reads it every second, so it is replaced as a whole.

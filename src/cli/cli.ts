@@ -3,9 +3,9 @@ import { Command, CommanderError, Help, Option } from "commander";
 import { version } from "../core/model/version.ts";
 import { commands, registerIn } from "./command-groups.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
-import { orComplain } from "./failure.ts";
+import { orReportError } from "./failure.ts";
 import { commandOf, overview, spellingOf, subcommandsOf, withoutNoun } from "./help/nouns.ts";
-import { meantCommand } from "./help/synonyms.ts";
+import { suggestedCommand } from "./help/synonyms.ts";
 import { wrapProse } from "./help/wrap.ts";
 import { guardRepeatedOptions } from "./input/repeated-options.ts";
 import { withRootPrograms } from "./root-path.ts";
@@ -34,7 +34,7 @@ const [asked = "", next = ""] = process.argv.slice(2);
 program.enablePositionalOptions(asked === "upgrade" && next === "postgres");
 const isServer = ["agent", "edge", "fencer", "run"].includes(asked);
 const isKnown = Object.hasOwn(commands, asked);
-const meant = isKnown ? null : meantCommand(asked);
+const meant = isKnown ? null : suggestedCommand(asked);
 if (meant !== null) {
   process.stderr.write(
     `error: unknown command '${asked}'\n(Did you mean ${spellingOf(meant)}?)\n(add "--help" to see all commands)\n`,
@@ -53,7 +53,7 @@ program.hook("preAction", async (_program, command) => {
     /^--(state-dir|secrets-dir|topology)$/.test(long ?? ""),
   );
   // Loaded only then: other commands must start quickly.
-  if (hasFolders) (await import("./topology/host-directories.ts")).takeHostFolders(command);
+  if (hasFolders) (await import("./topology/host-directories.ts")).applyHostDirectories(command);
 });
 
 /** A noun that came without a known subcommand lists its subcommands, or suggests the nearest. */
@@ -92,7 +92,7 @@ function endWithOutput(error: NodeJS.ErrnoException): void {
 }
 
 try {
-  const hasFailed = (await orComplain(() => program.parseAsync())) === null;
+  const hasFailed = (await orReportError(() => program.parseAsync())) === null;
   // Open sockets would keep a failed server alive.
   if (hasFailed && isServer) process.exit();
 } catch (error) {

@@ -7,14 +7,14 @@ import { AgentClient, operatorConnector } from "../adapters/client.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { hostsOf } from "../core/model/hosts.ts";
 import type { Address } from "../core/model/topology.ts";
-import { namesFile, recallNames } from "../host/network/dns-cache.ts";
+import { dnsCacheFile, loadDnsCache } from "../host/network/dns-cache.ts";
 import { readToken } from "../host/token.ts";
 import type { LabState } from "../lab/net/state-file.ts";
 import { exit, fail } from "./exit.ts";
 import { loginFile, savedLogin } from "./login/login-file.ts";
-import { notedRegion } from "./topology/host-directories.ts";
+import { runningTopology } from "./topology/effective-topology.ts";
+import { recordedRegion } from "./topology/host-directories.ts";
 import { defaultFile } from "./topology/topology-file.ts";
-import { runningTopology } from "./topology/topology-in-force.ts";
 
 export interface ConnectOptions {
   readonly topology?: string;
@@ -31,7 +31,7 @@ export interface ConnectOptions {
 /** On a host of agents: their shared token. */
 const sharedTokenFile = "/etc/holdfast/secrets/token";
 /** Where the agent of this host keeps addresses of names. */
-const agentNames = join("/var/lib/holdfast", namesFile);
+const agentNames = join("/var/lib/holdfast", dnsCacheFile);
 
 /** Default state file of `holdfast demo`. */
 export const demoStateFile = ".holdfast/demo.json";
@@ -70,7 +70,7 @@ async function findDemo({ state, topology }: ConnectOptions): Promise<ConnectOpt
   if (state === undefined && runningDemoOf(file) === null) return undefined;
   try {
     const found = readState(file);
-    (await import("../lab/net/enclosure.ts")).enter(found);
+    (await import("../lab/net/user-namespace.ts")).enter(found);
     return found;
   } catch (error) {
     // Said by who asks agents: to compare two files, none is needed.
@@ -87,14 +87,14 @@ export interface Connection {
    */
   ask<T>(question: (client: AgentClient) => Promise<T>): Promise<T>;
   /** Asks all agents at once; `because` says why one did not answer. */
-  askEach<T>(question: (client: AgentClient) => Promise<T>): Promise<readonly EachAnswer<T>[]>;
+  askEach<T>(question: (client: AgentClient) => Promise<T>): Promise<readonly AgentResponse<T>[]>;
   readonly state: LabState | null;
   /** Where the next commands look for a login: see `login-file.ts`. */
   readonly login: string;
   readonly token: string;
 }
 
-export interface EachAnswer<T> {
+export interface AgentResponse<T> {
   readonly region: string;
   readonly answer: T | null;
   readonly because: string;
@@ -121,13 +121,13 @@ export function connect(options: ConnectOptions, as: Sender = "person"): Connect
   }
   const { topology } = runningTopology(options.topology ?? defaultFile);
   const login = loginFile(topology.name);
-  recallNames(agentNames);
+  loadDnsCache(agentNames);
   return connectionTo(
     hostsOf(topology).map(({ name, agent }) => ({ name, address: agent })),
     options,
     tokenOf(as, options.tokenFile, login, sharedTokenFile),
     { state: null, login },
-    notedRegion(options.topology ?? defaultFile),
+    recordedRegion(options.topology ?? defaultFile),
   );
 }
 

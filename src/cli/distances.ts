@@ -1,9 +1,9 @@
 /** How far it is from here to every region, for the `near` rules of a domain. */
-import { knock } from "../adapters/adapters.ts";
+import { probeListener } from "../adapters/adapters.ts";
 import type { RegionName } from "../core/model/id.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
-import { placesOf } from "./entrance-places.ts";
+import { listenerAddresses } from "./listener-addresses.ts";
 
 export interface Distance {
   readonly region: RegionName;
@@ -22,7 +22,7 @@ export async function measureDistances(topology: Topology, timeoutMs: SpanMs): P
       const { region, http, tls, tcp } = edge;
       const at = http ?? tls?.listen ?? Object.values(tcp)[0];
       if (!at) return;
-      const spans = placesOf(topology, edge, at).map((place) => quickestOf(place, timeoutMs));
+      const spans = listenerAddresses(topology, edge, at).map((place) => quickestOf(place, timeoutMs));
       const quickest = Math.min(...(await Promise.all(spans)));
       const before = regions.get(region) ?? Number.POSITIVE_INFINITY;
       const nearest = Math.min(before, quickest);
@@ -36,7 +36,7 @@ export async function measureDistances(topology: Topology, timeoutMs: SpanMs): P
 async function quickestOf(at: Address, timeoutMs: SpanMs): Promise<SpanMs> {
   let quickest = Number.POSITIVE_INFINITY;
   for (let count = 0; count < connections; count++) {
-    const { ok, tookMs } = await knock(at, "tcp", timeoutMs);
+    const { ok, tookMs } = await probeListener(at, "tcp", timeoutMs);
     if (!ok) break;
     quickest = Math.min(quickest, tookMs);
   }

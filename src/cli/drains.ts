@@ -45,14 +45,14 @@ export async function untilRouted(
 }
 
 /** Empty: all follow. */
-export function tellLate({ view, late }: Routed): string {
+export function describeLagging({ view, late }: Routed): string {
   if (view === null) return 'no routing table includes the change yet: see "holdfast status"';
   if (late.length === 0) return "";
   return `edges or routers in ${late.join(" and ")} have not applied the change yet: see "holdfast traffic routers"`;
 }
 
 /** `drained by on-call until 2026-12-22T09:00:00.000Z (2h): new kernel` */
-export function tellDrain(drain: DrainView): string {
+export function describeDrain(drain: DrainView): string {
   const { service, percent, version, by, why, at, forMs, maintenance, staying } = drain;
   const what = maintenance
     ? "in maintenance"
@@ -63,16 +63,16 @@ export function tellDrain(drain: DrainView): string {
     forMs === 0
       ? `since ${new Date(at).toISOString()}`
       : `until ${new Date(at + forMs).toISOString()} (${formatDuration(forMs)})`;
-  return `${what} by ${by} ${until}: ${why}${tellStaying(staying)}`;
+  return `${what} by ${by} ${until}: ${why}${describeRemaining(staying)}`;
 }
 
 /** Empty: all services have left. */
-export function tellStaying(staying: readonly string[]): string {
+export function describeRemaining(staying: readonly string[]): string {
   if (staying.length === 0) return "";
   const [verb, them] = staying.length === 1 ? ["stays", "it"] : ["stay", "them"];
   return `; ${firstOf(staying)} ${verb} there as far as no other region can or may serve ${them}`;
 }
 
-export function tellEnd(forMs: number, undo: string): string {
+export function describeDrainEnd(forMs: number, undo: string): string {
   return forMs === 0 ? `until you run "${undo}"` : `for ${describeSpan(forMs)}`;
 }

@@ -38,7 +38,7 @@ export function exitWith(code: ExitCode): void {
 }
 
 /** Writes the text to stderr and sets the exit code. */
-export function complain(text: string, code: ExitCode): void {
+export function reportError(text: string, code: ExitCode): void {
   if (text !== "") process.stderr.write(`${text}\n`);
   exitWith(code);
 }

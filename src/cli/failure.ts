@@ -1,6 +1,6 @@
 /** Turns an error into text for a person: code, what failed, and what to do next. A bug keeps its stack trace. */
 import { type ErrorCode, errorCodes } from "../core/model/error-code.ts";
-import { CommandFailure, complain, type ExitCode, exit } from "./exit.ts";
+import { CommandFailure, type ExitCode, exit, reportError } from "./exit.ts";
 
 export interface Failure {
   /** Without a line feed at its end. */
@@ -69,13 +69,13 @@ export function describeFailure(error: unknown): Failure | null {
 }
 
 /** If the action fails, prints the error with advice, sets the matching exit code, and returns null. */
-export async function orComplain<T>(action: () => T | Promise<T>): Promise<T | null> {
+export async function orReportError<T>(action: () => T | Promise<T>): Promise<T | null> {
   try {
     return await action();
   } catch (error) {
     const failure = describeFailure(error);
     if (!failure) throw error;
-    complain(failure.text, failure.code);
+    reportError(failure.text, failure.code);
     return null;
   }
 }

@@ -31,7 +31,7 @@ import {
 import { recoveryNeeds, unprotectedIn } from "../features/plans/decisions/protection.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, orNotYet } from "./connect.ts";
-import { order, tellLate, untilRouted } from "./drains.ts";
+import { describeLagging, order, untilRouted } from "./drains.ts";
 import { exit, fail } from "./exit.ts";
 import { print, progress } from "./output/print.ts";
 import { follow } from "./request.ts";
@@ -118,7 +118,7 @@ export async function endMaintenance(asked: Maintenance, keepPrimaries: boolean)
       const failure = await finish(step);
       if (failure !== "") fail(`${failure}; run the same command again`, exit.unknown);
       const undrained = { region, service: null, order: { number: 0, percent: 0 } };
-      const late = tellLate(await untilRouted(connection, undrained));
+      const late = describeLagging(await untilRouted(connection, undrained));
       if (!movesNoRequests(view, region)) print(`${region} gets requests again${late && `, but ${late}`}`);
     }
   }
@@ -194,7 +194,7 @@ async function sendOrder({ connection, region, why }: Maintenance, act: Maintena
   if (act.kind === "undrain") return "";
   const { view, late } = await untilRouted(connection, record);
   // Its own edges may be dead, and are switched off anyway.
-  return tellLate({ view, late: late.filter((name) => name !== region) });
+  return describeLagging({ view, late: late.filter((name) => name !== region) });
 }
 
 function movesNoRequests({ regions }: StatusView, region: string): boolean {

@@ -1,13 +1,13 @@
 /** The plan of `holdfast apply`, for people and as JSON. */
 
-import { membersOnlyIn, ownMember } from "../agent/process/own-member.ts";
+import { localEtcdMember, membersOnlyIn } from "../agent/process/local-etcd-member.ts";
 import { type Change, diffTopologies } from "../core/config/diff.ts";
 import {
   hostChanges,
+  irreversibleChanges,
   type ProcessChange,
   processChanges,
-  whatItCosts,
-  whatLasts,
+  regressionsOf,
   whyNotApplicable,
 } from "../core/config/plan.ts";
 import { hostOf } from "../core/model/hosts.ts";
@@ -64,8 +64,8 @@ export function planOf(
       }),
       ...lacks.flatMap(({ refused }) => refused),
     ],
-    costs: whatItCosts(before, after),
-    lasting: whatLasts(changes),
+    costs: regressionsOf(before, after),
+    lasting: irreversibleChanges(changes),
     missing: lacks.flatMap(({ missing }) => missing),
     byHand: [...hostWork(before, after), ...etcdWork(before, after), ...processWork(before, after, status)],
   };
@@ -115,7 +115,7 @@ function etcdWork(before: Topology, after: Topology): readonly HandWork[] {
 }
 
 function processesOf(topology: Topology, region: string): readonly string[] {
-  const own = ownMember(topology, region) === null ? [] : ["etcd"];
+  const own = localEtcdMember(topology, region) === null ? [] : ["etcd"];
   return ["agent", ...processesIn(topology, region).filter((name) => name !== "agent"), ...own].map(
     (name) => `holdfast-${name}`,
   );

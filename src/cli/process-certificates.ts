@@ -6,7 +6,7 @@ import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { Address, Topology } from "../core/model/topology.ts";
 import { lateMs } from "../host/trust/credentials.ts";
 
-export function certificatePlaces({
+export function certificateEndpoints({
   edges,
   ...topology
 }: Topology): readonly { readonly name: string; readonly address: Address }[] {
@@ -16,11 +16,11 @@ export function certificatePlaces({
   ];
 }
 
-export function isWell({ shows }: ProcessCertificate): boolean {
+export function isCertificateHealthy({ shows }: ProcessCertificate): boolean {
   return shows !== null && Date.now() + lateMs < shows.endsAt;
 }
 
-export function tellCertificate({ state, shows, because }: ProcessCertificate): string {
+export function describeCertificate({ state, shows, because }: ProcessCertificate): string {
   if (state === "silent") return `does not answer: ${because}`;
   if (shows === null) return 'uses plain text: "holdfast security tls upgrade" issues it a certificate';
   const leftMs = shows.endsAt - Date.now();

@@ -10,11 +10,11 @@ import type { RequestBody } from "../core/model/status.ts";
 import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "./connect.ts";
-import { complain, exit, fail } from "./exit.ts";
+import { exit, fail, reportError } from "./exit.ts";
 import { reasonOption } from "./input/reason.ts";
 import { progress } from "./output/print.ts";
 
-export interface WishOptions extends ConnectOptions {
+export interface RequestOptions extends ConnectOptions {
   readonly reason?: string;
   readonly ifEpoch?: number;
   readonly wait: boolean;
@@ -29,18 +29,18 @@ interface WishCommand {
 }
 
 /** Registers a command that requests another primary. */
-export function registerWish(program: Command, wish: WishCommand): void {
+export function registerRequestCommand(program: Command, wish: WishCommand): void {
   const command = agentCommand(program, wish.kind)
     .description(wish.description)
     .argument("[data-store]", "data store; may be omitted if there is only one");
   if (wish.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${wish.without}`);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
-    async (named: string | undefined, options: WishOptions & { readonly to?: string }) => {
+    async (named: string | undefined, options: RequestOptions & { readonly to?: string }) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);
-      if (wish.kind !== "approve") await tellLoss(dataStore, connection);
-      await askAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
+      if (wish.kind !== "approve") await warnOfLoss(dataStore, connection);
+      await submitAndFollow({ kind: wish.kind, dataStore, toRegion: options.to ?? null }, options);
     },
   );
 }
@@ -54,7 +54,7 @@ export function withRequestOptions(command: Command, reason = "reason, recorded 
 }
 
 /** Says what a planned change loses, while Ctrl-C still helps. Says nothing if no agent answers. */
-export async function tellLoss(dataStore: string, connection: Connection): Promise<void> {
+export async function warnOfLoss(dataStore: string, connection: Connection): Promise<void> {
   const view = await connection.ask((client) => client.status()).catch(() => null);
   const store = view?.dataStores.find(({ name }) => name === dataStore);
   for (const text of store ? lostByChange(store) : []) process.stderr.write(`note: ${text}\n`);
@@ -66,9 +66,9 @@ const waitMaxMs = 90_000;
 const restartWaitMaxMs = 1_800_000;
 const restoreWaitMaxMs = 24 * 3_600_000;
 
-export async function askAndFollow(
+export async function submitAndFollow(
   wish: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore">,
-  options: WishOptions,
+  options: RequestOptions,
 ): Promise<void> {
   const connection = connect(options);
   const { ifEpoch = 0, reason = "" } = options;
@@ -88,7 +88,7 @@ export async function askAndFollow(
 export async function reportOutcome(
   connection: Connection,
   accepted: RequestRecord,
-  options: WishOptions,
+  options: RequestOptions,
 ): Promise<void> {
   tell(options.wait ? await follow(connection, accepted) : accepted, options);
 }
@@ -154,7 +154,7 @@ function waitOf({ kind, status }: RequestRecord): number {
   return kind === "restart" ? restartWaitMaxMs : waitMaxMs;
 }
 
-function tell(record: RequestRecord, options: WishOptions): void {
+function tell(record: RequestRecord, options: RequestOptions): void {
   if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
   const what = `${record.kind}${record.dataStore ? ` of ${record.dataStore}` : ""} (request ${record.id})`;
   const say = (text: string) => {
@@ -166,16 +166,16 @@ function tell(record: RequestRecord, options: WishOptions): void {
     case "pending":
     case "running":
       if (!options.wait) return say(`${what} was sent; follow it with "holdfast status"`);
-      return complain(
+      return reportError(
         `${what} is still ${record.status} after ${waitOf(record) / 1000} s and continues; "holdfast status" shows what it waits for`,
         exit.unknown,
       );
     case "refused":
-      return complain(`${what} was refused, and nothing was changed: ${record.detail}`, exit.refused);
+      return reportError(`${what} was refused, and nothing was changed: ${record.detail}`, exit.refused);
     case "failed":
-      return complain(`${what} failed: ${record.detail}`, exit.failed);
+      return reportError(`${what} failed: ${record.detail}`, exit.failed);
     case "unknown":
-      return complain(
+      return reportError(
         `the outcome of ${what} is unknown: ${record.detail}; check "holdfast status" before you repeat it`,
         exit.unknown,
       );

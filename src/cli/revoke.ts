@@ -1,19 +1,19 @@
 /** `holdfast trust revoke`: finds the certificate, and waits until every region refuses it. */
 import { X509Certificate } from "node:crypto";
-import { checkCertificates, revokeHere } from "../adapters/adapters.ts";
+import { checkCertificates, revokeLocally } from "../adapters/adapters.ts";
 import type { RevokedCertificate } from "../core/model/secrets.ts";
 import { userName } from "../host/accounts.ts";
 import { readTextFile } from "../host/files/text-file.ts";
 import { certificatesIn } from "../host/trust/credentials.ts";
 import { identityIn } from "../host/trust/identity.ts";
 import { type ConnectOptions, connect } from "./connect.ts";
-import { complain, exit, fail } from "./exit.ts";
+import { exit, fail, reportError } from "./exit.ts";
 import { print } from "./output/print.ts";
-import { certificatePlaces } from "./process-certificates.ts";
-import { connectToAll, requireSurvey, untilEverywhere } from "./secrets/everywhere.ts";
+import { certificateEndpoints } from "./process-certificates.ts";
+import { awaitPropagation, connectToAll, requireSurvey } from "./secrets/propagation.ts";
 import { numberOf } from "./secrets/survey.ts";
+import { runningTopology } from "./topology/effective-topology.ts";
 import { defaultFile } from "./topology/topology-file.ts";
-import { runningTopology } from "./topology/topology-in-force.ts";
 
 interface RevokeOptions extends ConnectOptions {
   readonly file?: string;
@@ -26,7 +26,10 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
   const name = words.join(" ");
   const { file } = options;
   if ((name === "") === (file === undefined))
-    return complain('name a process, such as "edge edge-west", or a certificate with --file', exit.invalid);
+    return reportError(
+      'name a process, such as "edge edge-west", or a certificate with --file',
+      exit.invalid,
+    );
   if (options.here) return onThisHost(name, options);
   const connection = connect(options);
   const topologyFile = options.topology ?? connection.state?.topologyFile ?? defaultFile;
@@ -37,16 +40,16 @@ export async function revoke(words: readonly string[], options: RevokeOptions): 
     ...{ after: numberOf(survey), by: userName() },
   };
   const { because } = await connection.ask((client) => client.changeSecrets(body));
-  if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
+  if (because !== "") return reportError(`nothing changed: ${because}`, exit.refused);
   const what = `certificate ${found.serial} of ${found.process}`;
-  if (options.wait) await untilEverywhere(connectToAll(options));
+  if (options.wait) await awaitPropagation(connectToAll(options));
   print(options.wait ? `${what} is refused everywhere` : `${what}: the regions refuse it within seconds`);
 }
 
 async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOptions): Promise<void> {
   const found = file === undefined ? await shownBy(name, topology ?? defaultFile) : certificateIn(file);
-  const because = await revokeHere(secretsDir, [found], Date.now());
-  if (because !== "") return complain(`nothing changed: ${because}`, exit.refused);
+  const because = await revokeLocally(secretsDir, [found], Date.now());
+  if (because !== "") return reportError(`nothing changed: ${because}`, exit.refused);
   process.stdout.write(
     `certificate ${found.serial} of ${found.process} is refused on this host and by its edges within seconds. Run the same on the other hosts; when the control store answers again, all regions have it.\n`,
   );
@@ -54,7 +57,7 @@ async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOp
 
 async function shownBy(name: string, file: string): Promise<RevokedCertificate> {
   const { topology } = runningTopology(file);
-  const places = certificatePlaces(topology);
+  const places = certificateEndpoints(topology);
   const place = places.find((one) => one.name === name);
   if (!place) {
     const known = places.map((one) => one.name).join(", ");

@@ -10,12 +10,12 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, statSync, writeFil
 import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
 import { findProgram } from "../host/find-program.ts";
-import { packageFolder, programFile } from "../host/program-file.ts";
+import { packageDirectory, programFile } from "../host/program-file.ts";
 
 export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
 export type UnitName = (typeof unitNames)[number];
 
-export interface UnitPlaces {
+export interface UnitPaths {
   /** null: each host says it in /etc/holdfast/region. */
   readonly region: string | null;
   readonly topology: string;
@@ -36,15 +36,15 @@ export interface Unit {
 }
 
 /** More than one where a timer starts it. */
-export function makeUnits(name: UnitName, places: UnitPlaces): Unit[] {
+export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   const { region, topology, stateDir, user, isHardened } = places;
   const etcd = findProgram("etcd") ?? "/usr/bin/etcd";
   const path = (text: string) => text.replaceAll("%", "%%");
   const values: Readonly<Record<string, string>> = {
-    PACKAGE: path(packageFolder.replace(/\/$/, "")),
+    PACKAGE: path(packageDirectory.replace(/\/$/, "")),
     NODE: path(process.execPath),
     ETCD_FILE: path(etcd),
-    HOLDFAST: [process.execPath, join(packageFolder, "bin", "holdfast.mjs")].map(word).join(" "),
+    HOLDFAST: [process.execPath, join(packageDirectory, "bin", "holdfast.mjs")].map(word).join(" "),
     ETCD: word(etcd),
     REGION: region === null ? "EnvironmentFile=/etc/holdfast/region" : `Environment=REGION=${region}`,
     TOPOLOGY: word(topology),
@@ -54,7 +54,7 @@ export function makeUnits(name: UnitName, places: UnitPlaces): Unit[] {
     EDGE_USER: edgeUser,
     SETPRIV: word(findProgram("setpriv") ?? "/usr/bin/setpriv"),
   };
-  const folder = join(packageFolder, "systemd");
+  const folder = join(packageDirectory, "systemd");
   const files = readdirSync(folder).filter((file) => file.startsWith(`holdfast-${name}.`));
   return files.sort().map((file) => {
     const sandbox = isHardened && file.endsWith(".service") ? ["common", name] : [];
@@ -68,7 +68,7 @@ export function makeUnits(name: UnitName, places: UnitPlaces): Unit[] {
 }
 
 /** Where systemd reads the units of a host's owner. */
-export const unitFolder = "/etc/systemd/system";
+export const unitDirectory = "/etc/systemd/system";
 
 /** Files of all units in the folder that Holdfast wrote, also of those that a person changed since. */
 export function installedUnits(folder: string): readonly string[] {
@@ -81,7 +81,7 @@ export function installedUnits(folder: string): readonly string[] {
 }
 
 /** What the installed units say of their host, so that it gets the same ones after an upgrade. */
-export function installedPlaces(folder: string): Partial<UnitPlaces> {
+export function installedPaths(folder: string): Partial<UnitPaths> {
   const file = ["agent", "edge", "fencer"]
     .map((name) => join(folder, `holdfast-${name}.service`))
     .find((path) => existsSync(path));
@@ -130,8 +130,8 @@ export function findInstalled({ file, text }: Unit, folder: string): Installed {
 }
 
 /** A folder on the way to what the units start that their user may not enter, such as the home of the person who installed it. */
-export function findClosedFolder(): string | null {
-  for (const path of [process.execPath, packageFolder])
+export function findInaccessibleDirectory(): string | null {
+  for (const path of [process.execPath, packageDirectory])
     for (let folder = dirname(path); folder !== "/"; folder = dirname(folder))
       if ((statSync(folder).mode & 0o001) === 0) return folder;
   return null;
@@ -140,9 +140,9 @@ export function findClosedFolder(): string | null {
 export const needrestartFile = "/etc/needrestart/conf.d/holdfast.conf";
 
 /** On Ubuntu, needrestart would restart agents and fencers by itself. The Debian package brings the same file. */
-export function keepFromNeedrestart(): void {
+export function excludeFromNeedrestart(): void {
   if (existsSync(dirname(needrestartFile)) && !existsSync(needrestartFile))
-    copyFileSync(join(packageFolder, "systemd/needrestart.conf"), needrestartFile);
+    copyFileSync(join(packageDirectory, "systemd/needrestart.conf"), needrestartFile);
 }
 
 /** What was changed by hand is kept beside it; systemd reads no file of that name. */

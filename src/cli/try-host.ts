@@ -3,25 +3,25 @@
 import { statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
-import { makeId, nearestFolder } from "../adapters/adapters.ts";
-import type { HostNeeds } from "../agent/process/join/question.ts";
-import { ownMember } from "../agent/process/own-member.ts";
-import { fitBandwidth, fitCores, fitSpace, rate } from "../core/config/analysis/fit.ts";
+import { makeId, nearestDirectory } from "../adapters/adapters.ts";
+import type { HostNeeds } from "../agent/process/join/protocol.ts";
+import { localEtcdMember } from "../agent/process/local-etcd-member.ts";
 import { lint } from "../core/config/analysis/lint.ts";
+import { rate, rateBandwidth, rateCores, rateSpace } from "../core/config/analysis/ratings.ts";
 import { type Diagnostic, diagnostic, worstOf } from "../core/model/diagnostic.ts";
 import { hostsOf } from "../core/model/hosts.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
-import { agentLines, diskLines, partLines, watchLoop } from "./doctor/host-lines.ts";
-import { complain, exit, exitWith } from "./exit.ts";
+import { agentLines, diskLines, featureLines, watchLoop } from "./doctor/host-lines.ts";
+import { exit, exitWith, reportError } from "./exit.ts";
 import { measurementTable } from "./output/diagnostics.ts";
 import { measurement, round } from "./output/measurement.ts";
 import { paintFor } from "./output/paint.ts";
-import { whyUsedBefore } from "./setup/earlier.ts";
-import { type GivenHost, withUser } from "./setup/host.ts";
-import { askInviter, timeInviter } from "./setup/inviter.ts";
-import { closedPorts } from "./setup/reach.ts";
-import { unmetHere } from "./setup/requirements.ts";
+import { type HostArguments, withUser } from "./setup/host.ts";
+import { callInviter, timeInviter } from "./setup/inviter.ts";
+import { previousInstallationProblem } from "./setup/previous-installation.ts";
+import { closedPorts } from "./setup/reachability.ts";
+import { unmetOnThisHost } from "./setup/requirements.ts";
 import { surveyHost } from "./setup/survey.ts";
 import { readToken, wrongToken } from "./setup/token.ts";
 import { requireValid } from "./topology/topology-file.ts";
@@ -29,13 +29,13 @@ import { requireValid } from "./topology/topology-file.ts";
 /** As long as two looks at a clock need. */
 const measureForMs = 5000;
 
-export async function tryHost(text: string, given: GivenHost): Promise<void> {
+export async function tryHost(text: string, given: HostArguments): Promise<void> {
   const token = readToken(text);
-  if (token === null) return complain(wrongToken, exit.usage);
+  if (token === null) return reportError(wrongToken, exit.usage);
   const guest = makeId() + makeId();
-  const seen = await askInviter(token, { guest, step: "look" });
+  const seen = await callInviter(token, { guest, step: "look" });
   if (seen.kind !== "seen")
-    return complain(
+    return reportError(
       seen.kind === "refused" ? seen.because : "the other host gave an unexpected answer",
       exit.refused,
     );
@@ -43,11 +43,11 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
   const topology = requireValid(seen.topology, "the topology of the other host");
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
-  const member = isOurEtcd ? ownMember(topology, region) : null;
+  const member = isOurEtcd ? localEtcdMember(topology, region) : null;
   const { obstacles, lacks } = await surveyHost(topology, region, member, withUser(given), false, seen);
   // A new host has neither PostgreSQL nor etcd, and fits all the same.
   const isInstalledLater = lacks !== "";
-  const usedBefore = whyUsedBefore(given, topology, region, member);
+  const usedBefore = previousInstallationProblem(given, topology, region, member);
   const loop = watchLoop(topology);
   const [links] = await Promise.all([
     Promise.all(
@@ -64,7 +64,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
       ...obstacles,
       ...(await closedPorts(topology, region, token.address.host, isOurEtcd)),
     ].map((obstacle) => (obstacle === lacks && isInstalledLater ? laterLine(lacks) : problemLine(obstacle))),
-    ...(await unmetHere(topology, region, seen, false))
+    ...(await unmetOnThisHost(topology, region, seen, false))
       .filter(({ requirement }) => ["singleton", "hook", "directory"].includes(requirement.kind))
       .map(({ text, advice }): Diagnostic => ({ ...problemLine(text), severity: "warning", advice })),
     ...links.flat(),
@@ -72,7 +72,7 @@ export async function tryHost(text: string, given: GivenHost): Promise<void> {
     // It would disturb the links.
     ...(needs ? needLines(needs, await timeInviter(token, guest), given.stateDir) : []),
     ...(await diskLines(topology, here, guest)),
-    ...(isInstalledLater ? [] : await partLines(topology, here)),
+    ...(isInstalledLater ? [] : await featureLines(topology, here)),
     ...topologyLines(topology, region, links.flat()),
     versionLine(seen.version),
   ];
@@ -97,22 +97,22 @@ function laterLine(lacks: string): Diagnostic {
 
 /** `perSecond`: bytes that arrived from the host that invited. */
 function needLines({ perSecond: wal, bytes, cores: theirs }: HostNeeds, perSecond: number, stateDir: string) {
-  const { bavail, bsize } = statfsSync(nearestFolder(stateDir) ?? "/");
+  const { bavail, bsize } = statfsSync(nearestDirectory(stateDir) ?? "/");
   const [free, cores] = [bavail * bsize, availableParallelism()];
   return [
     measurement(
       "bandwidth",
       "link: bandwidth",
       `${rate(perSecond)} from the inviting host`,
-      fitBandwidth(perSecond, wal),
+      rateBandwidth(perSecond, wal),
       {
         bytesPerSecond: round(perSecond),
       },
     ),
-    measurement("disk-space", "disk: space", `${Math.floor(free / 1e9)} GB free`, fitSpace(free, bytes), {
+    measurement("disk-space", "disk: space", `${Math.floor(free / 1e9)} GB free`, rateSpace(free, bytes), {
       freeBytes: free,
     }),
-    measurement("cores", "host: cores", String(cores), fitCores(cores, theirs), { cores }),
+    measurement("cores", "host: cores", String(cores), rateCores(cores, theirs), { cores }),
   ];
 }
 

@@ -5,7 +5,7 @@ import { describeSize, describeSpan } from "../core/model/primitives/describe.ts
 import type { RecentView } from "../core/model/review/recent.ts";
 import { html } from "./html.ts";
 import { shortened } from "./map.ts";
-import { memo } from "./unchanged.ts";
+import { memo } from "./memo.ts";
 
 interface Measures {
   readonly width: number;
@@ -69,7 +69,7 @@ export function termsOf(samples: Samples, store: string) {
 }
 
 /** One lane for each member that led, and a bar for each epoch. */
-export const LeaderChart = memo(function LeaderChart(props: Props): VNode {
+export const PrimaryChart = memo(function PrimaryChart(props: Props): VNode {
   const { store, recent } = props;
   const colourOf = coloursFor(props);
   const measures = useMeasures();

@@ -3,8 +3,8 @@ import type { VNode } from "preact";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import type { CheckSlot, CheckView, DependencyView } from "../core/model/review/checks.ts";
 import type { JourneyView } from "../core/model/status.ts";
+import { StatusIcon } from "./components.ts";
 import { html } from "./html.ts";
-import { Mark } from "./parts.ts";
 
 export function Checks(props: {
   readonly journeys: readonly JourneyView[];
@@ -47,7 +47,7 @@ function Check(props: {
   readonly slots: readonly CheckSlot[];
 }): VNode {
   const { what, text, failed, slots } = props;
-  return html`<li><${Mark} tone=${failed > 0 ? "bad" : "good"} />
+  return html`<li><${StatusIcon} tone=${failed > 0 ? "bad" : "good"} />
     <span><b>${what}</b> <span class=${failed > 0 ? "bad" : "quiet"}>${text}</span></span>
     ${slots.length > 0 && html`<${Day} slots=${slots} />`}</li>`;
 }

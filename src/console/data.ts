@@ -6,9 +6,9 @@ import { describeArchive } from "../core/model/archive-text.ts";
 import type { LossView } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
 import { hostOf } from "../core/model/hosts.ts";
-import { reportingRegions } from "../core/model/life.ts";
+import { reportingRegions } from "../core/model/liveness.ts";
+import { memberDiagnostics } from "../core/model/member-diagnostic.ts";
 import { describeSize, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import { memberDiagnostics } from "../core/model/remark.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
 import {
   copiesOf,
@@ -18,13 +18,13 @@ import {
   type StatusView,
 } from "../core/model/status.ts";
 import { survivalText, targetName } from "../core/model/survival.ts";
-import { ActButton } from "./act.ts";
-import { reseed, restart, switchover } from "./acts.ts";
-import { LagChart, LeaderChart, receipt, replay } from "./charts.ts";
+import { ActionButton } from "./action-dialog.ts";
+import { reseed, restart, switchover } from "./actions.ts";
+import { LagChart, PrimaryChart, receipt, replay } from "./charts.ts";
+import { agentNow, Card, StatusIcon, type Tone } from "./components.ts";
 import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
 import { LostVersions } from "./lost-versions.ts";
-import { agentNow, Card, Mark, type Tone } from "./parts.ts";
 
 export function Data({ view, feed }: { readonly view: StatusView; readonly feed: Feed }): VNode {
   if (view.dataStores.length === 0)
@@ -61,11 +61,11 @@ function Store(props: {
       <tbody>${copiesOf(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${heard.includes(hostOf(member))} />`)}</tbody>
     </table>
     ${archives.map((one) => one.dataStore === name && html`<${Archive} key=${one.place} archive=${one} />`)}
-    ${isPending && html`<p class="buttons"><${ActButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
+    ${isPending && html`<p class="buttons"><${ActionButton} act=${() => restart(store)}>Restart one after the other\u2026<//></p>`}
     ${
       recent &&
       recent.samples.length > 1 &&
-      html`<${LeaderChart} store=${name} recent=${recent} />
+      html`<${PrimaryChart} store=${name} recent=${recent} />
       <${LagChart} store=${name} recent=${recent} lag=${receipt} /><${LagChart} store=${name} recent=${recent} lag=${replay} />`
     }
   <//>`;
@@ -100,7 +100,7 @@ function Member(props: {
   const remarks = memberDiagnostics(member);
   const behind = role === "primary" ? "" : behindBy(lagBytes);
   return html`<tr>
-    <th><${Mark} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}${member.hostName && `/${member.hostName}`}</span></th>
+    <th><${StatusIcon} tone=${isHeard ? toneOf(member, store) : "quiet"} /> ${name}<br /><span class="quiet">${region}${member.hostName && `/${member.hostName}`}</span></th>
     <td>${!isHeard && member.state !== "unknown" ? `was ${member.state}` : role === "primary" ? html`<b>primary</b>` : member === store.walCopy ? `gets ${streaming ? "" : "no "}WAL` : streaming ? "standby, streaming" : member.state}
       ${remarks.map(({ params, text }) => html`<br /><span class=${params.variant === "healthy" ? "" : "warn-text"}>${text}</span>`)}</td>
     <td class="n" data-name=${behind && "behind"}>${behind}${replayLagMs > 1_000 && html`<br /><span class="quiet">replay ${describeSpan(replayLagMs)}</span>`}</td>
@@ -109,8 +109,8 @@ function Member(props: {
       role === "standby" &&
       store.primary !== null &&
       isHeard &&
-      html`<${ActButton} act=${() => switchover(store, targetName(store, member))}>Move here\u2026<//>
-        ${member.damaged && html`<${ActButton} act=${() => reseed(store, targetName(store, member))}>Copy again\u2026<//>`}`
+      html`<${ActionButton} act=${() => switchover(store, targetName(store, member))}>Move here\u2026<//>
+        ${member.damaged && html`<${ActionButton} act=${() => reseed(store, targetName(store, member))}>Copy again\u2026<//>`}`
     }</td>
   </tr>`;
 }

@@ -1,21 +1,24 @@
 /** What waits for a person: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
-import type { AccountView } from "../core/model/account.ts";
-import { livingOf } from "../core/model/life.ts";
+import { livingOf } from "../core/model/liveness.ts";
 import { describeNames, withoutCommand } from "../core/model/primitives/describe.ts";
+import type { SituationView } from "../core/model/situation.ts";
 import { type DataStoreView, lacksPrimary, type RegionView, type StatusView } from "../core/model/status.ts";
 import { adviceOnSilent } from "../core/review/conditions/regions.ts";
-import { ActButton } from "./act.ts";
-import { approval, confirmation, dataLoss } from "./acts.ts";
+import { ActionButton } from "./action-dialog.ts";
+import { approval, confirmation, dataLoss } from "./actions.ts";
+import { Ago, agentNow, Card } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, agentNow, Card } from "./parts.ts";
 import { OpenRuns } from "./runs.ts";
 
 export function storesWithoutPrimary({ dataStores }: StatusView): readonly DataStoreView[] {
   return dataStores.filter(lacksPrimary);
 }
 
-export function Decisions(props: { readonly view: StatusView; readonly account: AccountView }): VNode | null {
+export function Decisions(props: {
+  readonly view: StatusView;
+  readonly account: SituationView;
+}): VNode | null {
   const { view, account } = props;
   const adviceOn = ({ name, asks }: DataStoreView) =>
     asks ? undefined : account.now.find(({ key }) => key === `writes-stopped/${name}`)?.advice;
@@ -31,14 +34,14 @@ export function Decisions(props: { readonly view: StatusView; readonly account: 
       (store) => html`<div class="decision" key=${store.name}>
         <p><b>${store.name}</b>: ${store.asks?.kind === "approval" ? "writes wait for your approval; the standby with the most writes takes over" : withoutCommand(store.holding) || "it has no primary, and this agent does not know why"}</p>
         ${adviceOn(store) && html`<p>${adviceOn(store)}</p>`}
-        ${store.asks?.kind === "approval" && html`<p class="buttons"><${ActButton} class="main" act=${() => approval(store)}>Approve the failover<//></p>`}
+        ${store.asks?.kind === "approval" && html`<p class="buttons"><${ActionButton} class="main" act=${() => approval(store)}>Approve the failover<//></p>`}
         ${store.asks?.kind === "loss" && html`<${Loss} view=${view} store=${store} />`}
       </div>`,
     )}
     ${proposals.map(
       (proposal) => html`<div class="decision" key=${proposal.id}>
         <p><b>${proposal.act}</b>, requested by ${proposal.by}, waits for a second user${proposal.why && `: ${proposal.why}`}</p>
-        <p class="buttons"><${ActButton} class="main" act=${() => confirmation(proposal)}>Confirm\u2026<//></p>
+        <p class="buttons"><${ActionButton} class="main" act=${() => confirmation(proposal)}>Confirm\u2026<//></p>
       </div>`,
     )}
     ${view.requests.map(
@@ -54,7 +57,7 @@ function Loss({ view, store }: { readonly view: StatusView; readonly store: Data
   return html`<ol class="choices">
     ${awaits.length > 0 && html`<li><b>Wait for ${describeNames(awaits)}</b>: loses nothing, if ${awaits.length === 1 ? "its disk" : "the disk of one"} is intact.<${Away} regions=${away} store=${store} /></li>`}
     <li><b>Continue without them</b>: loses ${priceOf(view, store)}.
-      <span class="buttons"><${ActButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes…<//></span></li>
+      <span class="buttons"><${ActionButton} act=${() => dataLoss(store, priceOf(view, store))}>Accept the loss of writes…<//></span></li>
   </ol>`;
 }
 

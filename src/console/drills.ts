@@ -2,16 +2,22 @@
 import type { VNode } from "preact";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import { type DrillObjective, type DrillRecord, isSimulated } from "../core/model/review/drill.ts";
-import { drillCommand, isDue, type Rehearsed, rehearsedOf, verdictText } from "../core/review/failures.ts";
-import { useAnswer } from "./answer.ts";
+import {
+  type DrillCoverage,
+  drillCommand,
+  drillCoverageOf,
+  isDue,
+  verdictText,
+} from "../core/review/failures.ts";
+import { Ago, agentNow, Card, Command, Copy, StatusIcon, type Tone, timeOf } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, agentNow, Card, Command, Copy, Mark, type Tone, timeOf } from "./parts.ts";
 import { Readiness } from "./readiness.ts";
+import { useQuery } from "./use-query.ts";
 
 const tones: Readonly<Record<string, Tone>> = { met: "good", done: "good", missed: "bad" };
 
 export function Drills({ focus }: { readonly focus: string }): VNode {
-  const { answer, problem } = useAnswer<readonly DrillRecord[]>("/v1/drills");
+  const { answer, problem } = useQuery<readonly DrillRecord[]>("/v1/drills");
   if (answer === null) return html`<p class=${problem ? "bad" : "quiet"}>${problem || "\u2026"}</p>`;
   if (focus !== "") {
     const drill = answer.find(({ id }) => id === focus);
@@ -24,7 +30,7 @@ export function Drills({ focus }: { readonly focus: string }): VNode {
       <p class="quiet">These commands simulate a failure on one machine, and file the verdict here. To drill on your own hosts, use <code>holdfast test drill inject</code>.</p>
       <table class="rows">
         <thead><tr><th>Failure</th><th>Last rehearsed</th><th><span class="hidden">Commands</span></th></tr></thead>
-        <tbody>${rehearsedOf(answer).map((one) => html`<${Kind} key=${one.kind.name} rehearsed=${one} />`)}</tbody>
+        <tbody>${drillCoverageOf(answer).map((one) => html`<${Kind} key=${one.kind.name} rehearsed=${one} />`)}</tbody>
       </table>
     <//>
     <${Card} title="Drills">
@@ -33,13 +39,13 @@ export function Drills({ focus }: { readonly focus: string }): VNode {
     <//>`;
 }
 
-function Kind({ rehearsed }: { readonly rehearsed: Rehearsed }): VNode {
+function Kind({ rehearsed }: { readonly rehearsed: DrillCoverage }): VNode {
   const { kind, last } = rehearsed;
   const due = isDue(rehearsed, agentNow());
   const tone = last?.outcome === "missed" ? "bad" : due ? "warn" : "good";
   const commands = [...kind.faults, ...kind.scenarios].map(drillCommand);
   return html`<tr>
-    <th><${Mark} tone=${tone} title=${due ? "due" : (last?.outcome ?? "")} /> ${kind.title}
+    <th><${StatusIcon} tone=${tone} title=${due ? "due" : (last?.outcome ?? "")} /> ${kind.title}
       <details class="more"><summary>${commands.length === 1 ? "1 drill" : `${commands.length} drills`}</summary>
         <ul>${commands.map((line) => html`<li key=${line}><${Command} line=${line} /></li>`)}</ul></details></th>
     <td data-name="last rehearsed">${
@@ -63,7 +69,7 @@ function List({ drills }: { readonly drills: readonly DrillRecord[] }): VNode {
       (drill) => html`<tr key=${drill.id}>
         <th><a href=${linkTo(drill)}>${drill.failure}</a></th>
         <td data-name="ran"><${Ago} at=${drill.at} /></td>
-        <td><${Mark} tone=${tones[drill.outcome] ?? "quiet"} title=${drill.outcome} /> ${verdictOf(drill)}</td>
+        <td><${StatusIcon} tone=${tones[drill.outcome] ?? "quiet"} title=${drill.outcome} /> ${verdictOf(drill)}</td>
         <td class="n" data-name="without writes">${spanOf(drill.recoveredMs)}</td></tr>`,
     )}</tbody></table>`;
 }
@@ -85,7 +91,7 @@ function Drill({ drill }: { readonly drill: DrillRecord }): VNode {
   return html`<${Card} title=${`Drill: ${failure}`}>
     <p class="lead">${text}</p>
     <dl class="figures">
-      <div><dt>Verdict</dt><dd class=${tone}><${Mark} tone=${tone} /> ${verdictText(drill)}</dd></div>
+      <div><dt>Verdict</dt><dd class=${tone}><${StatusIcon} tone=${tone} /> ${verdictText(drill)}</dd></div>
       <div><dt>Detected after</dt><dd>${spanOf(drill.detectedMs)}</dd></div>
       <div><dt>Without writes</dt><dd>${spanOf(drill.recoveredMs)}</dd></div>
       <div><dt>Version</dt><dd>${version}</dd></div>
@@ -114,7 +120,7 @@ function Objective({ objective }: { readonly objective: DrillObjective }): VNode
   const { label, unit, atMost, measured, met } = objective;
   const shown = (value: number) => (unit === "ms" ? describeSpan(Math.round(value)) : String(value));
   return html`<tr>
-    <th><${Mark} tone=${met ? "good" : "bad"} title=${met ? "met" : "missed"} /> ${label}</th>
+    <th><${StatusIcon} tone=${met ? "good" : "bad"} title=${met ? "met" : "missed"} /> ${label}</th>
     <td class="n" data-name="measured">${measured === null ? "not measured" : shown(measured)}</td>
     <td class="n" data-name="at most">${shown(atMost)}</td>
   </tr>`;

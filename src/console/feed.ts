@@ -1,11 +1,11 @@
 /** What the agent tells while the page is open: its status as it changes, and what it has seen in the last hour. */
-import { livingOf } from "../core/model/life.ts";
+import { livingOf } from "../core/model/liveness.ts";
 import type { OutlookView, RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { AskError, asking, call } from "./ask.ts";
-import { keepPlaces } from "./elsewhere.ts";
-import { pause, redrawn, setAgentClock } from "./parts.ts";
-import { keepEqual } from "./unchanged.ts";
+import { ApiError, cachedGet, call } from "./api-client.ts";
+import { pause, redrawn, setAgentClock } from "./components.ts";
+import { reuseUnchanged } from "./memo.ts";
+import { storeConsoles } from "./other-consoles.ts";
 
 export interface Feed {
   readonly view: StatusView | null;
@@ -71,7 +71,7 @@ async function keepListening(signal: AbortSignal): Promise<void> {
       await listen(signal);
     } catch (error) {
       if (signal.aborted) return;
-      const isRefused = error instanceof AskError && (error.status === 401 || error.status === 403);
+      const isRefused = error instanceof ApiError && (error.status === 401 || error.status === 403);
       change({ problem: (error as Error).message, isRefused });
       if (isRefused) return connection?.abort();
     }
@@ -117,7 +117,7 @@ async function listen(signal: AbortSignal): Promise<void> {
         .flatMap((line) => (line.startsWith("data: ") ? [line.slice(6)] : []))
         .join("\n");
       const before = feed.view;
-      const view = keepEqual(before, JSON.parse(text) as StatusView);
+      const view = reuseUnchanged(before, JSON.parse(text) as StatusView);
       const at = whenSaid(view, askedAt);
       const isSlow = lateMs < performance.now() - at;
       change({ view, at, isSlow, problem: "", isRefused: false });
@@ -137,14 +137,14 @@ function rolesOf({ dataStores, regions }: StatusView): string {
   return [...leaders, ...livingOf(regions)].join();
 }
 
-const askRecent = asking<RecentView>("/v1/recent");
-const askOutlook = asking<OutlookView>("/v1/outlook");
+const askRecent = cachedGet<RecentView>("/v1/recent");
+const askOutlook = cachedGet<OutlookView>("/v1/outlook");
 
 async function askRest(): Promise<void> {
   restAskedAt = performance.now();
   try {
     const [recent, outlook] = await Promise.all([askRecent(), askOutlook()]);
-    if (feed.view) keepPlaces(feed.view);
+    if (feed.view) storeConsoles(feed.view);
     if (recent !== feed.recent || outlook !== feed.outlook) change({ recent, outlook });
   } catch {
     // The connection to the events says why.

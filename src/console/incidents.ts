@@ -6,13 +6,13 @@ import type { RunView } from "../core/model/run.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Degradation } from "../core/model/traffic/degradation.ts";
 import { type Chronicle, type IncidentRecord, statusText, titleOf } from "../core/review/incident.ts";
-import { useAnswer } from "./answer.ts";
+import { Ago, Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { Losses } from "./data.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Command, Mark, timeOf } from "./parts.ts";
 import { Review } from "./review.ts";
 import { Run } from "./runs.ts";
 import { Trends } from "./trends.ts";
+import { useQuery } from "./use-query.ts";
 
 interface Summary {
   readonly id: string;
@@ -33,7 +33,7 @@ function isOpen(status: string): boolean {
 }
 
 function List(): VNode {
-  const { answer, problem } = useAnswer<readonly Summary[]>("/v1/incidents");
+  const { answer, problem } = useQuery<readonly Summary[]>("/v1/incidents");
   return html`<${Card} title="Incidents">
     ${problem && html`<p class="bad" role="alert">${problem}</p>`}
     ${answer === null && !problem && html`<p class="quiet">\u2026</p>`}
@@ -53,10 +53,10 @@ function List(): VNode {
 
 /** An alarm has a review only; a change of primary has both; an order has no review. */
 function Incident({ id }: { readonly id: string }): VNode {
-  const { answer, problem } = useAnswer<IncidentRecord | Degradation | RunView>(
+  const { answer, problem } = useQuery<IncidentRecord | Degradation | RunView>(
     `/v1/incidents/${encodeURIComponent(id)}`,
   );
-  const { answer: review } = useAnswer<ReviewView>(`/v1/reviews/${encodeURIComponent(id)}`);
+  const { answer: review } = useQuery<ReviewView>(`/v1/reviews/${encodeURIComponent(id)}`);
   return html`<p><a href="#/incidents">All incidents</a></p>
     ${problem && !review && html`<p class="bad" role="alert">${problem}</p>`}
     ${answer !== null && shown(answer, review)}
@@ -115,7 +115,7 @@ function Change(props: { readonly incident: IncidentRecord; readonly review: Rev
       html`<details><summary>${steps.length} steps</summary>
       <ol class="changes">${steps.map(
         (step) => html`<li><span class="age n">+${describeSpan(Math.round(step.at))}</span>
-          <${Mark} tone=${step.outcome === "failed" ? "bad" : step.outcome === "succeeded" ? "good" : "quiet"} title=${step.outcome} />
+          <${StatusIcon} tone=${step.outcome === "failed" ? "bad" : step.outcome === "succeeded" ? "good" : "quiet"} title=${step.outcome} />
           <span>${step.name}${step.because && html`<span class="quiet">: ${step.because}</span>`}</span></li>`,
       )}</ol></details>`
     }

@@ -1,12 +1,12 @@
 /** What began and ended in the last hour, the newest first. What a region took with it is one line. */
 import type { VNode } from "preact";
-import type { Urgency } from "../core/model/notice.ts";
+import type { Urgency } from "../core/model/notification.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
 import { gatheredChanges } from "../core/review/causes.ts";
+import { Ago, Card, StatusIcon, type Tone, useBeginning } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Mark, type Tone, useBeginning } from "./parts.ts";
-import { memo } from "./unchanged.ts";
+import { memo } from "./memo.ts";
 
 export const tones: Readonly<Record<Urgency, Tone>> = { page: "bad", look: "warn", note: "quiet" };
 
@@ -23,7 +23,7 @@ export const LastHour = memo(function Changes({ recent }: { readonly recent: Rec
         : html`<ol class="changes">${shown.map(
             ({ at, kind, key, urgency, text }) =>
               html`<li key=${`${at} ${key} ${kind}`}><span class="age"><${Ago} at=${at} /></span>
-                <${Mark} tone=${kind === "ended" ? "good" : tones[urgency]} title=${kind} />
+                <${StatusIcon} tone=${kind === "ended" ? "good" : tones[urgency]} title=${kind} />
                 <span>${kind === "ended" ? html`<span class="quiet">over: </span><s>${withoutCommand(text)}</s>` : withoutCommand(text)}</span></li>`,
           )}</ol>`
     }

@@ -2,10 +2,10 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { IdentityProvider, Me } from "../core/model/access/users.ts";
-import { useAnswer } from "./answer.ts";
-import { ask, call, keepToken, send, token } from "./ask.ts";
+import { apiGet, call, send, storeToken, token } from "./api-client.ts";
 import { connect } from "./feed.ts";
 import { html } from "./html.ts";
+import { useQuery } from "./use-query.ts";
 
 /** The agent asks the provider several times. */
 const loginTimeoutMs = 20_000;
@@ -13,7 +13,7 @@ const loginTimeoutMs = 20_000;
 const placeKey = "holdfast-place";
 
 /** The answer of the identity provider, which does not stay in the address; empty: the browser has not just come back from there. */
-export function takeAnswer(): string {
+export function consumeLoginResponse(): string {
   const { search, pathname } = location;
   const given = new URLSearchParams(search);
   if (!given.has("state") || !(given.has("code") || given.has("error"))) return "";
@@ -34,19 +34,19 @@ export async function endLogin(answer: string): Promise<string> {
 }
 
 /** `refusal`: why nobody is let in; empty: there was neither a token nor a login. */
-export function Entry({ refusal }: { readonly refusal: string }): VNode {
+export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
   // Without it there is still the token.
-  const provider = useAnswer<{ readonly provider: IdentityProvider | null }>("/v1/login").answer?.provider;
+  const provider = useQuery<{ readonly provider: IdentityProvider | null }>("/v1/login").answer?.provider;
   const [problem, setProblem] = useState("");
   const enter = (event: Event) => {
     event.preventDefault();
-    keepToken(new FormData(event.target as HTMLFormElement).get("token") as string);
+    storeToken(new FormData(event.target as HTMLFormElement).get("token") as string);
     connect();
   };
   const logIn = async () => {
     setProblem("");
     try {
-      keepToken("");
+      storeToken("");
       const { url } = await send<{ readonly url: string }>("POST", "/v1/login/begin", {});
       sessionStorage.setItem(placeKey, location.hash);
       location.assign(url);
@@ -78,14 +78,14 @@ let known: { readonly token: string; readonly me: Promise<Me | null> } | null = 
 export function useMe(): Me | null {
   const [me, setMe] = useState<Me | null>(null);
   useEffect(() => {
-    if (known?.token !== token()) known = { token: token(), me: ask<Me>("/v1/me").catch(() => null) };
+    if (known?.token !== token()) known = { token: token(), me: apiGet<Me>("/v1/me").catch(() => null) };
     void known.me.then((found) => setMe(found?.how === "shared-token" ? null : found));
   }, []);
   return me;
 }
 
 /** The name of the person, and the way out for those who came in with a login. */
-export function Person(): VNode | null {
+export function UserMenu(): VNode | null {
   const me = useMe();
   if (me === null) return null;
   const leave = async () => {

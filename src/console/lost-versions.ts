@@ -1,14 +1,14 @@
 /** Versions of rows that lost against another region's, in data that every region writes: what was lost, and what becomes of it. */
 import type { VNode } from "preact";
 import type { LostVersion } from "../core/model/database/active-active.ts";
-import { type Act, ActButton } from "./act.ts";
-import { useAnswer } from "./answer.ts";
-import { call } from "./ask.ts";
+import { type Action, ActionButton } from "./action-dialog.ts";
+import { call } from "./api-client.ts";
+import { Ago, Card, useBeginning } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, Card, useBeginning } from "./parts.ts";
+import { useQuery } from "./use-query.ts";
 
 export function LostVersions(): VNode | null {
-  const { answer, problem } = useAnswer<readonly LostVersion[]>("/v1/lost-versions");
+  const { answer, problem } = useQuery<readonly LostVersion[]>("/v1/lost-versions");
   // Two regions may have written the same.
   const open = (answer ?? []).filter(
     (one) => one.settled === "" && differing(one, one.values) !== differing(one, one.instead),
@@ -32,8 +32,8 @@ function Version({ version }: { readonly version: LostVersion }): VNode {
     <th>${table}<br /><span class="quiet">${key.join(", ")}</span></th>
     <td data-name="lost">${differing(version, values)}<br /><span class="quiet">${from}, <${Ago} at=${at} /></span></td>
     <td data-name="counts">${differing(version, instead)}<br /><span class="quiet">${winner}</span></td>
-    <td class="act"><${ActButton} act=${() => settling(version, "bring-back")}>Bring back\u2026<//>
-      <${ActButton} act=${() => settling(version, "leave")}>Leave\u2026<//></td>
+    <td class="act"><${ActionButton} act=${() => settleAction(version, "bring-back")}>Bring back\u2026<//>
+      <${ActionButton} act=${() => settleAction(version, "leave")}>Leave\u2026<//></td>
   </tr>`;
 }
 
@@ -46,7 +46,7 @@ function differing({ values, instead }: LostVersion, row: LostVersion["values"])
     .join(", ");
 }
 
-export function settling(version: LostVersion, act: "bring-back" | "leave"): Act {
+export function settleAction(version: LostVersion, act: "bring-back" | "leave"): Action {
   const { id, table, key, values } = version;
   const row = `${table} ${key.join(", ")}`;
   const bringsBack = act === "bring-back";

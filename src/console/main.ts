@@ -2,17 +2,17 @@
 import { render, type VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { describeSpan } from "../core/model/primitives/describe.ts";
-import { ActDialog } from "./act.ts";
-import { takeToken, token } from "./ask.ts";
+import { ActionDialog } from "./action-dialog.ts";
+import { consumeUrlToken, token } from "./api-client.ts";
+import { StatusIcon, tick, useSeconds } from "./components.ts";
 import { Data } from "./data.ts";
 import { Drills } from "./drills.ts";
-import { Elsewhere, placesIn, Waiting } from "./elsewhere.ts";
 import { connect, type Feed, isLate, useFeed } from "./feed.ts";
 import { html } from "./html.ts";
 import { Incidents } from "./incidents.ts";
-import { Entry, endLogin, Person, takeAnswer } from "./login.ts";
+import { consumeLoginResponse, endLogin, LoginPage, UserMenu } from "./login.ts";
 import { Now } from "./now.ts";
-import { Mark, tick, useSeconds } from "./parts.ts";
+import { consolesIn, OtherConsoles, Waiting } from "./other-consoles.ts";
 import { Plans } from "./plans.ts";
 import { Services } from "./services.ts";
 import { Traffic } from "./traffic.ts";
@@ -56,20 +56,20 @@ function App(): VNode {
           html`<a key=${name} href=${`#/${name}`} aria-current=${name === page ? "page" : null} title=${`Key ${index + 1}`}>${pages[name][0]}</a>`,
       )}</nav>
       <${Freshness} feed=${feed} />
-      ${view && !feed.isRefused && html`<${Person} />`}
+      ${view && !feed.isRefused && html`<${UserMenu} />`}
     </header>
     <main class=${feed.problem !== "" && isLate(feed) ? "silent" : null}>
       <${Isolation} feed=${feed} />
       ${
         feed.isRefused
-          ? html`<${Entry} refusal=${token() === "" ? loginProblem : feed.problem} />`
+          ? html`<${LoginPage} refusal=${token() === "" ? loginProblem : feed.problem} />`
           : view === null
             ? html`<${Waiting} isLoggingIn=${isLoggingIn} problem=${feed.problem} />`
             : html`${page !== "now" && html`<h1 class="hidden">${title}</h1>`}
                 <${Page} view=${view} feed=${feed} focus=${decoded(focus)} />`
       }
     </main>
-    ${view && !feed.isRefused && html`<${ActDialog} />`}`;
+    ${view && !feed.isRefused && html`<${ActionDialog} />`}`;
 }
 
 function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
@@ -82,7 +82,7 @@ function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
     isSlow && problem === "" ? `slow connection: ${age} old` : `no data from ${view.region} for ${age}`;
   const text = isOld ? old : `live from ${view.region}`;
   return html`<span class="fresh ${isOld ? "late" : ""}" role="status" title=${problem}>
-    <${Mark} tone=${isOld ? "bad" : "good"} />
+    <${StatusIcon} tone=${isOld ? "bad" : "good"} />
     ${text}</span>`;
 }
 
@@ -100,15 +100,15 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
     : isAlone
       ? `${view.region} reaches no other region: it is cut off, or all others have failed.`
       : `The control store does not answer the agent of ${view.region}, so this page may be old.`;
-  const places = placesIn(view);
-  return html`<section class="isolation" role="alert"><${Mark} tone="bad" /><div><b>${why}</b>
-    ${places.length > 0 && html`<br /><${Elsewhere} places=${places} withToken=${true} />`}</div></section>`;
+  const places = consolesIn(view);
+  return html`<section class="isolation" role="alert"><${StatusIcon} tone="bad" /><div><b>${why}</b>
+    ${places.length > 0 && html`<br /><${OtherConsoles} places=${places} withToken=${true} />`}</div></section>`;
 }
 
 const draw = () => render(html`<${App} />`, document.body);
 addEventListener("hashchange", () => {
   // Somebody has opened a new address from "holdfast console" in this tab.
-  if (takeToken()) connect();
+  if (consumeUrlToken()) connect();
   draw();
 });
 addEventListener("keydown", (event) => {
@@ -122,8 +122,8 @@ addEventListener("keydown", (event) => {
 });
 setInterval(tick, 1_000);
 
-takeToken();
-const answer = takeAnswer();
+consumeUrlToken();
+const answer = consumeLoginResponse();
 let isLoggingIn = answer !== "";
 let loginProblem = "";
 if (!isLoggingIn) connect();

@@ -15,22 +15,22 @@ import {
   movedWithinMs,
   whyNoMaintenance,
 } from "../features/plans/decisions/maintenance.ts";
-import { type Act, followed } from "./act.ts";
-import { keptBy } from "./acts.ts";
-import { type AskError, ask, send } from "./ask.ts";
+import { type Action, followRequest } from "./action-dialog.ts";
+import { preservedBy } from "./actions.ts";
+import { type ApiError, apiGet, send } from "./api-client.ts";
+import { pause, quoted } from "./components.ts";
 import { html } from "./html.ts";
-import { pause, quoted } from "./parts.ts";
 
 export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefined {
   return drains.find(({ maintenance }) => maintenance !== undefined);
 }
 
-export function beginMaintenance(view: StatusView, region: string): Act {
+export function beginMaintenance(view: StatusView, region: string): Action {
   const led = primariesIn(view, region);
   return {
     title: `Prepare ${region} for maintenance`,
     effect: html`<p>Until you end the maintenance, ${region} gets no requests, and its silence pages no operator.
-        ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${keptBy(...led)}`}</p>
+        ${led.length > 0 && html` ${describeNames(led.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${preservedBy(...led)}`}</p>
       <p>Before you switch the hosts off, run the command below as well: it waits for requests that are in progress, and checks etcd.</p>`,
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
@@ -45,7 +45,7 @@ export function beginMaintenance(view: StatusView, region: string): Act {
 const triesMax = 30;
 
 /** Null: nothing is left to allow, or it would not help. */
-export function goOnAlone(view: StatusView, region: string, drain: DrainView): Act | null {
+export function allowAloneAction(view: StatusView, region: string, drain: DrainView): Action | null {
   const needs = needsFor(view, region);
   if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isCopy }) => isCopy)) return null;
   return {
@@ -57,7 +57,7 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
     run: async ({ by, why }) => {
       await runPlan({ direction: "leave", region, alone: true }, by, why);
       for (let tries = 1; tries <= triesMax; tries++) {
-        if (quorumStandbysIn(await ask<StatusView>("/v1/status"), region).length === 0)
+        if (quorumStandbysIn(await apiGet<StatusView>("/v1/status"), region).length === 0)
           return `Writes wait for no standby in ${region}: its hosts may be switched off.`;
         await pause(1_000);
       }
@@ -66,13 +66,13 @@ export function goOnAlone(view: StatusView, region: string, drain: DrainView): A
   };
 }
 
-export function endMaintenance({ dataStores }: StatusView, region: string, drain: DrainView): Act {
+export function endMaintenance({ dataStores }: StatusView, region: string, drain: DrainView): Action {
   const led = drain.maintenance?.led ?? [];
   const moving = dataStores.filter(({ name, primary }) => led.includes(name) && primary?.region !== region);
   return {
     title: `End the maintenance of ${region}`,
     effect: html`<p>${region} gets requests again.
-      ${moving.length > 0 && html` It becomes the primary region of ${describeNames(moving.map(({ name }) => name))} again: writes wait for a moment. ${keptBy(...moving)}`}</p>`,
+      ${moving.length > 0 && html` It becomes the primary region of ${describeNames(moving.map(({ name }) => name))} again: writes wait for a moment. ${preservedBy(...moving)}`}</p>`,
     verb: "End",
     isReasonNeeded: false,
     command: () => `holdfast maintenance ${region} --end`,
@@ -85,12 +85,12 @@ export function endMaintenance({ dataStores }: StatusView, region: string, drain
 
 async function runPlan(request: MaintenanceRequest, by: string, why: string): Promise<void> {
   // A failover may have happened since the dialog was opened.
-  const view = await ask<StatusView>("/v1/status");
+  const view = await apiGet<StatusView>("/v1/status");
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") throw new Error(refusal);
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by, why };
-  const ifForbidden = (error: AskError) => (error.status === 403 ? null : Promise.reject(error));
+  const ifForbidden = (error: ApiError) => (error.status === 403 ? null : Promise.reject(error));
   let run = agentsRunMaintenance(view) && (await send<RunView>("POST", "/v1/runs", body).catch(ifForbidden));
   if (!run) {
     for (const { act } of maintenanceSteps(view, request)) await sendOrder(act, by, why);
@@ -98,7 +98,7 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
   }
   for (let waitedMs = 0; !run.ended && waitedMs < run.steps.length * movedWithinMs; waitedMs += 500) {
     await pause(500);
-    run = await ask<RunView>(`/v1/runs/${run.id}`);
+    run = await apiGet<RunView>(`/v1/runs/${run.id}`);
   }
   if (run.ended?.how !== "done") throw new Error(run.ended?.because ?? "it is still running: see Plans");
 }
@@ -108,7 +108,7 @@ async function sendOrder(act: MaintenanceAct, by: string, why: string): Promise<
   if (!("dataStore" in act)) return await send("PUT", `/v1/drains/${act.region}`, drainOrder(act, by, why));
   const { kind, dataStore, toRegion } = act;
   const body = { kind, dataStore, toRegion, ifEpoch: 0, by, why };
-  const { status, detail } = await followed(await send<RequestRecord>("POST", "/v1/requests", body));
+  const { status, detail } = await followRequest(await send<RequestRecord>("POST", "/v1/requests", body));
   if (status !== "succeeded") throw new Error(`the ${kind} of ${dataStore} is ${status}: ${detail}`);
 }
 

@@ -1,7 +1,7 @@
 /** The regions as a drawing: who takes the writes, where copies flow, and which link is bad. */
 import type { VNode } from "preact";
 import type { RegionName } from "../core/model/id.ts";
-import { type Liveness, livenessOf, reportingRegions } from "../core/model/life.ts";
+import { type Liveness, livenessOf, reportingRegions } from "../core/model/liveness.ts";
 import type { RegionView, StatusView } from "../core/model/status.ts";
 import { html } from "./html.ts";
 

@@ -2,28 +2,28 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { AccountView, Todo } from "../core/model/account.ts";
 import { hostIn } from "../core/model/address.ts";
 import { type LossView, reapplyCommand } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
+import type { SituationView, Todo } from "../core/model/situation.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { restText } from "../core/review/account.ts";
 import { conditionsOf } from "../core/review/conditions.ts";
-import { ActButton } from "./act.ts";
-import { acknowledgement, settlement } from "./acts.ts";
+import { operatorActionText } from "../core/review/situation.ts";
+import { ActionButton } from "./action-dialog.ts";
+import { acknowledgement, settlement } from "./actions.ts";
+import { Ago, Card, Command, StatusIcon, useBeginning, useSeconds } from "./components.ts";
 import { Decisions, storesWithoutPrimary } from "./decisions.ts";
 import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
 import { LastHour, tones } from "./last-hour.ts";
 import { RegionMap } from "./map.ts";
-import { Ago, Card, Command, Mark, useBeginning, useSeconds } from "./parts.ts";
 import { Regions } from "./regions.ts";
 
 export function Now({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
   // The page is of its agent's version, which always says it.
-  const account = view.account as AccountView;
+  const account = view.account as SituationView;
   return html`<${Verdict} feed=${feed} view=${view} account=${account} />
     <${Decisions} view=${view} account=${account} />
     <${Alarm} view=${view} isFirst=${storesWithoutPrimary(view).length === 0} />
@@ -38,7 +38,7 @@ export function Now({ feed, view }: { readonly feed: Feed; readonly view: Status
 function Verdict(props: {
   readonly feed: Feed;
   readonly view: StatusView;
-  readonly account: AccountView;
+  readonly account: SituationView;
 }): VNode {
   const { feed, view, account } = props;
   // It may grow old without a word of the agent.
@@ -48,10 +48,10 @@ function Verdict(props: {
   const tone = isOld && customers.tone === "good" ? "warn" : customers.tone;
   const until = isOld ? "" : account.until;
   return html`<section class="verdict ${tone}" role="status" aria-live="polite">
-    <${Mark} tone=${tone} />
+    <${StatusIcon} tone=${tone} />
     <div>
       <h1>${isOld && `${view.region} last reported: `}${withoutCommand(customers.text)}</h1>
-      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${restText(view, you)}</b></p>`}
+      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${operatorActionText(view, you)}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
       ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
     </div>
@@ -75,8 +75,8 @@ function Alarm(props: { readonly view: StatusView; readonly isFirst: boolean }):
     ? `Resolved: the alert "${withoutCommand(text)}" cleared`
     : `Alert: ${withoutCommand(text)}, first sign seen`;
   return html`<section class="card alarm" aria-label="Alert">
-    <p><${Mark} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${headline} <${Ago} at=${since} />. ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Open the incident</a></p>
-    ${acknowledgedBy === null && !isPast && html`<${ActButton} class=${props.isFirst ? "main" : ""} act=${acknowledgement}>Acknowledge\u2026<//>`}
+    <p><${StatusIcon} tone=${isPast ? "good" : acknowledgedBy === null ? "bad" : "warn"} /> ${headline} <${Ago} at=${since} />. ${state}. <a href=${`#/incidents/${encodeURIComponent(id)}`}>Open the incident</a></p>
+    ${acknowledgedBy === null && !isPast && html`<${ActionButton} class=${props.isFirst ? "main" : ""} act=${acknowledgement}>Acknowledge\u2026<//>`}
   </section>`;
 }
 
@@ -84,7 +84,7 @@ const lost = "writes-lost/";
 
 function Conditions(props: {
   readonly view: StatusView;
-  readonly account: AccountView;
+  readonly account: SituationView;
   readonly recent: RecentView | null;
 }): VNode | null {
   const { view, account, recent } = props;
@@ -105,7 +105,7 @@ function Conditions(props: {
     ${list("By morning", shown)}
     ${more}
     ${list("Not urgent", whenYouLike)}
-    ${byItself.length > 0 && html`<h3>Automatic</h3><ul class="conditions">${byItself.map((text) => html`<li key=${text}><${Mark} tone="quiet" /><div class="cause">${text}</div></li>`)}</ul>`}
+    ${byItself.length > 0 && html`<h3>Automatic</h3><ul class="conditions">${byItself.map((text) => html`<li key=${text}><${StatusIcon} tone="quiet" /><div class="cause">${text}</div></li>`)}</ul>`}
   <//>`;
 }
 
@@ -125,9 +125,9 @@ function One(props: {
   );
   // What is told of a region may have no beginning of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
-  return html`<li><${Mark} tone=${tones[urgency]} title=${urgency} />
+  return html`<li><${StatusIcon} tone=${tones[urgency]} title=${urgency} />
     <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : told && html`<br /><span class="quiet">${told}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
-      ${isLoss && html`<p class="buttons"><${ActButton} act=${() => settlement(key.slice(lost.length), text)}>Settle\u2026<//></p>`}</div>
+      ${isLoss && html`<p class="buttons"><${ActionButton} act=${() => settlement(key.slice(lost.length), text)}>Settle\u2026<//></p>`}</div>
     ${Number.isFinite(at) && html`<span class="quiet age"><${Ago} at=${at} /></span>`}</li>`;
 }
 

@@ -12,17 +12,17 @@ import {
   stepsIn,
   tookText,
 } from "../features/plans/decisions/page.ts";
-import { ActButton } from "./act.ts";
-import { useAnswer } from "./answer.ts";
+import { ActionButton } from "./action-dialog.ts";
+import { Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { html } from "./html.ts";
-import { Card, Command, Mark, timeOf } from "./parts.ts";
-import { Run, RunList, starting } from "./runs.ts";
+import { Run, RunList, startAction } from "./runs.ts";
+import { useQuery } from "./use-query.ts";
 
 const runPrefix = "run:";
 
 export function Plans({ focus }: { readonly focus: string }): VNode {
-  const { answer, problem } = useAnswer<PlansView>("/v1/plans");
-  const { answer: runs } = useAnswer<readonly RunView[]>("/v1/runs");
+  const { answer, problem } = useQuery<PlansView>("/v1/plans");
+  const { answer: runs } = useQuery<readonly RunView[]>("/v1/runs");
   if (focus.startsWith(runPrefix)) {
     const run = runs?.find(({ id }) => id === focus.slice(runPrefix.length));
     const missing = runs === null ? "\u2026" : "There is no such run.";
@@ -43,7 +43,7 @@ export function Plans({ focus }: { readonly focus: string }): VNode {
           const steps = stepsIn(plan, plan.now);
           const trouble = steps.filter((step) => step.problem !== "").length;
           return html`<tr key=${plan.name}>
-            <th><${Mark} tone=${trouble > 0 ? "warn" : "good"} title=${trouble > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
+            <th><${StatusIcon} tone=${trouble > 0 ? "warn" : "good"} title=${trouble > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
             <td data-name="steps">${steps.length}${trouble > 0 && html`, <b class="warn-text">${trouble} would fail now</b>`}</td>
             <td data-name="took">${steps.flatMap((step) => (step.took ? [`${step.id} ${tookText(step)}`] : [])).join("; ")}</td></tr>`;
         })}</tbody>
@@ -66,7 +66,7 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
   const page = `data:text/markdown;charset=utf-8,${encodeURIComponent(planMarkdown(view, plan, timeOf))}`;
   return html`<${Card} title=${`Plan: ${plan.name}`}>
       <ul class="effects">${plan.effects.map((effect) => html`<li>${withoutCommand(effect)}</li>`)}</ul>
-      <p class="buttons"><${ActButton} class="main" act=${() => starting(plan)}>Start this plan\u2026<//> <a href=${page} download=${pageOf(plan)}>Save as Markdown, to print</a></p>
+      <p class="buttons"><${ActionButton} class="main" act=${() => startAction(plan)}>Start this plan\u2026<//> <a href=${page} download=${pageOf(plan)}>Save as Markdown, to print</a></p>
     <//>
     ${
       view.stuck &&

@@ -7,25 +7,25 @@ import {
   lostAlready,
   type ReadinessView,
 } from "../core/model/review/readiness.ts";
-import { useAnswer } from "./answer.ts";
+import { Card, Command, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
-import { Card, Command, Mark, type Tone } from "./parts.ts";
+import { useQuery } from "./use-query.ts";
 
 const tones: Readonly<Record<Grade, Tone>> = { proven: "good", unproven: "warn", weak: "bad", down: "bad" };
 
 /** The grade of a region that is already lost says nothing, so the console shows the loss instead. */
 function markOf({ grade, text }: Forecast): VNode {
   return text.endsWith(lostAlready)
-    ? html`<${Mark} tone="bad" title="lost" />`
-    : html`<${Mark} tone=${tones[grade]} title=${grade} />`;
+    ? html`<${StatusIcon} tone="bad" title="lost" />`
+    : html`<${StatusIcon} tone=${tones[grade]} title=${grade} />`;
 }
 
 export function Readiness(): VNode | null {
-  const { answer, problem } = useAnswer<ReadinessView>("/v1/readiness");
+  const { answer, problem } = useQuery<ReadinessView>("/v1/readiness");
   if (answer === null) return null;
   const { grade, forecasts, findings, assumptions, standbys, unprotected = [] } = answer;
   return html`<${Card} title="Are you ready?">
-    <p class="lead"><${Mark} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
+    <p class="lead"><${StatusIcon} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     ${problem && html`<p class="bad" role="alert">This is the agent's last report: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
       (one) => html`<li key=${one.key}>${markOf(one)}<div class="cause">${one.text}</div></li>`,
@@ -34,7 +34,7 @@ export function Readiness(): VNode | null {
       findings.length > 0 &&
       html`<h3>To do, in this order</h3><ul class="conditions">${findings.map(
         ({ key, grade: own, text, advice }) =>
-          html`<li key=${key}><${Mark} tone=${tones[own]} title=${own} /><div class="cause">${text}
+          html`<li key=${key}><${StatusIcon} tone=${tones[own]} title=${own} /><div class="cause">${text}
             ${advice.startsWith("holdfast ") ? html`<br /><${Command} line=${advice} />` : advice && html`<br />${advice}`}</div></li>`,
       )}</ul>`
     }
@@ -45,7 +45,7 @@ export function Readiness(): VNode | null {
     <details class="more"><summary>Assumptions, growth and standby modes</summary>
       <ul class="conditions">${assumptions.map(
         ({ what, says, is, holds }) =>
-          html`<li key=${what + says}><${Mark} tone=${holds ? "good" : "warn"} title=${holds ? "holds" : "fails"} />
+          html`<li key=${what + says}><${StatusIcon} tone=${holds ? "good" : "warn"} title=${holds ? "holds" : "fails"} />
             <div class="cause">${what}: ${is} <span class="quiet">(by the topology: ${says})</span></div></li>`,
       )}</ul>
       <table class="rows">

@@ -1,15 +1,21 @@
 /** The regions as a table: what each does, what its loss would do, and how to take it out. */
 
 import type { VNode } from "preact";
-import { livenessOf } from "../core/model/life.ts";
+import { livenessOf } from "../core/model/liveness.ts";
 import { describeNames, describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import { copiesOf, type MemberView, type RegionView, type StatusView } from "../core/model/status.ts";
-import { ActButton, begin } from "./act.ts";
-import { drain, undrain } from "./acts.ts";
+import { ActionButton, openAction } from "./action-dialog.ts";
+import { drain, undrain } from "./actions.ts";
+import { ageOf, StatusIcon, type Tone, useSeconds } from "./components.ts";
 import { type Feed, isLate } from "./feed.ts";
 import { html } from "./html.ts";
-import { beginMaintenance, endMaintenance, goOnAlone, Maintenance, maintenanceOf } from "./maintenance.ts";
-import { ageOf, Mark, type Tone, useSeconds } from "./parts.ts";
+import {
+  allowAloneAction,
+  beginMaintenance,
+  endMaintenance,
+  Maintenance,
+  maintenanceOf,
+} from "./maintenance.ts";
 
 export function Regions({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
   useSeconds();
@@ -25,9 +31,9 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
       const isLost = next?.severity === "gone" && !region.agentAlive;
       const orders = (region.drains ?? []).filter(({ maintenance }) => maintenance === undefined);
       return html`<tr key=${region.name}>
-        <th><${Mark} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
+        <th><${StatusIcon} tone=${tone === "good" && isAiling(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
-          ${region.hosts?.map((host) => html`<br /><${Mark} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
+          ${region.hosts?.map((host) => html`<br /><${StatusIcon} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
           ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} routed ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
           <${Maintenance} region=${region} /></td>
         <td data-name=${isLost ? null : "if it died now"}>${
@@ -54,15 +60,15 @@ function Orders(props: { readonly view: StatusView; readonly region: RegionView 
   const { name, drains = [] } = region;
   const maintenance = maintenanceOf(region);
   if (maintenance) {
-    const alone = goOnAlone(view, name, maintenance);
-    return html`<${ActButton} act=${() => endMaintenance(view, name, maintenance)}>End maintenance\u2026<//>
-      ${alone && html`<${ActButton} act=${() => alone}>Continue without its standby…<//>`}`;
+    const alone = allowAloneAction(view, name, maintenance);
+    return html`<${ActionButton} act=${() => endMaintenance(view, name, maintenance)}>End maintenance\u2026<//>
+      ${alone && html`<${ActionButton} act=${() => alone}>Continue without its standby…<//>`}`;
   }
   if (drains.some(({ service }) => service === null))
-    return html`<${ActButton} act=${() => undrain(name)}>Undrain\u2026<//>`;
+    return html`<${ActionButton} act=${() => undrain(name)}>Undrain\u2026<//>`;
   const choose = (event: Event) => {
     const select = event.target as HTMLSelectElement;
-    begin(select.value === "drain" ? drain(view, name) : beginMaintenance(view, name));
+    openAction(select.value === "drain" ? drain(view, name) : beginMaintenance(view, name));
     select.value = "";
   };
   return html`<select class="order" aria-label=${`Take ${name} out`} onChange=${choose}>

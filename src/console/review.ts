@@ -4,11 +4,11 @@ import { useState } from "preact/hooks";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import { type ReviewBody, type ReviewView, unfiledText } from "../core/model/review/review.ts";
 import { reviewMarkdown, unacknowledgedText } from "../core/review/review.ts";
-import { nameKey } from "./act.ts";
-import { send } from "./ask.ts";
+import { nameKey } from "./action-dialog.ts";
+import { send } from "./api-client.ts";
+import { Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { useMe } from "./login.ts";
-import { Card, Command, Mark, timeOf } from "./parts.ts";
 
 /** `isBrief`: its figures stand above it. */
 export function Review(props: { readonly review: ReviewView; readonly isBrief: boolean }): VNode {
@@ -21,7 +21,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
       <h3>What happened</h3>
       <ol class="changes">${timeline.map(
         ({ at, text, kind, seenBy }) => html`<li><span class="age n">${timeOf(at).slice(11, 19)}</span>
-          <${Mark} tone=${kind === "ended" ? "good" : kind === "began" ? "bad" : "quiet"} title=${kind} />
+          <${StatusIcon} tone=${kind === "ended" ? "good" : kind === "began" ? "bad" : "quiet"} title=${kind} />
           <span>${kind === "ended" ? html`over: <s>${text}</s>` : text} <span class="quiet">${seenBy.length > 0 && `(${seenBy.join(", ")})`}</span></span></li>`,
       )}</ol>
       ${silent.length > 0 && html`<p class="quiet">${unfiledText(silent)}</p>`}
@@ -101,7 +101,7 @@ function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView
         owner,
         due,
         done,
-      }) => html`<li key=${number}><${Mark} tone=${done ? "good" : "warn"} title=${done ? "done" : "open"} />
+      }) => html`<li key=${number}><${StatusIcon} tone=${done ? "good" : "warn"} title=${done ? "done" : "open"} />
         <span>${text} <span class="quiet">${owner}${due && `, until ${due}`}</span>${done && html`<br /><span class="quiet">${done.by}: ${done.how}</span>`}</span>
         ${
           !done &&

@@ -6,16 +6,16 @@ import type { RunAnswer, RunBrief, RunStepView, RunView } from "../core/model/ru
 import { isWaiting } from "../features/plans/decisions/answers.ts";
 import { stepsIn } from "../features/plans/decisions/page.ts";
 import { askedText } from "../features/plans/decisions/run-view.ts";
-import { type Act, ActButton } from "./act.ts";
-import { send } from "./ask.ts";
+import { type Action, ActionButton } from "./action-dialog.ts";
+import { send } from "./api-client.ts";
+import { Ago, Card, Command, quoted, StatusIcon, type Tone, timeOf } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Command, Mark, quoted, type Tone, timeOf } from "./parts.ts";
 
 export function runLink(id: string): string {
   return `#/plans/${encodeURIComponent(`run:${id}`)}`;
 }
 
-export function starting(plan: PlanView): Act {
+export function startAction(plan: PlanView): Action {
   const { name, effects, now } = plan;
   return {
     title: `Start the plan: ${name}`,
@@ -49,11 +49,11 @@ const effects: Readonly<Record<RunAnswer, string>> = {
   stop: "Everything stays as it is now. The plan does not continue.",
 };
 
-export function answering(
+export function answerAction(
   { id, plan }: Pick<RunView, "id" | "plan">,
   step: RunStepView,
   answer: RunAnswer,
-): Act {
+): Action {
   return {
     title: `${verbs[answer]}: ${answer === "undo" || answer === "stop" ? plan : step.text}`,
     effect: html`<p>${askedText(step)}</p><p>${effects[answer]}</p>`,
@@ -68,7 +68,7 @@ export function answering(
 }
 
 /** While no step asks: a plan that goes wrong must not have to come to its next question. */
-export function ending({ id, plan }: Pick<RunView, "id" | "plan">, answer: "undo" | "stop"): Act {
+export function stopAction({ id, plan }: Pick<RunView, "id" | "plan">, answer: "undo" | "stop"): Action {
   return {
     title: `${verbs[answer]}: ${plan}`,
     effect: html`<p>${effects[answer]} A step that is in progress runs to completion.</p>`,
@@ -105,7 +105,7 @@ export function RunList({ runs }: { readonly runs: readonly RunView[] }): VNode 
         const { id, plan, at, by, ended } = run;
         const { tone, text } = stateOf(run);
         return html`<tr key=${id}><th><a href=${runLink(id)}>${plan}</a></th><td data-name="began"><${Ago} at=${at} /></td>
-          <td data-name="by">${by}</td><td><${Mark} tone=${tone} title=${ended?.how ?? "open"} /> ${text}</td></tr>`;
+          <td data-name="by">${by}</td><td><${StatusIcon} tone=${tone} title=${ended?.how ?? "open"} /> ${text}</td></tr>`;
       })}</tbody>
     </table>
   <//>`;
@@ -125,10 +125,10 @@ export function Run({ run }: { readonly run: RunView }): VNode {
   const isAsking = steps.some((step) => step.answers.length > 0);
   const ends = ended || isAsking ? [] : run.isBack ? (["stop"] as const) : (["undo", "stop"] as const);
   return html`<${Card} title=${`Plan: ${plan}`}>
-      <p class="lead" role="status"><${Mark} tone=${tone} /> ${text}</p>
+      <p class="lead" role="status"><${StatusIcon} tone=${tone} /> ${text}</p>
       <p class="quiet">Begun by ${by}, ${timeOf(at)}${why && `: ${why}`}</p>
       <ol class="changes">${steps.map((step) => html`<${Step} key=${step.id} run=${run} step=${step} />`)}</ol>
-      ${ends.length > 0 && html`<p class="buttons">${ends.map((end) => html`<${ActButton} key=${end} act=${() => ending(run, end)}>${verbs[end]}\u2026<//>`)}</p>`}
+      ${ends.length > 0 && html`<p class="buttons">${ends.map((end) => html`<${ActionButton} key=${end} act=${() => stopAction(run, end)}>${verbs[end]}\u2026<//>`)}</p>`}
       ${!ended && html`<p class="quiet">The agents continue the plan even if this page is closed. <${Command} line=${`holdfast plan runs ${id}`} /></p>`}
     <//>
     ${
@@ -147,7 +147,7 @@ function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView
   const took = at !== null && endedAt !== null ? describeSpan(Math.max(0, endedAt - at)) : "";
   const isBusy = state === "begun" || state === "ordered";
   return html`<li><span class="age n">${took || (isBusy ? "\u2026" : "")}</span>
-    <${Mark} tone=${tones[state] ?? "quiet"} title=${state} />
+    <${StatusIcon} tone=${tones[state] ?? "quiet"} title=${state} />
     <div class="cause">${isBusy ? html`<b>${text}</b>` : text}
       ${because && html`<br /><span class=${state === "asks" ? "bad" : "quiet"}>${because}</span>`}
       ${region && state !== "open" && html` <span class="quiet">${region}</span>`}
@@ -156,7 +156,7 @@ function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView
         answers.length > 0 &&
         html`<p class="buttons">${answers.map(
           (answer, index) =>
-            html`<${ActButton} key=${answer} class=${index === 0 && !isSkippable ? "main" : ""} act=${() => answering(run, step, answer)}>${verbs[answer]}\u2026<//>`,
+            html`<${ActionButton} key=${answer} class=${index === 0 && !isSkippable ? "main" : ""} act=${() => answerAction(run, step, answer)}>${verbs[answer]}\u2026<//>`,
         )}</p>`
       }
     </div></li>`;

@@ -5,21 +5,21 @@ import { useState } from "preact/hooks";
 import type { ChecksView, CheckView, DependencyView } from "../core/model/review/checks.ts";
 import type { JourneyView, ServiceView, StatusView } from "../core/model/status.ts";
 import type { ClientResults } from "../core/model/traffic/traffic-failover.ts";
-import { tellResults } from "../core/review/conditions/traffic.ts";
-import { begin } from "./act.ts";
-import { degrade } from "./acts.ts";
-import { useAnswer } from "./answer.ts";
+import { describeResults } from "../core/review/conditions/traffic.ts";
+import { openAction } from "./action-dialog.ts";
+import { degrade } from "./actions.ts";
 import { Checks } from "./checks.ts";
+import { Ago, Card, StatusIcon, type Tone, typing, useBeginning } from "./components.ts";
 import { html } from "./html.ts";
-import { Ago, Card, Mark, type Tone, typing, useBeginning } from "./parts.ts";
-import { memo } from "./unchanged.ts";
+import { memo } from "./memo.ts";
+import { useQuery } from "./use-query.ts";
 
 /** More than a screen, and few enough to be drawn at once. */
 const shownFirst = 50;
 
 export function Services({ view, focus }: { readonly view: StatusView; readonly focus: string }): VNode {
   const [word, setWord] = useState(focus);
-  const { answer } = useAnswer<ChecksView>("/v1/checks");
+  const { answer } = useQuery<ChecksView>("/v1/checks");
   const [isOnlyBad, setOnlyBad] = useState(false);
   const failing = new Set(
     [...(view.journeys ?? []), ...(view.dependencies ?? [])].flatMap(({ service, failed }) =>
@@ -85,12 +85,12 @@ const Row = memo(function ServiceRow(props: {
   const { name, mode, targets, level, levelName, levels, order, down = [], unled } = service;
   const isFailing = isTroubled || [...journeys, ...dependencies].some(({ failed }) => failed > 0);
   return html`<tr id=${`service-${name}`}>
-    <th><${Mark} tone=${toneOf(service, isFailing)} /> ${name}</th>
+    <th><${StatusIcon} tone=${toneOf(service, isFailing)} /> ${name}</th>
     <td data-name="served from">${targets.length === 0 ? "nowhere" : targets.join(", ")}${mode === "ro" ? "; reads only" : mode === "rw" ? "" : `; ${mode}`}
       ${service.placement && html`<br /><span class="quiet">${service.placement.text}</span>`}
       ${unled && html`<br /><span class="bad">${unled.join(", ")} without a known primary</span>`}
       ${down.map(({ region, seenBy }) => html`<br /><span class="bad">down in ${region}</span> <span class="quiet">(seen by ${seenBy.length > 3 ? `${seenBy.length} regions` : seenBy.join(", ")})</span>`)}
-      ${results.map((one) => html`<br /><span class="quiet">at the edges of ${one.region}: ${tellResults(one)}</span>`)}
+      ${results.map((one) => html`<br /><span class="quiet">at the edges of ${one.region}: ${describeResults(one)}</span>`)}
       <${Checks} journeys=${journeys} dependencies=${dependencies} history=${history} /></td>
     <td data-name=${levels > 0 && "level"}>${levels === 0 ? "" : level === 0 ? "everything on" : `${level} of ${levels}: ${levelName}`}
       ${order && order.level > 0 && html`<br /><span class="quiet">ordered by ${order.by}, <${Ago} at=${order.at} />${order.why && `: ${order.why}`}</span>`}</td>
@@ -106,7 +106,7 @@ function LevelButtons({ service }: { readonly service: ServiceView }): VNode {
     const select = event.target as HTMLSelectElement;
     const chosen = Number(select.value);
     select.value = "";
-    begin(degrade(service, chosen, chosen === 0 ? 0 : halfAnHour));
+    openAction(degrade(service, chosen, chosen === 0 ? 0 : halfAnHour));
   };
   return html`<select class="order" aria-label=${`Level of ${name}`} onChange=${choose}>
     <option value="" selected>Level\u2026</option>

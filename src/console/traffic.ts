@@ -2,9 +2,9 @@
 import type { VNode } from "preact";
 import type { StatusView } from "../core/model/status.ts";
 import type { PlaneView, RoutersView } from "../core/model/traffic/plane.ts";
-import { useAnswer } from "./answer.ts";
+import { Card, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
-import { Card, Mark, type Tone } from "./parts.ts";
+import { useQuery } from "./use-query.ts";
 
 type Counts = NonNullable<PlaneView["counts"]>;
 /** By name, a second, the largest first. */
@@ -14,7 +14,7 @@ const requests = (kind: "answered" | "failed") => (counts: Counts) =>
   Object.fromEntries(counts.requests.map((row) => [`${row.service} ${row.region}`, row[kind]]));
 
 export function Traffic({ view }: { readonly view: StatusView }): VNode {
-  const { answer: planes, problem, before, sinceMs } = useAnswer<RoutersView>("/v1/routers", true);
+  const { answer: planes, problem, before, sinceMs } = useQuery<RoutersView>("/v1/routers", true);
   /** Over all data planes of the region. One that has started again since counts from zero. */
   const ratesOf = (read: (counts: Counts) => Readonly<Record<string, number>>): Rates => {
     const rates = new Map<string, number>();
@@ -77,7 +77,7 @@ function Plane({ plane }: { readonly plane: PlaneView }): VNode {
   const { name, kind, state, table, because, drift, abilities } = plane;
   const missing = Object.entries(abilities).filter(([, { can }]) => can !== "yes");
   return html`<tr>
-    <th><${Mark} tone=${tones[state] ?? "quiet"} /> ${name}<br /><span class="quiet">${kind === "haproxy" ? "HAProxy" : kind}</span></th>
+    <th><${StatusIcon} tone=${tones[state] ?? "quiet"} /> ${name}<br /><span class="quiet">${kind === "haproxy" ? "HAProxy" : kind}</span></th>
     <td>${state === "current" ? "uses the newest table" : `${state}: ${because}`}${table && html` <span class="quiet">(table ${table.generation})</span>`}
       ${drift.map((text) => html`<br /><span class="warn-text">${text}</span>`)}
       ${

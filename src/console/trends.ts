@@ -2,12 +2,12 @@
 import type { VNode } from "preact";
 import type { TrendMonth, TrendsView } from "../core/model/review/trends.ts";
 import { describeBudget, describeSpread } from "../core/review/trends.ts";
-import { useAnswer } from "./answer.ts";
+import { Card, Command } from "./components.ts";
 import { html } from "./html.ts";
-import { Card, Command } from "./parts.ts";
+import { useQuery } from "./use-query.ts";
 
 export function Trends(): VNode | null {
-  const { answer } = useAnswer<TrendsView>("/v1/trends");
+  const { answer } = useQuery<TrendsView>("/v1/trends");
   if (answer === null || answer.months.length === 0) return null;
   const { months, availability } = answer;
   const objective = availability === null ? "" : `${Number((availability * 100).toFixed(4))} %`;

@@ -14,7 +14,7 @@ import type { Address } from "../core/model/topology.ts";
 import type { PeerLink } from "../core/traffic/distance/link-health.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { createServer } from "../host/network/http.ts";
-import { serveBoth } from "../host/trust/serve-both.ts";
+import { serveTlsAndPlain } from "../host/trust/dual-protocol.ts";
 import { probeAuthority, respondToProbes } from "./links/link-probe.ts";
 import { listen, stopServer } from "./listen.ts";
 import type { OwnCertificate } from "./own-certificate.ts";
@@ -127,7 +127,7 @@ export class AdminServer {
       socket.write("HTTP/1.1 200 OK\r\n\r\n");
       respondToProbes(socket, () => context.reaches());
     });
-    serveBoth(this.#server, context.certificate.live);
+    serveTlsAndPlain(this.#server, context.certificate.live);
   }
 
   listen(address: Address): Promise<Address> {

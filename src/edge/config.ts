@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { concurrencyRules } from "../core/traffic/concurrency.ts";
 import { parseJson } from "../host/files/json.ts";
-import { tellIssue } from "../host/files/schema-errors.ts";
+import { describeIssue } from "../host/files/schema-errors.ts";
 import { readTextFile } from "../host/files/text-file.ts";
 import { readToken } from "../host/token.ts";
 import { isNetwork } from "./clients/client-peer.ts";
@@ -195,7 +195,7 @@ export function readConfig(path: string): EdgeConfig {
   } catch (error) {
     throw new ConfigError((error as Error).message);
   }
-  const parsed = edgeConfig.safeParse(value, { error: tellIssue });
+  const parsed = edgeConfig.safeParse(value, { error: describeIssue });
   if (!parsed.success) {
     const problems = parsed.error.issues.map(
       (issue) => `${issue.path.join(".") || "file"}: ${issue.message}`,

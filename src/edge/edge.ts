@@ -2,7 +2,7 @@
 
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { speaks } from "../core/model/formats.ts";
+import { ownVersionInfo } from "../core/model/formats.ts";
 import type { RoutingTable } from "../core/model/routing.ts";
 import type { Address } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
@@ -152,7 +152,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   holder.onApplied(applyTable);
   holder.describeLag = async () => front.describeLag();
   applyTable();
-  metrics.gauge("holdfast_edge_build_info", { version: speaks.version }, () => 1);
+  metrics.gauge("holdfast_edge_build_info", { version: ownVersionInfo.version }, () => 1);
   metrics.gauge("holdfast_edge_table_generation", {}, () => front.served?.generation ?? 0);
   metrics.gauge("holdfast_edge_table_epoch", {}, () => front.served?.epoch ?? 0);
 
@@ -179,8 +179,10 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     return {
       edge: config.name,
       region: config.region,
-      ...speaks,
-      reads: speaks.reads.filter((name) => name !== "encrypted" || certificate.live.credentials !== null),
+      ...ownVersionInfo,
+      reads: ownVersionInfo.reads.filter(
+        (name) => name !== "encrypted" || certificate.live.credentials !== null,
+      ),
       table: served && {
         epoch: served.epoch,
         generation: served.generation,

@@ -1,5 +1,9 @@
 /** The degradation level of each service on this edge: the one that the table orders, or the higher one that the edge sets itself. */
-import { type Automatic, nextAutomatic, unraised } from "../core/traffic/automatic.ts";
+import {
+  type AutomaticLevel,
+  initialAutomaticLevel,
+  nextAutomaticLevel,
+} from "../core/traffic/automatic-level.ts";
 import { type LevelState, levelStateAt } from "../core/traffic/degrade.ts";
 import { entitledRps } from "../core/traffic/share.ts";
 import { monotonicNow } from "../host/monotonic.ts";
@@ -16,7 +20,7 @@ export class ServiceLevel {
   readonly plan: ServicePlan;
   #route: ServicePlan["route"] | null = null;
   #current: LevelState | null = null;
-  #automatic: Automatic = unraised;
+  #automatic: AutomaticLevel = initialAutomaticLevel;
   /** Counted since the last sample. */
   #requests = 0;
   #rejected = 0;
@@ -66,7 +70,7 @@ export class ServiceLevel {
     };
     this.#requests = this.#rejected = 0;
     const before = this.current.level;
-    this.#automatic = nextAutomatic(this.#automatic, route.levels, load, now);
+    this.#automatic = nextAutomaticLevel(this.#automatic, route.levels, load, now);
     this.#current = null;
     return this.current.level !== before;
   }

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../core/model/version.ts";
-import { keepNames, namesFile } from "../host/network/dns-cache.ts";
+import { dnsCacheFile, installDnsCache } from "../host/network/dns-cache.ts";
 import { connectLocally } from "../host/network/nat.ts";
-import { comeFirst } from "../host/priority.ts";
+import { raiseOwnPriority } from "../host/priority.ts";
 import { readConfig } from "./config.ts";
 import { ConfigError } from "./config-error.ts";
 import { type RunningEdge, startEdge } from "./edge.ts";
@@ -22,8 +22,8 @@ async function start(): Promise<RunningEdge> {
   const config = readConfig(values.config);
   setUpLog(config.region, config.log ?? "text");
   connectLocally();
-  keepNames(join(config.stateDir, namesFile), config.names);
-  if (config.gates.length > 0) comeFirst(niceWithLocalMember);
+  installDnsCache(join(config.stateDir, dnsCacheFile), config.names);
+  if (config.gates.length > 0) raiseOwnPriority(niceWithLocalMember);
   const warning = openFilesWarning(config.connectionsMax);
   if (warning !== "") logError(warning);
   return startEdge(config, values.config);

@@ -14,13 +14,13 @@ import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { z } from "zod";
 import type { SignedTrust } from "../core/model/secrets.ts";
-import { replaceFileLater } from "../host/files/atomic-file.ts";
+import { replaceFileAsync } from "../host/files/atomic-file.ts";
 import { jsonIfAny } from "../host/files/json.ts";
 import { Credentials } from "../host/trust/credentials.ts";
+import { isLatePlainText, tlsPeerOf } from "../host/trust/dual-protocol.ts";
 import { LiveTrust } from "../host/trust/live-trust.ts";
-import { whyNot } from "../host/trust/peer.ts";
+import { identityMismatch } from "../host/trust/peer.ts";
 import { isRevoked, revocationsIn } from "../host/trust/revocations.ts";
-import { askerOf, isLatePlainText } from "../host/trust/serve-both.ts";
 import { ownPairFile } from "./clients/certificates.ts";
 import { type PublicKeys, sha256, verifyText } from "./table/signature.ts";
 import { textOf } from "./table/table-loader.ts";
@@ -170,7 +170,7 @@ export class OwnCertificate {
     if (pair === undefined || pair === this.#exportedPair) return;
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await replaceFileLater(ownPairFile(this.#directory), pair);
+      await replaceFileAsync(ownPairFile(this.#directory), pair);
       this.#exportedPair = pair;
     } catch {
       // The next poll retries. `#write` already reports a failing disk.
@@ -203,13 +203,14 @@ export class OwnCertificate {
   refusalReason({ socket, method }: IncomingMessage): string {
     const { credentials } = this.live;
     if (credentials === null || this.#config === null) return "";
-    const peer = askerOf(socket);
+    const peer = tlsPeerOf(socket);
     if (peer === null)
       return isLatePlainText(socket) ? "this request was sent in plain text, but TLS is required" : "";
     if (peer.kind === "refused") return peer.because;
     const { topology, agents } = this.#config;
-    if (peer.identity.role === "operator" && method === "GET") return whyNot(peer.identity, { topology });
-    return whyNot(peer.identity, { topology, roles: ["agent"], regions: agents });
+    if (peer.identity.role === "operator" && method === "GET")
+      return identityMismatch(peer.identity, { topology });
+    return identityMismatch(peer.identity, { topology, roles: ["agent"], regions: agents });
   }
 
   #use(texts: z.infer<typeof pemSchema>, isRequired: boolean): void {

@@ -17,9 +17,9 @@ import type { SpanMs } from "../core/model/time.ts";
 import { type Destination, destinationsOf, isDiscovered } from "../core/traffic/distance/sites.ts";
 import { Discovery } from "../host/instances/discovery.ts";
 import { authorityOf, relayPathOf } from "../host/instances/relay-client.ts";
+import { tlsPeerOf } from "../host/trust/dual-protocol.ts";
 import type { LiveTrust } from "../host/trust/live-trust.ts";
-import { whyNot } from "../host/trust/peer.ts";
-import { askerOf } from "../host/trust/serve-both.ts";
+import { identityMismatch } from "../host/trust/peer.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
 /** Connect timeout. It is shorter than the relay client's, which can thus distinguish a silent instance from a silent edge. */
@@ -117,12 +117,12 @@ export class Relay {
 
   /** RELAY-3 */
   refusalReason(socket: Socket): string {
-    const peer = askerOf(socket);
+    const peer = tlsPeerOf(socket);
     const topology = this.#trust.credentials?.identity.topology;
     if (peer === null || topology === undefined) return "private instances are reached over mutual TLS only";
     return peer.kind === "refused"
       ? peer.because
-      : whyNot(peer.identity, { topology, roles: ["edge", "agent"] });
+      : identityMismatch(peer.identity, { topology, roles: ["edge", "agent"] });
   }
 
   /** RELAY-4 */

@@ -13,7 +13,7 @@ import { killTree } from "../adapters/postgres/server/process/process-tree.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { version } from "../core/model/version.ts";
 import { monotonicNow } from "../host/monotonic.ts";
-import { comeFirst } from "../host/priority.ts";
+import { raiseOwnPriority } from "../host/priority.ts";
 import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
 import { createLog } from "./log.ts";
@@ -118,7 +118,7 @@ function combineFencers(fencers: readonly MemberFencer[]): Pick<MemberFencer, "i
 
 /** Asks the kernel to schedule the fencer first and to kill it last when memory runs out, if permitted. */
 function raisePriority(): void {
-  comeFirst(-20);
+  raiseOwnPriority(-20);
   try {
     writeFileSync("/proc/self/oom_score_adj", "-1000");
   } catch {

@@ -2,7 +2,7 @@
 import { chmodSync, linkSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
-import { type FencerReply, lineBytesMax, parseQuestion } from "../adapters/fencer/wire.ts";
+import { type FencerReply, lineBytesMax, parseRequest } from "../adapters/fencer/wire.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { fencerReads } from "../core/model/formats.ts";
 import { version } from "../core/model/version.ts";
@@ -128,7 +128,7 @@ function serve(socket: Socket, guard: Guard): void {
 }
 
 async function respond(line: string, socket: Socket, guard: Guard): Promise<void> {
-  const request = parseQuestion(line);
+  const request = parseRequest(line);
   if (request === null) {
     socket.destroy();
     return;
@@ -150,7 +150,7 @@ async function respond(line: string, socket: Socket, guard: Guard): Promise<void
 }
 
 async function handleRequest(
-  request: NonNullable<ReturnType<typeof parseQuestion>>,
+  request: NonNullable<ReturnType<typeof parseRequest>>,
   { fencer, seesSingleton }: Guard,
 ): Promise<RequestOutcome> {
   switch (request.ask) {

@@ -10,10 +10,10 @@ export interface CertificatePair {
   /** PEM. */
   readonly key: string;
   /** What clients will have against it; empty: nothing that can be seen from here. */
-  doubts(nowMs: number): readonly CertificateDoubt[];
+  doubts(nowMs: number): readonly CertificateWarning[];
 }
 
-export interface CertificateDoubt {
+export interface CertificateWarning {
   readonly message: string;
   readonly hint: string;
 }
@@ -34,7 +34,7 @@ export function pairOf(certFile: Uint8Array, keyFile: Uint8Array): CertificatePa
 }
 
 /** For who may not read the key. Throws where there is no certificate. */
-export function doubtsWithoutKey(certFile: Uint8Array, nowMs: number): readonly CertificateDoubt[] {
+export function warningsWithoutKey(certFile: Uint8Array, nowMs: number): readonly CertificateWarning[] {
   const all = certificatesIn(certFile);
   return doubtsOf(all.find(({ ca }) => !ca) ?? (all[0] as X509Certificate), all, nowMs);
 }
@@ -43,7 +43,7 @@ function doubtsOf(
   certificate: X509Certificate,
   all: readonly X509Certificate[],
   nowMs: number,
-): readonly CertificateDoubt[] {
+): readonly CertificateWarning[] {
   return [
     ...doubtsOfTime(certificate, nowMs),
     ...doubtsOfTrust(certificate, all),
@@ -52,7 +52,7 @@ function doubtsOf(
 }
 
 /** A renewed certificate is often appended to the old intermediate ones, which then expire first. */
-function doubtsOfSigners(signers: readonly X509Certificate[], nowMs: number): readonly CertificateDoubt[] {
+function doubtsOfSigners(signers: readonly X509Certificate[], nowMs: number): readonly CertificateWarning[] {
   return signers
     .filter(({ validTo }) => Date.parse(validTo) < nowMs)
     .map((signer) => ({
@@ -119,7 +119,7 @@ function chainFrom(first: X509Certificate, all: readonly X509Certificate[]): rea
   return [...chain, ...rest.values()];
 }
 
-function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): readonly CertificateDoubt[] {
+function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): readonly CertificateWarning[] {
   if (Date.parse(validTo) < nowMs)
     return [{ message: `the certificate has expired, on ${validTo}`, hint: "renew it: clients refuse it" }];
   if (nowMs < Date.parse(validFrom))
@@ -135,8 +135,8 @@ function doubtsOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): r
 function doubtsOfTrust(
   certificate: X509Certificate,
   all: readonly X509Certificate[],
-): readonly CertificateDoubt[] {
-  const found: CertificateDoubt[] = [];
+): readonly CertificateWarning[] {
+  const found: CertificateWarning[] = [];
   if (certificate.subjectAltName === undefined)
     found.push({
       message: "the certificate names no host in subjectAltName",

@@ -7,7 +7,7 @@ import { getPriority, setPriority } from "node:os";
  * all clients open new sessions, and a standby that follows late delays every commit. `priority`: as for `nice`, where lower
  * values come first.
  */
-export function comeFirst(priority = -10): void {
+export function raiseOwnPriority(priority = -10): void {
   try {
     if (priority < getPriority()) setPriority(priority);
     if (leadsSession()) writeFileSync("/proc/self/autogroup", String(priority));

@@ -5,11 +5,11 @@ import { regionOf, type Topology } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { isSameToken } from "../host/token.ts";
+import { runFault, untilRedundant } from "./drill.ts";
 import { type FaultName, faultDurationMs, faultTexts, isFault } from "./faults.ts";
 import { whyDiskCannotHang } from "./hung-disk.ts";
 import { dataStoreName } from "./layout.ts";
 import type { Observer } from "./observer.ts";
-import { runFault, untilRedundant } from "./rehearsal.ts";
 import type { World } from "./world.ts";
 
 export interface DrillView {

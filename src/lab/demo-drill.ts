@@ -9,6 +9,17 @@ import { join } from "node:path";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
+import {
+  clientLocationsOf,
+  type DrillOptions,
+  leaseOf,
+  recoveryWithinMs,
+  regionsByMember,
+  requestChange,
+  runDrill,
+  runFault,
+  untilRedundant,
+} from "./drill.ts";
 import { type FaultName, faultDurationMs, faultTexts, type Injection, pause } from "./faults.ts";
 import { dataStoreName } from "./layout.ts";
 import { type Load, startLoad } from "./load/load.ts";
@@ -16,17 +27,6 @@ import type { LoadHistory } from "./load/record.ts";
 import type { Observer } from "./observer.ts";
 import { type EventWindow, judgeRun } from "./oracle/oracle.ts";
 import { readOrders } from "./oracle/rows.ts";
-import {
-  leaseOf,
-  placesOf,
-  type RehearsalOptions,
-  recoveryWithinMs,
-  regionsByMember,
-  requestChange,
-  runDrill,
-  runFault,
-  untilRedundant,
-} from "./rehearsal.ts";
 import {
   composeReport,
   type DrillReport,
@@ -40,7 +40,7 @@ import { openSession } from "./sql-session.ts";
 /** Time after each event, which shows that the state lasts. */
 const afterMs = 1500;
 
-export async function rehearse(options: RehearsalOptions): Promise<DrillReport> {
+export async function runDemoDrill(options: DrillOptions): Promise<DrillReport> {
   const { world, observer, topology, fault, say, signal } = options;
   const regionOf = regionsByMember(topology);
   await untilRedundant(observer, topology, 120_000, signal);
@@ -117,12 +117,12 @@ function rpoOf({ dataStores: [store] }: Topology): SpanMs {
   return store?.replication === "asynchronous" ? store.rpoMs : 0;
 }
 
-function startDrillLoad(options: RehearsalOptions, run: string): Load {
+function startDrillLoad(options: DrillOptions, run: string): Load {
   const { world, rates } = options;
   return startLoad(
     {
       run,
-      places: placesOf(world),
+      places: clientLocationsOf(world),
       ordersPerSecond: rates.orders,
       readsPerSecond: rates.reads,
       recordFile: join(world.layout.root, `${run}.json`),

@@ -4,25 +4,25 @@ import type { ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { loadOrMakeSecrets, makeTrust, trustFolderOf } from "../adapters/adapters.ts";
+import { loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../adapters/adapters.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import type { PolicyMode, Topology } from "../core/model/topology.ts";
 import type { Composition } from "./compose.ts";
 import { DrillControl } from "./control.ts";
-import { rehearse } from "./demo-drill.ts";
+import { runDemoDrill } from "./demo-drill.ts";
+import { DnsClient } from "./dns-client.ts";
+import { clientLocationsOf, untilRedundant } from "./drill.ts";
 import type { FaultName } from "./faults.ts";
 import { mountMemberDisks } from "./hung-disk.ts";
 import { compileLayout, layOut, regionNames } from "./layout.ts";
 import { type Load, startLoad } from "./load/load.ts";
 import type { LiveStats } from "./load/stats.ts";
-import { NameClient } from "./name-client.ts";
 import { linksWithRoundTrip, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "./net/hub.ts";
 import { describeNetwork, type Network, removeNetwork, takeSlot } from "./net/network.ts";
 import { Observer } from "./observer.ts";
-import { placesOf, untilRedundant } from "./rehearsal.ts";
 import type { DrillReport } from "./report/report.ts";
 import { type DemoResolver, startResolver } from "./resolver.ts";
-import { giveDelays, prepareFolders, World } from "./world.ts";
+import { giveDelays, prepareDirectories, World } from "./world.ts";
 
 export interface DemoOptions {
   readonly profile: ProfileName;
@@ -65,7 +65,7 @@ export interface Demo {
   readonly control: DrillControl;
   readonly load: Load | null;
   /** null: clients do not use names. */
-  readonly nameClient: NameClient | null;
+  readonly nameClient: DnsClient | null;
   /** null: the regions share the loopback interface. */
   readonly network: Network | null;
   /** Between each two regions of `network`. */
@@ -110,11 +110,11 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond,
     }),
   });
-  prepareFolders(layout);
+  prepareDirectories(layout);
   if (options.delaysMs !== undefined) await giveDelays(layout, options.delaysMs);
   const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
   const secrets = loadOrMakeSecrets(layout.secretsDir);
-  if (options.tls) await makeTrust(trustFolderOf(layout.secretsDir), topology.name);
+  if (options.tls) await makeTrust(trustDirectoryOf(layout.secretsDir), topology.name);
   const control = new DrillControl();
   const controlUrl = await control.listen();
   if (options.stateFile) mkdirSync(dirname(options.stateFile), { recursive: true });
@@ -132,7 +132,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
   let observer: Observer | null = null;
   let load: Load | null = null;
   let resolver: DemoResolver | null = null;
-  let nameClient: NameClient | null = null;
+  let nameClient: DnsClient | null = null;
   const close = async () => {
     await load?.[Symbol.asyncDispose]();
     await nameClient?.[Symbol.asyncDispose]();
@@ -163,14 +163,14 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       say(
         `DNS: ${domain} resolves to ${(await resolver.addresses()).join(" and ")} with a TTL of one second; clients query unbound on port ${resolverPort}`,
       );
-      const [place] = placesOf(world);
-      if (place) nameClient = new NameClient(place);
+      const [place] = clientLocationsOf(world);
+      if (place) nameClient = new DnsClient(place);
     }
     control.serve({ world, observer, topology, token: secrets.token, signal, say });
     if (options.withLoad)
       load = startLoad({
         run: "demo",
-        places: placesOf(world),
+        places: clientLocationsOf(world),
         ordersPerSecond: options.rates.orders,
         readsPerSecond: options.rates.reads,
         recordFile: join(root, "demo-load.json"),
@@ -189,7 +189,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       setRoundTrips: (ms) => void hub?.stdin?.write(`${JSON.stringify(ms)}\n`),
       stats: () => load?.latest() ?? latest,
       rehearse: (drill) =>
-        rehearse({
+        runDemoDrill({
           world,
           observer: watching,
           topology,

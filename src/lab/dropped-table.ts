@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { openPlace, readCatalogue } from "../adapters/adapters.ts";
+import { openDestination, readCatalogue } from "../adapters/adapters.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { programFile } from "../host/program-file.ts";
@@ -33,7 +33,7 @@ export function archiveIn(
 export async function untilBackedUp({ dataStores }: Topology, signal: AbortSignal): Promise<void> {
   for (const { name, archive } of dataStores)
     for (const place of archive?.places ?? [])
-      while ((await readCatalogue(openPlace(place, name), signal)).backups.length === 0)
+      while ((await readCatalogue(openDestination(place, name), signal)).backups.length === 0)
         await pause(200, signal);
 }
 

@@ -9,7 +9,7 @@ import { loadOrMakeSecrets } from "../adapters/adapters.ts";
 import { sharingRole } from "../core/model/database/postgres.ts";
 import { compileLayout, layOut } from "./layout.ts";
 import { asAdmin, openSession } from "./sql-session.ts";
-import { prepareFolders, World } from "./world.ts";
+import { prepareDirectories, World } from "./world.ts";
 
 export interface EventualDemo {
   readonly say: (text: string) => void;
@@ -38,7 +38,7 @@ export async function showEventual({ say, print, signal, stateFile }: EventualDe
     ...({ root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const),
     tables: { cart_items: { columns: { quantity: "counter" } } },
   });
-  prepareFolders(layout);
+  prepareDirectories(layout);
   if (stateFile) mkdirSync(dirname(stateFile), { recursive: true });
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   const world = new World({

@@ -3,8 +3,8 @@ import { dirname } from "node:path";
 import type { SpanMs } from "../core/model/time.ts";
 import type { LabLayout, RegionLayout } from "./layout.ts";
 import { type BrokenDisk, breakDisk, isDisk, makeDisk, removeDisksBelow } from "./net/disk.ts";
-import { isRootOfMachine } from "./net/enclosure.ts";
 import { findTool } from "./net/tool.ts";
+import { isRootOfMachine } from "./net/user-namespace.ts";
 
 /** Why this process cannot make volumes that hang; null: it can. */
 export function whyNoHungDisk(): string | null {

@@ -17,11 +17,11 @@ export interface LabLayout {
   readonly storeFile: string;
   readonly regions: readonly RegionLayout[];
   /** Absent: clients have the addresses of the edges. */
-  readonly names?: NamesLayout;
+  readonly names?: DnsLayout;
 }
 
 /** The DNS domain with which clients find a region, and its servers. */
-export interface NamesLayout {
+export interface DnsLayout {
   readonly domain: string;
   readonly resolverPort: number;
   /** DNS ports of the edges. */

@@ -9,7 +9,7 @@ import type { DrillBody } from "../core/model/review/drill.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
-import { createRehearsals } from "../features/drills/record.ts";
+import { createDrillRecords } from "../features/drills/record.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 
@@ -111,7 +111,7 @@ export class Observer {
 
   /** Files a drill as the API does, so that the agents of the lab know of it. */
   async file(drill: DrillBody): Promise<void> {
-    const because = await createRehearsals({ store: this.#store, clock: systemClock }).file(
+    const because = await createDrillRecords({ store: this.#store, clock: systemClock }).file(
       drill,
       "drill",
       AbortSignal.timeout(5000),

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { signalTo } from "../host/signal.ts";
 import { markedEnvironment, markedWith } from "./marked-processes.ts";
-import { ownUserId } from "./net/enclosure.ts";
+import { ownUserId } from "./net/user-namespace.ts";
 
 export type Role = "agent" | "door" | "edge" | "etcd" | "fencer" | "service";
 
@@ -217,12 +217,14 @@ export class LabProcess {
 /** Environment of every Node process in the lab. */
 export function compileCache(): Readonly<Record<string, string>> {
   // Prefers the cache of this process, which is warm already.
-  const path = [process.env.NODE_COMPILE_CACHE, compileCachePath].find((each) => each && isOwnFolder(each));
+  const path = [process.env.NODE_COMPILE_CACHE, compileCachePath].find(
+    (each) => each && isOwnDirectory(each),
+  );
   return path ? { NODE_COMPILE_CACHE: path } : {};
 }
 
 /** Creates the folder if it is missing. False if another user owns it or may write to it, because code is run from there. */
-export function isOwnFolder(path: string): boolean {
+export function isOwnDirectory(path: string): boolean {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch {

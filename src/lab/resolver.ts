@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { askNameServer } from "../adapters/adapters.ts";
-import type { NamesLayout } from "./layout.ts";
+import { queryDnsServer } from "../adapters/adapters.ts";
+import type { DnsLayout } from "./layout.ts";
 
 const readyWithinMs = 15_000;
 
@@ -16,7 +16,7 @@ export interface DemoResolver extends AsyncDisposable {
 }
 
 /** The resolver ends with this process, even if this process is killed. */
-export async function startResolver(root: string, names: NamesLayout): Promise<DemoResolver> {
+export async function startResolver(root: string, names: DnsLayout): Promise<DemoResolver> {
   const folder = join(root, "resolver");
   const { domain, resolverPort: port } = names;
   mkdirSync(folder, { recursive: true });
@@ -38,7 +38,7 @@ export async function startResolver(root: string, names: NamesLayout): Promise<D
     wish: { isForResolver: true },
   } as const;
   const addresses = async (): Promise<readonly string[]> => {
-    const told = await askNameServer(question);
+    const told = await queryDnsServer(question);
     return told.kind === "answer" ? told.answers.map(({ text }) => text).sort() : [];
   };
   const until = performance.now() + readyWithinMs;
@@ -61,7 +61,7 @@ async function end(child: ChildProcess): Promise<void> {
   await gone;
 }
 
-function configuration(folder: string, { domain, resolverPort, serverPorts }: NamesLayout): string {
+function configuration(folder: string, { domain, resolverPort, serverPorts }: DnsLayout): string {
   return `server:
   interface: 127.0.0.1
   port: ${resolverPort}

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fencerArguments, findTree, killTree, terminateServer } from "../adapters/adapters.ts";
-import { writeDelays } from "../agent/history/kept-delays.ts";
+import { writeDelays } from "../agent/history/stored-delays.ts";
 import { membersIn, writeEdgeConfig, writeFencerConfig } from "../agent/units.ts";
 import { messageOf } from "../core/model/error-code.ts";
 import type { SpanMs } from "../core/model/time.ts";
@@ -336,7 +336,7 @@ function startAny(one: LabProcess): boolean {
   return true;
 }
 
-export function prepareFolders(layout: LabLayout): void {
+export function prepareDirectories(layout: LabLayout): void {
   for (const folder of [
     layout.root,
     layout.secretsDir,

@@ -5,13 +5,13 @@ import type { Lsn } from "../core/model/database/lsn.ts";
 import type { HostCheck } from "../core/model/host-requirements.ts";
 import type { Epoch, RegionName } from "../core/model/id.ts";
 import type { SpanMs, WallMs } from "../core/model/time.ts";
-import type { ArchivePlace, DataStore } from "../core/model/topology.ts";
+import type { ArchiveDestination, DataStore } from "../core/model/topology.ts";
 
 interface Order {
   readonly topology: string;
   readonly region: RegionName;
   readonly store: DataStore;
-  readonly place: ArchivePlace;
+  readonly place: ArchiveDestination;
   readonly keyFile?: string | undefined;
 }
 
@@ -27,7 +27,7 @@ export interface BackUpOrder extends Order {
 }
 
 /** Restores the archive on trial. */
-export interface ProveOrder extends Order {
+export interface RestoreTestOrder extends Order {
   readonly kind: "prove";
   readonly to: WallMs;
   /** Transactions that were committed before that moment, and begun after it. */
@@ -66,7 +66,7 @@ export interface ArchiveOutcome {
 
 /** Rejects with what went wrong. `say`: gets how far it is, for people. */
 export type RunArchiveTask = (
-  order: BackUpOrder | ProveOrder | RestoreOrder | DropOrder,
+  order: BackUpOrder | RestoreTestOrder | RestoreOrder | DropOrder,
   signal: AbortSignal,
   say?: (text: string) => void,
 ) => Promise<ArchiveOutcome>;

@@ -9,7 +9,7 @@ import type { MemberLogins } from "../core/model/secrets.ts";
 import type { RoleKeys } from "../core/model/session.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import type { Address } from "../core/model/topology.ts";
-import type { KeptVersions } from "./kept-versions.ts";
+import type { LostVersionStore } from "./lost-versions.ts";
 import type { MajorUpgrade } from "./major-upgrade.ts";
 import type { MemberWal } from "./member-wal.ts";
 import type { ReadWalTail } from "./wal-tail.ts";
@@ -42,7 +42,7 @@ export interface LostTransaction {
   readonly isOwn?: true;
 }
 
-export interface Question {
+export interface ScalarQuery {
   /** null: the one that the topology names first. */
   readonly database: string | null;
   readonly query: string;
@@ -61,7 +61,7 @@ export type Outcome<T> =
 
 export interface Database {
   /** Of data that every region writes. Absent: it is none. */
-  readonly kept?: KeptVersions | undefined;
+  readonly kept?: LostVersionStore | undefined;
   /** Only of a copy of the WAL. */
   readonly readTail?: ReadWalTail;
   /** The same for a member, within its last timeline. Rejects unless it is a sealed standby. */
@@ -183,7 +183,7 @@ export interface Database {
    */
   roleKeys(timeoutMs: SpanMs): Promise<RoleKeys>;
   /** The value that one statement gives, as text; empty: null, or no row. It can change nothing. Rejects when it fails. */
-  answer(question: Question, timeoutMs: SpanMs): Promise<string>;
+  answer(question: ScalarQuery, timeoutMs: SpanMs): Promise<string>;
   /** Absent: the member has no buffers to write. */
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */

@@ -1,6 +1,6 @@
 /** Port to the channels that tell people of faults: mail, chat, a pager. */
 
-import type { AlarmRecord, Alert, Notice } from "../core/model/notice.ts";
+import type { Alert, AlertRecord, NotificationMessage } from "../core/model/notification.ts";
 import type { WallMs } from "../core/model/time.ts";
 
 export type SendOutcome =
@@ -10,9 +10,9 @@ export type SendOutcome =
 
 export interface Messenger {
   /** Never rejects. Receivers that know the notice's id already show it once. */
-  send(notice: Notice, signal: AbortSignal): Promise<SendOutcome>;
+  send(notice: NotificationMessage, signal: AbortSignal): Promise<SendOutcome>;
   /** Judges what its service posts to an agent. Absent: it posts nothing. */
-  hear?(posted: Posted): Heard;
+  hear?(posted: Posted): SinkFeedback;
 }
 
 export interface Posted {
@@ -20,10 +20,10 @@ export interface Posted {
   readonly headers: Headers;
   readonly topology: string;
   /** The open one; null: there is none. */
-  readonly alarm: AlarmRecord | null;
+  readonly alarm: AlertRecord | null;
 }
 
-export type Heard =
+export type SinkFeedback =
   /** `by`: the name that the service knows; empty: none. */
   | { readonly kind: "acknowledged"; readonly by: string }
   | { readonly kind: "nothing-to-do" }

@@ -2,7 +2,7 @@
 import type { ArchiveKeys } from "../core/model/archive.ts";
 import type { WallMs } from "../core/model/time.ts";
 
-export interface ObjectSight {
+export interface ObjectInfo {
   /** From the root of the place on, with `/` between its parts. */
   readonly name: string;
   readonly bytes: number;
@@ -20,7 +20,7 @@ export interface Objects {
   /** null: there is certainly no such object. Rejects if the place does not say, or the object is damaged. */
   get(name: string, signal: AbortSignal): Promise<Buffer | null>;
   /** All whose names begin with `prefix`, in the order of their names. `after`: only those that come after this name. */
-  list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectSight[]>;
+  list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectInfo[]>;
   /** Whether the place puts another content under a name that is taken, because it ignores or refuses conditional writes. Absent: it does not. */
   replaces?(signal: AbortSignal): Promise<boolean>;
   /** Whether it takes objects, and refuses to list them. Absent: it does not. */

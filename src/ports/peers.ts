@@ -6,7 +6,7 @@ import type { DirectReport } from "../core/model/record.ts";
 import type { WalPiece } from "./wal-tail.ts";
 
 /** "I cannot reach the store. Do you see it? If not, promise not to let anyone claim `dataStore` for a lease from now." */
-export interface PeerQuestion {
+export interface PeerRequest {
   readonly from: RegionName;
   readonly dataStore: StoreName;
   readonly epoch: Epoch;
@@ -14,7 +14,7 @@ export interface PeerQuestion {
   readonly revision: Revision;
 }
 
-export type PeerAnswer =
+export type PeerResponse =
   | { readonly kind: "promised" }
   | { readonly kind: "refused"; readonly because: string };
 
@@ -23,7 +23,7 @@ export interface SealNotice extends DirectReport {
   readonly member: MemberName;
 }
 
-export interface WalQuestion {
+export interface WalRequest {
   readonly copy: MemberName;
   readonly from: Lsn;
   readonly length: number;
@@ -33,9 +33,9 @@ export interface Peers {
   tell(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void>;
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
   keepNear(signal: AbortSignal): Promise<void>;
-  ask(region: RegionName, question: PeerQuestion, signal: AbortSignal): Promise<PeerAnswer>;
+  ask(region: RegionName, question: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** WAL from the copy beside the agent of `region`. */
-  readWal(region: RegionName, question: WalQuestion, signal: AbortSignal): Promise<WalPiece>;
+  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalPiece>;
   /** See `MajorUpgrade.readPiece`. */
   readUpgradePiece(
     agent: string,

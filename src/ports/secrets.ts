@@ -51,7 +51,7 @@ export type SecretsChange =
   | { readonly kind: "unchanged"; readonly because: string };
 
 /** Signs records with the key that all regions share. */
-export interface Seal {
+export interface RecordSigner {
   sign(text: string): { readonly keyId: string; readonly signature: string };
   verify(text: string, keyId: string, signature: string): boolean;
 }

@@ -2,7 +2,7 @@
 import { z } from "zod";
 
 /** A route that shows something to every user who may look. */
-export const looks = {
+export const readRoute = {
   method: "get",
   needs: ["see"],
   takes: null,
@@ -10,7 +10,7 @@ export const looks = {
 } as const;
 
 /** A route that changes something. */
-export const acts = { method: "post", contentType: "application/json" } as const;
+export const writeRoute = { method: "post", contentType: "application/json" } as const;
 
 export function idempotencyKey(effect: string) {
   const description = `send the same key with every retry, so that ${effect} only once`;
@@ -18,11 +18,11 @@ export function idempotencyKey(effect: string) {
   return { in: "header", name: "Idempotency-Key", description, schema } as const;
 }
 
-export const whole = z.int();
+export const wholeNumber = z.int();
 export const millis = z.number().describe("milliseconds");
 export const text = z.string();
 /** Today's values; a later version may have more. */
-export const word = <const Known extends string>(...known: readonly Known[]) =>
+export const openEnum = <const Known extends string>(...known: readonly Known[]) =>
   z.union([z.enum(known), z.string()]);
 export const by = z.string().min(1).max(200).describe("the requesting user");
 export const why = z.string().max(1000).default("");

@@ -19,18 +19,18 @@ import { transition } from "../core/machine/machine.ts";
 import { createRivalWatch } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import type { Tools } from "../core/machine/turn.ts";
-import { speaks } from "../core/model/formats.ts";
+import { ownVersionInfo } from "../core/model/formats.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { observe, unseen, type Window } from "../core/observe/window.ts";
+import { emptyWindow, observe, type Window } from "../core/observe/window.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
-import type { Place } from "./place.ts";
 import { Process } from "./process.ts";
+import type { RegionParts } from "./region-parts.ts";
 import type { Shape } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 
@@ -73,7 +73,7 @@ interface Surroundings {
 
 export interface AgentOptions {
   readonly world: Surroundings;
-  readonly site: Place;
+  readonly site: RegionParts;
   /** The topology file that the agent reads in each of its lives, counted from 1. */
   readonly topologyIn: (life: number) => Topology;
   readonly tools: Tools;
@@ -89,7 +89,7 @@ export class Agent {
   /** Number of member operations, for SAFE-16. */
   operations = 0;
   readonly #world: Surroundings;
-  readonly #site: Place;
+  readonly #site: RegionParts;
   readonly #kernel: Kernel;
   readonly #host: Host;
   readonly #topologyIn: AgentOptions["topologyIn"];
@@ -135,7 +135,7 @@ export class Agent {
     this.state = initialState({
       self: this.region,
       boot,
-      ...(!this.#isFirstVersion && { speaks }),
+      ...(!this.#isFirstVersion && { speaks: ownVersionInfo }),
       topology: this.#topologyIn(this.boots),
       at,
       delays: { hours, longestMs, ranMs: 0 },
@@ -322,7 +322,7 @@ export class Agent {
       for (const [name = "", region = ""] of targets) {
         const target = `${name}/${region}`;
         const before = windows.get(target);
-        const window = observe(before ?? unseen, this.#world.serves(this.region, region));
+        const window = observe(before ?? emptyWindow, this.#world.serves(this.region, region));
         next.set(target, window);
         if (window.sight === before?.sight) continue;
         const hasSeenAll = next.size === targets.length || windows.size > 0;

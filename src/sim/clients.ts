@@ -3,7 +3,7 @@
 import type { Random } from "../core/model/primitives/random.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 import type { Network } from "./network.ts";
-import type { Place } from "./place.ts";
+import type { RegionParts } from "./region-parts.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** The part of the world that a client uses. */
@@ -11,8 +11,8 @@ interface Surroundings {
   readonly kernel: Kernel;
   readonly network: Network;
   /** The site that gets a write from `region`; null: no edge knows one. */
-  writerFor(region: string): Place | null;
-  onAcknowledged(site: Place, timeline: Timeline, position: number, releasedAt: Micros): void;
+  writerFor(region: string): RegionParts | null;
+  onAcknowledged(site: RegionParts, timeline: Timeline, position: number, releasedAt: Micros): void;
   /** SESSIONMOVE-3. */
   onMoved(told: Write, now: Write): void;
 }
@@ -24,7 +24,7 @@ export interface Write {
 }
 
 interface Session {
-  readonly site: Place;
+  readonly site: RegionParts;
   readonly number: number;
 }
 
@@ -43,7 +43,7 @@ export class Client {
   readonly #thinkMs: number;
   #session: Session | null = null;
   /** The last write that its session was told of; null: there is none, or the session has ended. */
-  #told: (Write & { readonly site: Place }) | null = null;
+  #told: (Write & { readonly site: RegionParts }) | null = null;
   #turn = 0;
 
   constructor(world: Surroundings, region: string, pooled: boolean, thinkMs: number) {

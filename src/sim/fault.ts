@@ -26,7 +26,7 @@ export function fault(kind: FaultKind, at: Micros, more: Partial<Omit<Fault, "ki
 }
 
 /** A fault that lasts this long or longer is not healed at the end. The other regions must work without that region. */
-export const forGood: Micros = 10_000_000_000;
+export const forever: Micros = 10_000_000_000;
 
 /** Kind -> what happens, and what `size` means. */
 export const faultKinds = {

@@ -5,7 +5,7 @@
 
 import { Random } from "../core/model/primitives/random.ts";
 import { nothingAblated } from "./ablation.ts";
-import { type Fault, type FaultKind, fault, forGood } from "./fault.ts";
+import { type Fault, type FaultKind, fault, forever } from "./fault.ts";
 import { millis, seconds } from "./kernel.ts";
 import { isFair, nothingPromised, type Plan } from "./plan.ts";
 import { plainShape, type Shape } from "./shapes.ts";
@@ -122,7 +122,7 @@ function badPromotionPlan(chance: Random, world: WorldOptions): Plan {
       fault(kind, millis(chance.skewed(1, 1000)) - millis(1), {
         after: { moment, count: 2 + hit },
         a: -1,
-        lasts: hits === 1 && chance.chance(0.6) ? forGood : seconds(chance.between(1, 40)),
+        lasts: hits === 1 && chance.chance(0.6) ? forever : seconds(chance.between(1, 40)),
       }),
     );
   }

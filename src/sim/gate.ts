@@ -1,11 +1,11 @@
 /** The gate in front of a member: the rules of the core (`sql/gate.ts`), with sessions and held replies. */
 import {
+  applyCommand,
   closedGate,
   type GateCommand,
   type GateState,
   type GateVerdict,
-  obey,
-  seeEpoch,
+  observeEpoch,
   startDrain,
   verdictAt,
 } from "../core/sql/gate.ts";
@@ -50,7 +50,7 @@ export class Gate {
   }
 
   order(command: GateCommand): void {
-    const outcome = obey(this.state, command);
+    const outcome = applyCommand(this.state, command);
     if (outcome.kind === "refused") {
       this.#kernel.hit("gate refused an older epoch");
       return;
@@ -62,7 +62,7 @@ export class Gate {
 
   see(epoch: number): void {
     if (epoch <= this.state.epoch) return;
-    this.state = seeEpoch(this.state, epoch);
+    this.state = observeEpoch(this.state, epoch);
     this.#cut();
   }
 

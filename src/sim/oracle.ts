@@ -46,8 +46,8 @@ import type { Agent } from "./agent.ts";
 import type { Write } from "./clients.ts";
 import type { Edge } from "./edge.ts";
 import { type Kernel, type Micros, millis, seconds } from "./kernel.ts";
-import type { Place } from "./place.ts";
 import type { Postgres } from "./postgres.ts";
+import type { RegionParts } from "./region-parts.ts";
 import { longestLease, type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 import { StorageOracle } from "./storage-oracle.ts";
@@ -69,7 +69,7 @@ interface Watched {
   readonly options: { readonly ablation: Ablation; readonly shape: Shape };
   readonly store: SharedStore;
   readonly members: ReadonlyMap<string, Postgres>;
-  readonly siteList: readonly Place[];
+  readonly siteList: readonly RegionParts[];
   readonly copied: ReadonlySet<string>;
   site(region: string): { readonly agent: Agent };
 }
@@ -372,7 +372,7 @@ export class Oracle {
   }
 
   /** `releasedAt`: when the member committed the write. A gate that was paused may pass the reply on much later. */
-  onAcknowledged(site: Place, timeline: Timeline, position: number, releasedAt: Micros): void {
+  onAcknowledged(site: RegionParts, timeline: Timeline, position: number, releasedAt: Micros): void {
     const { kernel } = this.#world;
     this.acknowledged++;
     const { epoch, member } = timeline;
@@ -418,7 +418,7 @@ export class Oracle {
    * LEASE-5, LEASE-7: the gate stops replies by its own clock, at the latest `freezeMs` after the last renewal, unless a majority
    * of peers has promised to wait (which is not checked here). Without a gate, a running agent has frozen writes by then.
    */
-  #checkFreeze(site: Place): void {
+  #checkFreeze(site: RegionParts): void {
     const { kernel, options } = this.#world;
     if (this.#promisedAt > this.#renewedAt) return;
     // LEASE-8: its guards may still have a deadline of the file before.

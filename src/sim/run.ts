@@ -4,8 +4,8 @@ import type { LeaseRecord } from "../core/model/record.ts";
 import { recordKeys } from "../core/model/record.ts";
 import { regionOf } from "../core/model/topology.ts";
 import type { Coverage } from "./coverage.ts";
-import { forGood } from "./fault.ts";
-import { Inflictor } from "./inflict.ts";
+import { forever } from "./fault.ts";
+import { FaultInjector } from "./fault-injector.ts";
 import { type Micros, millis, type StoryLine, seconds, type Violation } from "./kernel.ts";
 import type { Plan } from "./plan.ts";
 import type { Postgres } from "./postgres.ts";
@@ -36,7 +36,7 @@ const wholeWithin = seconds(180);
 export function run(plan: Plan, coverage?: Coverage): RunResult {
   const world = new World({ ...plan.world, ...(coverage ? { coverage } : {}) });
   const { kernel, oracle } = world;
-  const inflictor = new Inflictor(world);
+  const inflictor = new FaultInjector(world);
   inflictor.plan(plan.faults);
   if (plan.world.shape.mode === "approve") approveSoon(world, inflictor);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
@@ -72,7 +72,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
 }
 
 /** Mode `approve`: a person checks every few seconds, and approves. */
-function approveSoon(world: World, inflictor: Inflictor): void {
+function approveSoon(world: World, inflictor: FaultInjector): void {
   world.kernel.after(seconds(3), () => {
     const waits = world.siteList.some(({ agent }) => {
       const { asked, holding } = agent.state?.dataStores[storeName] ?? {};
@@ -111,11 +111,11 @@ function expectLocal({
 }
 
 /** The liveness phase, in steps, so that a run ends soon after it has recovered. */
-function settle(world: World, inflictor: Inflictor, plan: Plan): void {
+function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
   const { kernel, oracle } = world;
   const { broken } = plan;
   kernel.tell("fault", "heal", broken ? "all is healed but one region" : "everything is healed");
-  if (broken) inflictor.healAllBut({ ...broken, at: 0, lasts: forGood });
+  if (broken) inflictor.healAllBut({ ...broken, at: 0, lasts: forever });
   else inflictor.healAll();
   const { lost } = inflictor;
   let healedAt = kernel.now;

@@ -3,7 +3,7 @@
 import { Random } from "../core/model/primitives/random.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import { type Ablation, nothingAblated } from "./ablation.ts";
-import { type Fault, type FaultKind, fault, faultKinds, forGood } from "./fault.ts";
+import { type Fault, type FaultKind, fault, faultKinds, forever } from "./fault.ts";
 import { focusedPlans } from "./focus.ts";
 import { firstHostSeed, hostPlan } from "./host-plans.ts";
 import { millis, seconds } from "./kernel.ts";
@@ -96,7 +96,7 @@ function withTwoLosses(plan: Plan): Plan {
   const away = alone + millis(chance.skewed(1, 5000));
   const faults = [
     fault(chance.pick(kinds), at, { a: chance.below(2), lasts: away }),
-    fault(chance.pick(kinds), at + alone, { a: -1, lasts: chance.chance(0.5) ? forGood : seconds(40) }),
+    fault(chance.pick(kinds), at + alone, { a: -1, lasts: chance.chance(0.5) ? forever : seconds(40) }),
   ];
   const world = { ...plan.world, ablation: nothingAblated };
   return { ...plan, ...nothingPromised, world, faults, healAt: at + away + seconds(30) };

@@ -18,8 +18,8 @@ import { Kernel, type Micros, millis } from "./kernel.ts";
 import { Network } from "./network.ts";
 import { Operations } from "./operations.ts";
 import { Oracle } from "./oracle.ts";
-import type { Place } from "./place.ts";
 import { type Cluster, Postgres } from "./postgres.ts";
+import type { RegionParts } from "./region-parts.ts";
 import { fileOf, type Shape, storeName, topologyOf } from "./shapes.ts";
 import { SharedStore, type Stored } from "./shared-store.ts";
 import type { Timeline } from "./timeline.ts";
@@ -46,7 +46,7 @@ export interface WorldOptions {
 }
 
 /** All parts of one region. */
-export interface Site extends Place {
+export interface Site extends RegionParts {
   agent: Agent;
 }
 
@@ -157,7 +157,7 @@ export class World {
     this.startSite(site, chance.between(0, 500));
   }
 
-  #agentOf(site: Place, index: number): Agent {
+  #agentOf(site: RegionParts, index: number): Agent {
     const { firstVersionIn, shape, createAgent = (options) => new Agent(options) } = this.options;
     const files = [fileOf(shape, index, 1), fileOf(shape, index, 2)] as const;
     return createAgent({
@@ -175,7 +175,7 @@ export class World {
     this.copied.add(region);
     const postgres = original && new Postgres(this.#cluster, original.member, original.isWalCopy);
     if (postgres) Object.assign(postgres.disk, original.disk);
-    const place: Place = {
+    const place: RegionParts = {
       region,
       host: new Host(this.kernel, region, site.host.rate, 1000),
       wokeAt: this.kernel.now,
@@ -289,7 +289,7 @@ export class World {
       );
   }
 
-  onAcknowledged(site: Place, timeline: Timeline, position: number, releasedAt: Micros): void {
+  onAcknowledged(site: RegionParts, timeline: Timeline, position: number, releasedAt: Micros): void {
     this.kernel.mix(position);
     this.oracle.onAcknowledged(site, timeline, position, releasedAt);
   }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EdgeError } from "../../src/adapters/edge/admin-client.ts";
 import { systemClock } from "../../src/adapters/system/clock.ts";
-import { withGateSight } from "../../src/agent/checks/gate-observation.ts";
+import { withGateObservation } from "../../src/agent/checks/gate-observation.ts";
 import { inspectionOf } from "../core/parts/member.ts";
 
 const unreachable = (cause: unknown) => new EdgeError("HOLDFAST_EDGE_UNREACHABLE", "no sessions", cause);
@@ -13,7 +13,7 @@ const refused = unreachable({ code: "ECONNREFUSED" });
 /** The urgency of the remark at each look, 5 s apart, of which each gets the next of these. */
 async function urgenciesAfter(errors: readonly Error[], state: "primary" | "standby" = "primary") {
   let at = 0;
-  const complete = withGateSight(
+  const complete = withGateObservation(
     "pg-west",
     { sessions: () => Promise.reject(errors[at]) },
     { ...systemClock, now: () => 5000 * at },

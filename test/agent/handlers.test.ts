@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import type { Agent } from "../../src/agent/agent.ts";
-import { createOrdering } from "../../src/agent/api/ordering.ts";
+import { createOperatorOrders } from "../../src/agent/api/operator-orders.ts";
 import { createHandlers } from "../../src/agent/handlers.ts";
 import type { AgentParts } from "../../src/agent/parts.ts";
 import type { SeenLease } from "../../src/core/lease/lease.ts";
@@ -54,7 +54,7 @@ function handlersWith(
   const parts = { store, clock: { ...systemClock, now: () => 0, wall: () => writes.length } };
   const acknowledged: string[] = [];
   const notifying = { acknowledge: async (by: string) => void acknowledged.push(by) };
-  const ordering = createOrdering(() => state, parts as unknown as AgentParts);
+  const ordering = createOperatorOrders(() => state, parts as unknown as AgentParts);
   const agent = { state: () => state, notifying, planning: { ordering } } as unknown as Agent;
   const handlers = createHandlers(agent, parts as unknown as AgentParts);
   return { handlers, writes, acknowledged };

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../src/adapters/system/clock.ts";
-import { startJourneys } from "../../src/agent/checks/synthetic-checks.ts";
+import { startSyntheticChecks } from "../../src/agent/checks/synthetic-checks.ts";
 import type { Journey, Topology } from "../../src/core/model/topology.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 import { threeRegions } from "./three-regions.ts";
@@ -27,7 +27,7 @@ test("a journey that writes runs only as often as its topology says, and failure
   const asked: string[] = [];
   const stop = new AbortController();
   const clock = { ...systemClock, now: () => 1, wall: () => 2 };
-  const running = startJourneys(timedRuntime({ clock }, stop.signal), topology, "west", {
+  const running = startSyntheticChecks(timedRuntime({ clock }, stop.signal), topology, "west", {
     http: () => assert.fail("no health is probed"),
     dependency: () => assert.fail("no service needs anything"),
     close: async () => undefined,

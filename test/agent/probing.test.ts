@@ -10,7 +10,7 @@ import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { ServiceView } from "../../src/core/model/status.ts";
 import type { Service } from "../../src/core/model/topology.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
-import { instanceChecks } from "../../src/core/traffic/check.ts";
+import { instanceChecks } from "../../src/core/traffic/health-state.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
 import { statusView } from "./api/fake-handlers.ts";
 

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createReviews, type Reviews } from "../../src/agent/history/reviews.ts";
-import type { AlarmRecord } from "../../src/core/model/notice.ts";
+import type { AlertRecord } from "../../src/core/model/notification.ts";
 import type { CasOutcome, Store } from "../../src/ports/store.ts";
 import { threeRegions } from "./three-regions.ts";
 
 const now = 2_000_000_000_000;
 const signal = new AbortController().signal;
 
-function alarmOf(id: string): AlarmRecord {
+function alarmOf(id: string): AlertRecord {
   const told = {};
   return {
     schema: 1,
@@ -25,7 +25,7 @@ function alarmOf(id: string): AlarmRecord {
 }
 
 /** An agent that began to look at `since`, with a store of records in memory. */
-function agent(records: Map<string, string>, alarm: AlarmRecord | null, since = 0): Reviews {
+function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 0): Reviews {
   const read = (key: string) => ({ key, value: records.get(key) ?? "", revision: 1 });
   const store = {
     get: async (key: string) => (records.has(key) ? read(key) : null),

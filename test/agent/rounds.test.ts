@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
-import { createStirs, inspectRound, neighboursRound } from "../../src/agent/checks/rounds.ts";
+import { createChangeFilter, inspectRound, neighboursRound } from "../../src/agent/checks/rounds.ts";
 import type { AgentParts, MemberParts } from "../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { LeaseRecord } from "../../src/core/model/record.ts";
@@ -46,7 +46,7 @@ test("a member that looks the same is looked at less often, until it changes or 
 });
 
 test("a renewal stirs nobody; another phase, epoch or handover, and a request, do", () => {
-  const stirs = createStirs();
+  const stirs = createChangeFilter();
   const lease = (more: Partial<LeaseRecord>) =>
     ({
       kind: "record-changed",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { decodeRecord } from "../../src/agent/store/decode.ts";
-import { encodeTable, whyNotPublishable } from "../../src/agent/store/table-text.ts";
+import { encodeTable, tableSizeProblem } from "../../src/agent/store/table-text.ts";
 import type { SignedTable } from "../../src/core/model/routing.ts";
 import { compileTable } from "../../src/core/traffic/compile.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
@@ -38,14 +38,14 @@ test("a table that agents of 0.1.0 can read stands as they write it, to the lett
 test("a table of five thousand services fits the control store, and comes out whole", () => {
   const signed = tableOf(5000);
   const text = encodeTable(signed);
-  assert.equal(whyNotPublishable(text), "");
+  assert.equal(tableSizeProblem(text), "");
   assert.deepEqual(decodeRecord("routing", text), { kind: "decoded", record: signed });
 });
 
 test("a table that no store takes is told with its size and what helps", () => {
   const text = encodeTable(tableOf(2000, () => `http://${randomBytes(500).toString("hex")}`));
   assert.match(
-    whyNotPublishable(text),
+    tableSizeProblem(text),
     /is \d+ KiB compressed, but the control store accepts at most 1024 KiB: .*split the topology/,
   );
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
-import { startTrail, type TrailMemory } from "../../src/agent/history/trail.ts";
+import { type HistoryState, startRecentHistory } from "../../src/agent/history/recent-history.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { manualRuntime } from "../runtime/runtimes.ts";
 import { statusView } from "./api/fake-handlers.ts";
@@ -16,9 +16,9 @@ test("another topology makes an agent forget nothing of the last hour, and end n
   let at = 1_000_000;
   let view = calm;
   const clock = { ...systemClock, now: () => at, wall: () => at };
-  const start = (former: TrailMemory | null) => {
+  const start = (former: HistoryState | null) => {
     runtime = manualRuntime({ clock });
-    return { trail: startTrail(() => view, runtime, former) };
+    return { trail: startRecentHistory(() => view, runtime, former) };
   };
   const pass = (seconds: number) => {
     for (let second = 0; second < seconds; second++) {

@@ -12,7 +12,7 @@ import {
   initialState,
   type SeenAgent,
 } from "../../src/core/machine/state.ts";
-import { livenessOf } from "../../src/core/model/life.ts";
+import { livenessOf } from "../../src/core/model/liveness.ts";
 import { type LeaseRecord, type MemberReport, recordKeys } from "../../src/core/model/record.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";

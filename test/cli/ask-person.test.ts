@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import { askPerson } from "../../src/cli/input/prompt.ts";
+import { promptUser } from "../../src/cli/input/prompt.ts";
 
 test("Ctrl-C and Ctrl-D end a question, and are no answer", async () => {
   for (const [typed, answer] of [
@@ -12,7 +12,7 @@ test("Ctrl-C and Ctrl-D end a question, and are no answer", async () => {
     ["\x04", null],
   ] as const) {
     const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true })];
-    const asked = askPerson("Apply it? [y/N] ", { input, output });
+    const asked = promptUser("Apply it? [y/N] ", { input, output });
     input.write(typed);
     assert.equal(await asked, answer, JSON.stringify(typed));
   }

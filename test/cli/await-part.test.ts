@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { awaitParts } from "../../src/cli/setup/await-part.ts";
+import { awaitComponents } from "../../src/cli/setup/await-component.ts";
 
 const stateDir = mkdtempSync(join(tmpdir(), "await-"));
 after(() => rmSync(stateDir, { recursive: true, force: true }));
@@ -15,7 +15,7 @@ test("one bound holds for all parts, and the end names the one that did not come
   const log = join(stateDir, "holdfast.log");
   writeFileSync(log, "cannot run the agent of west: its port is taken\n");
   const beganAt = performance.now();
-  const awaitPart = awaitParts({ withinMs: 2000, host, say: (text) => said.push(text) });
+  const awaitPart = awaitComponents({ withinMs: 2000, host, say: (text) => said.push(text) });
   assert.equal(await awaitPart("the agent", async () => (said.length === 0 ? null : "up")), "up");
   await assert.rejects(
     awaitPart("the control store", async () => null),
@@ -33,6 +33,6 @@ test("one bound holds for all parts, and the end names the one that did not come
 });
 
 test("what is there at once is not worth a word", async () => {
-  const awaitPart = awaitParts({ withinMs: 1000, host, say: (text) => assert.fail(text) });
+  const awaitPart = awaitComponents({ withinMs: 1000, host, say: (text) => assert.fail(text) });
   assert.equal(await awaitPart("the agent", async () => 7), 7);
 });

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { endRunning, pidFile, runningIn } from "../../src/cli/setup/background.ts";
+import { pidFile, runningIn, stopRunning } from "../../src/cli/setup/background.ts";
 
 for (const command of ["run", "server run"])
   test(`"holdfast ${command}" is found and stopped, even after Ctrl-Z`, { timeout: 20_000 }, async (t) => {
@@ -27,7 +27,7 @@ for (const command of ["run", "server run"])
     const ended = once(child, "exit");
     const pid = runningIn(folder);
     assert.equal(pid, child.pid);
-    assert.equal(await endRunning(pid as number), "");
+    assert.equal(await stopRunning(pid as number), "");
     assert.deepEqual(await ended, [0, null]);
     assert.equal(runningIn(folder), null);
   });

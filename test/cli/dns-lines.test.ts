@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeZoneFile } from "../../src/adapters/survey/zone-file.ts";
+import { checkZoneFile } from "../../src/adapters/survey/zone-file.ts";
 import { type Delegation, glueLine, serversLine } from "../../src/cli/doctor/delegation-lines.ts";
-import { copyLine } from "../../src/cli/doctor/dns-lines.ts";
+import { secondarySerialLine } from "../../src/cli/doctor/dns-lines.ts";
 import { resolverLine } from "../../src/cli/doctor/resolver-lines.ts";
 import { zoneFileLine } from "../../src/cli/topology/zone-file-lines.ts";
 import { parseName } from "../../src/core/dns/name.ts";
@@ -43,7 +43,7 @@ const kept = (records: Parameters<typeof resolverLine>[2], elsewhere: readonly s
 
 const file = (text: string) => {
   const zone = { ...whole.zone, names: { www: { service: "orders" }, "a.shop": { service: "orders" } } };
-  return zoneFileLine(domain, judgeZoneFile(zone, parseZoneFile(text, parseName(`${domain}.`) ?? "")));
+  return zoneFileLine(domain, checkZoneFile(zone, parseZoneFile(text, parseName(`${domain}.`) ?? "")));
 };
 
 const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, text: RegExp])[] = [
@@ -70,15 +70,15 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
   ["whole glue", glue(), "ok", /all servers/],
   ["glue without IPv6", glue(1), "warning", /ns1\.\S+ lacks 2001:db8:0::8\n.*AAAA 2001:db8:0::8/],
   ["no glue", glue(2), "problem", /ns2\.\S+ has no address/],
-  ["a copy as it is", copyLine("", domain, 7, 7), "ok", /serial 7/],
-  ["an old copy", copyLine("", domain, 7, 9), "warning", /NOTIFY/],
+  ["a copy as it is", secondarySerialLine("", domain, 7, 7), "ok", /serial 7/],
+  ["an old copy", secondarySerialLine("", domain, 7, 9), "warning", /NOTIFY/],
   [
     "a copy with a higher number",
-    copyLine("", domain, 9, 7),
+    secondarySerialLine("", domain, 9, 7),
     "problem",
     /rndc retransfer shop\.example\.com/,
   ],
-  ["no copy", copyLine("", domain, "code 5", 7), "problem", /no copy: code 5/],
+  ["no copy", secondarySerialLine("", domain, "code 5", 7), "problem", /no copy: code 5/],
   ["a good resolver", kept([address("203.0.113.8", 4)]), "ok", /for another 4 s/],
   ["an old answer", kept([address("192.0.2.1", 4)]), "warning", /stale, and expires in 4 s$/],
   ["another network", kept([address("192.0.2.1", 4)], ["192.0.2.1"]), "ok", /4 s/],

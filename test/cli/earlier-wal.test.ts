@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { setEarlierWalAside } from "../../src/cli/setup/earlier.ts";
+import { setEarlierWalAside } from "../../src/cli/setup/previous-installation.ts";
 
 test("WALCOPY-4: a host that joins sets the WAL aside that it kept before, and no other host does", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-earlier-"));

@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
-import { endRunning, runningIn } from "../../src/cli/setup/background.ts";
+import { runningIn, stopRunning } from "../../src/cli/setup/background.ts";
 import { holdfast, type Run } from "./run.ts";
 
 export class Hosts<Host extends string> {
@@ -29,7 +29,7 @@ export class Hosts<Host extends string> {
   /** Ends everything that runs there. `members`: in the state folder of the first host, which wrote the topology. */
   async end(members: readonly string[]): Promise<void> {
     const running = this.#names.map((host) => runningIn(this.stateDir(host)));
-    await Promise.all(running.flatMap((pid) => (pid === null ? [] : [endRunning(pid)])));
+    await Promise.all(running.flatMap((pid) => (pid === null ? [] : [stopRunning(pid)])));
     for (const member of members) await terminateServer(join(this.stateDir(this.#names[0] as Host), member));
   }
 

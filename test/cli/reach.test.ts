@@ -1,7 +1,7 @@
 /** Before a host joins, it names the ports at which the others do not answer it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { closedPorts, silentStore } from "../../src/cli/setup/reach.ts";
+import { closedPorts, silentStore } from "../../src/cli/setup/reachability.ts";
 import { formatAddress } from "../../src/core/config/decoding/units.ts";
 import { compileTopology } from "../../src/core/config/spec.ts";
 import { starterText } from "../../src/core/config/starter.ts";

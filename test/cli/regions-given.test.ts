@@ -1,8 +1,13 @@
 /** Addresses of hosts as people give them to `holdfast init`, and those that no other host could reach. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { describeHidden, hiddenNames } from "../../src/agent/process/addresses.ts";
-import { hostIn, parseEndpoints, parseRegion, whyApart } from "../../src/cli/setup/questions.ts";
+import { describeUnreachable, unreachableNames } from "../../src/agent/process/addresses.ts";
+import {
+  hostIn,
+  incompatibleRegionsReason,
+  parseEndpoints,
+  parseRegion,
+} from "../../src/cli/setup/questions.ts";
 
 test("a host is taken as URLs have it, and what is more or less than a host is refused", () => {
   for (const [given, host] of [
@@ -23,7 +28,7 @@ test("a host is taken as URLs have it, and what is more or less than a host is r
 
 test("an address that means another host everywhere is refused among others, and taken for a trial on one machine", () => {
   const among = (...hosts: readonly string[]) =>
-    whyApart(hosts.map((host, at) => parseRegion(`r${at}=${host}`, false)));
+    incompatibleRegionsReason(hosts.map((host, at) => parseRegion(`r${at}=${host}`, false)));
   assert.match(
     among("10.1.0.5", "localhost", "10.1.0.7"),
     /^localhost refers to the local host in every region: give r1 /,
@@ -34,7 +39,8 @@ test("an address that means another host everywhere is refused among others, and
 });
 
 test("two regions on one host, or with one name, are told in a sentence", () => {
-  const among = (...given: readonly string[]) => whyApart(given.map((one) => parseRegion(one, false)));
+  const among = (...given: readonly string[]) =>
+    incompatibleRegionsReason(given.map((one) => parseRegion(one, false)));
   assert.equal(
     among("eu-west=10.1.0.5", "eu-central=10.2.0.5", "eu-north=10.1.0.5"),
     "eu-west and eu-north have the same address, 10.1.0.5: give each the address of its own host",
@@ -50,7 +56,7 @@ test("a host's own name that means its loopback interface is told", async () => 
     "db1.example": ["127.0.1.1"],
     "db2.example": ["10.1.0.6"],
   };
-  const found = await hiddenNames(
+  const found = await unreachableNames(
     ["db1.example", "db2.example", "127.0.0.1", "localhost", "gone"],
     async (host) => {
       return hosts[host] ?? [];
@@ -58,7 +64,7 @@ test("a host's own name that means its loopback interface is told", async () => 
   );
   assert.deepEqual(found, [{ host: "db1.example", address: "127.0.1.1" }]);
   assert.match(
-    found.map(describeHidden).join(),
+    found.map(describeUnreachable).join(),
     /^db1.example resolves to 127.0.1.1 on this host, .*correct \/etc\/hosts$/,
   );
 });

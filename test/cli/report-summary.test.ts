@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { summarizeReport } from "../../src/cli/lab/report-summary.ts";
-import { keepEvidence } from "../../src/lab/kept-evidence.ts";
 import type { Findings } from "../../src/lab/oracle/oracle.ts";
 import { brokeSafety, composeReport } from "../../src/lab/report/report.ts";
+import { saveEvidence } from "../../src/lab/saved-evidence.ts";
 import { sampleRequest } from "../lab/report-sample.ts";
 import { assertTranscript } from "../transcript.ts";
 
@@ -39,7 +39,7 @@ test("the evidence of a run has its report, requests and logs, and no secret", (
   const requests = `${twoWriters.run}.json`;
   for (const file of [requests, "west/agent.log", "west/journal.jsonl", "west/secrets.json"])
     writeFileSync(join(root, file), "");
-  const kept = keepEvidence(root, twoWriters);
+  const kept = saveEvidence(root, twoWriters);
   context.after(() => {
     for (const folder of [root, kept]) rmSync(folder, { recursive: true });
   });

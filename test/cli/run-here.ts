@@ -1,6 +1,6 @@
 /** Runs a command in this process: a process of its own takes most of a second, and much more on a busy machine. */
 import { Command } from "commander";
-import { orComplain } from "../../src/cli/failure.ts";
+import { orReportError } from "../../src/cli/failure.ts";
 import type { Run } from "./run.ts";
 
 /** One at a time: what is written meanwhile counts as the command's. `onText`: called with all that it has written so far. */
@@ -32,7 +32,7 @@ export async function runHere(
   process.env = { ...process.env, ...env };
   process.exitCode = 0;
   try {
-    await orComplain(() => program.parseAsync(args, { from: "user" }));
+    await orReportError(() => program.parseAsync(args, { from: "user" }));
     return { code: Number(process.exitCode), ...said };
   } finally {
     stdout.write = before.write;

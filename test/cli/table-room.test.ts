@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
-import { tableDoubts } from "../../src/cli/topology/table-size.ts";
+import { tableSizeWarnings } from "../../src/cli/topology/table-size.ts";
 import { compile, edit, exampleText, sha256 } from "../core/config/text.ts";
 
 /** Text that does not get shorter when it is packed. */
@@ -18,7 +18,7 @@ test("a page that leaves little room is warned of, and one that leaves none is r
     const levels = `  levels: { steps: [{ name: closed, mode: static }], page: { body: "${noise(bytes)}" } }\n`;
     const read = compile(edit(three, "  rules:\n", `${levels}  rules:\n`));
     assert.ok(read.kind === "valid");
-    const { room, doubts } = tableDoubts({ ...read, file: "holdfast.yaml" }, sha256);
+    const { room, doubts } = tableSizeWarnings({ ...read, file: "holdfast.yaml" }, sha256);
     return [
       Math.round(room.bytes / room.bytesMax / 0.1),
       ...doubts.map(({ severity, line }) => `${severity} ${line}`),

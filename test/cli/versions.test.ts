@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../src/adapters/adapters.ts";
 import { versionLines } from "../../src/cli/doctor/version-lines.ts";
-import { tellHalfDone } from "../../src/cli/upgrade/versions.ts";
+import { describePartialUpgrade } from "../../src/cli/upgrade/versions.ts";
 import { doctorJson } from "../../src/core/model/diagnostic-json.ts";
 import { threeRegions } from "../agent/three-regions.ts";
 import { agentRecord } from "../core/parts/member.ts";
@@ -30,7 +30,7 @@ for (const [regions, told] of [
   ],
 ] as const)
   test(`${told || "nothing"} is said of ${JSON.stringify(regions.map(({ agent }) => agent))}`, () => {
-    assert.equal(tellHalfDone(regions), told);
+    assert.equal(describePartialUpgrade(regions), told);
   });
 
 test("the doctor reads them in the control store, and an agent that names none is of 0.1.0", async () => {

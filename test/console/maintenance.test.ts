@@ -58,8 +58,10 @@ test("beside older agents, requests leave before the primaries do, and a region 
 });
 
 test("writes go on without the last copy only once a person allows it, and commits have stopped waiting for it", async (t) => {
-  const { goOnAlone } = (await import(new URL("../../src/console/maintenance.ts", import.meta.url).href)) as {
-    readonly goOnAlone: (view: StatusView, region: string, drain: DrainView) => Act | null;
+  const { allowAloneAction } = (await import(
+    new URL("../../src/console/maintenance.ts", import.meta.url).href
+  )) as {
+    readonly allowAloneAction: (view: StatusView, region: string, drain: DrainView) => Act | null;
   };
   const copy = { role: "standby", streaming: true, region: "west", name: "pg-west" };
   const led = { ...store, primary: { member: "pg-east", region: "east" }, members: [copy] };
@@ -77,7 +79,7 @@ test("writes go on without the last copy only once a person allows it, and commi
     sent.push(JSON.parse(body as string).maintenance.alone);
     return Response.json({ ended: { how: "done" } });
   });
-  const act = goOnAlone(waiting(["pg-west"]), "west", drain);
+  const act = allowAloneAction(waiting(["pg-west"]), "west", drain);
   assert.match(
     String(await act?.run({ by: "lead", why: "new memory", key: "k" })),
     /wait for no standby in west/,
@@ -85,9 +87,9 @@ test("writes go on without the last copy only once a person allows it, and commi
   assert.deepEqual([sent, answers], [[true], []]);
 
   const allowed = { ...drain, maintenance: { led: [], alone: true } } as unknown as DrainView;
-  assert.equal(goOnAlone(waiting([]), "west", allowed), null);
+  assert.equal(allowAloneAction(waiting([]), "west", allowed), null);
   assert.equal(
-    goOnAlone({ ...waiting([]), dataStores: [] }, "west", drain),
+    allowAloneAction({ ...waiting([]), dataStores: [] }, "west", drain),
     null,
     "nothing needs the region",
   );

@@ -1,7 +1,7 @@
 /** A browser that asks in plain text for the console of an agent that speaks TLS. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../src/agent/api/api.ts";
 import { Credentials } from "../../src/host/trust/credentials.ts";

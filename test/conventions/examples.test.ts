@@ -7,7 +7,7 @@ import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
 import { openHostCommands } from "../../src/adapters/system/host-commands.ts";
-import { decode, type Misfit, nodesMax, type Scope } from "../../src/core/config/decoding/decode.ts";
+import { type DecodeProblem, decode, nodesMax, type Scope } from "../../src/core/config/decoding/decode.ts";
 import { pairOf, type Range, readText, type TextDocument } from "../../src/core/config/decoding/read.ts";
 import { object, required, type Shape } from "../../src/core/config/decoding/shape.ts";
 import { documentShape, type KindName, kindNames, kinds } from "../../src/core/config/language.ts";
@@ -78,8 +78,8 @@ function problemsIn({ text, place }: Example): readonly string[] {
 type Decode = (scope: Scope, shape: Shape, node: TextDocument["content"], at: Range) => unknown;
 
 /** What is missing in an example is elsewhere in the file. */
-function misfitsOf(document: TextDocument, shape: Shape): readonly Misfit[] {
-  const misfits: Misfit[] = [];
+function misfitsOf(document: TextDocument, shape: Shape): readonly DecodeProblem[] {
+  const misfits: DecodeProblem[] = [];
   const scope = { document, names: {}, misfits, doubtful: [], nodesLeft: nodesMax };
   // Its own type would follow every shape there is.
   (decode as Decode)(scope, shape, document.content, [0, 1]);

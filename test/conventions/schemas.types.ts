@@ -6,14 +6,14 @@ import type { ApiHandlers } from "../../src/agent/api/handlers.ts";
 import type { routes } from "../../src/agent/api/routes.ts";
 import type { AssertNone, FieldMismatch } from "../../src/core/model/schema-fields.ts";
 import type { LevelRecord } from "../../src/core/model/traffic/degradation.ts";
-import type { PeopleHandlers } from "../../src/features/auth/handlers.ts";
+import type { AuthHandlers } from "../../src/features/auth/handlers.ts";
 import type { Rollout } from "../../src/features/rollout/controller.ts";
 
 type Routes = typeof routes;
 type Result<Name extends keyof ApiHandlers> = Awaited<ReturnType<ApiHandlers[Name]>>;
 type Success<Name extends keyof ApiHandlers> = Exclude<Result<Name>, { problem: unknown }>;
-type AuthResult<Name extends Exclude<keyof PeopleHandlers, "clientSecret">> = Exclude<
-  Awaited<ReturnType<PeopleHandlers[Name]>>,
+type AuthResult<Name extends Exclude<keyof AuthHandlers, "clientSecret">> = Exclude<
+  Awaited<ReturnType<AuthHandlers[Name]>>,
   { code: unknown }
 >;
 

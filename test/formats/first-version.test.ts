@@ -7,7 +7,7 @@ import type { Command } from "../../src/core/machine/command.ts";
 import { splitKey } from "../../src/core/model/record.ts";
 import type { RoutingTable } from "../../src/core/model/routing.ts";
 import { compileTable } from "../../src/core/traffic/compile.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { planFor } from "../../src/sim/swarm.ts";
 import { textDigest, World } from "../../src/sim/world.ts";
@@ -60,7 +60,7 @@ test("through failures and planned changes nothing is said that an agent of 0.1.
   for (const seed of [3, 4, 8, 15, 23]) {
     const plan = planFor(seed, false, seed === 15 ? "fitted" : undefined);
     const world = new World({ ...plan.world, firstVersionIn: "central" });
-    new Inflictor(world).plan(plan.faults);
+    new FaultInjector(world).plan(plan.faults);
     const { onTransition } = world;
     world.onTransition = (agent, before, event, after, commands) => {
       for (const command of commands) seen.add(check(command, agent.region));

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import test from "node:test";
-import { KeptNames, keepNames, type Resolve, recallNames } from "../../src/host/network/dns-cache.ts";
+import { DnsCache, installDnsCache, loadDnsCache, type Resolve } from "../../src/host/network/dns-cache.ts";
 import { temporaryFolder } from "../adapters/system/temporary-folder.ts";
 
 const west = [{ address: "10.1.0.7", family: 4 }];
@@ -14,7 +14,7 @@ const both = [...west, { address: "fd00::7", family: 6 }];
 
 test("who is known is given at once, and asked for behind it", async () => {
   const resolver = new Resolver();
-  const names = new KeptNames(null, resolver.resolve);
+  const names = new DnsCache(null, resolver.resolve);
   resolver.says = both;
   assert.deepEqual(await lookUp(names, "west.test", { all: true }), both);
   assert.deepEqual(await lookUp(names, "west.test", {}), "10.1.0.7");
@@ -38,7 +38,7 @@ test("a command takes the address that the agent of its host keeps while name se
     dns.lookup = own;
   });
   dns.lookup = (() => undefined) as unknown as typeof dns.lookup;
-  recallNames(file);
+  loadDnsCache(file);
   const found = await new Promise((done) => {
     dns.lookup("west.test", { all: true }, (_, addresses) => done(addresses));
   });
@@ -47,7 +47,7 @@ test("a command takes the address that the agent of its host keeps while name se
 
 test("a resolver that finds nothing takes nothing away", async () => {
   const resolver = new Resolver();
-  const names = new KeptNames(null, resolver.resolve);
+  const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
   names.learn(["west.test", "10.9.9.9"]);
   await settled();
@@ -62,7 +62,7 @@ test("a resolver that finds nothing takes nothing away", async () => {
 
 test("a resolver that hangs is waited for by nobody who knows, and asked once", async () => {
   const resolver = new Resolver();
-  const names = new KeptNames(null, resolver.resolve);
+  const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
   await lookUp(names, "west.test", {});
   await settled();
@@ -76,7 +76,7 @@ test("a resolver that hangs is waited for by nobody who knows, and asked once", 
 
 test("two questions at a time: whoever is asked for third waits for them, unless it is known", async () => {
   const resolver = new Resolver();
-  const names = new KeptNames(null, resolver.resolve);
+  const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
   await lookUp(names, "known.test", {});
   await settled();
@@ -92,7 +92,7 @@ test("two questions at a time: whoever is asked for third waits for them, unless
 
 test("an address needs no resolver", async () => {
   const resolver = new Resolver();
-  const names = new KeptNames(null, resolver.resolve);
+  const names = new DnsCache(null, resolver.resolve);
   assert.equal(await lookUp(names, "10.9.9.9", {}), "10.9.9.9");
   assert.deepEqual(await lookUp(names, "::1", { all: true }), [{ address: "::1", family: 6 }]);
   assert.equal(resolver.asked, 0);
@@ -102,9 +102,9 @@ test("what is known is on disk for whoever starts while names are lost; a torn f
   const file = join(temporaryFolder(t), "names.json");
   const resolver = new Resolver();
   resolver.says = both;
-  await lookUp(new KeptNames(file, resolver.resolve), "west.test", {});
+  await lookUp(new DnsCache(file, resolver.resolve), "west.test", {});
   resolver.says = "SERVFAIL";
-  assert.equal(await lookUp(new KeptNames(file, resolver.resolve), "west.test", {}), "10.1.0.7");
+  assert.equal(await lookUp(new DnsCache(file, resolver.resolve), "west.test", {}), "10.1.0.7");
   const whole = readFileSync(file, "utf8");
   for (const torn of [
     whole.slice(0, -9),
@@ -113,14 +113,14 @@ test("what is known is on disk for whoever starts while names are lost; a torn f
     "null",
   ]) {
     writeFileSync(file, torn);
-    await assert.rejects(lookUp(new KeptNames(file, resolver.resolve), "west.test", {}), /SERVFAIL/, torn);
+    await assert.rejects(lookUp(new DnsCache(file, resolver.resolve), "west.test", {}), /SERVFAIL/, torn);
   }
 });
 
 test("a turned order of the same addresses is no reason to write", async (t) => {
   const file = join(temporaryFolder(t), "names.json");
   const resolver = new Resolver();
-  const names = new KeptNames(file, resolver.resolve);
+  const names = new DnsCache(file, resolver.resolve);
   resolver.says = both;
   await lookUp(names, "west.test", {});
   const before = readFileSync(file, "utf8");
@@ -143,7 +143,7 @@ test("whoever connects in this process goes by them", async (t) => {
   const { port } = server.address() as { port: number };
   const file = join(temporaryFolder(t), "names.json");
   writeFileSync(file, JSON.stringify({ "west.invalid": [{ address: "127.0.0.1", family: 4 }] }));
-  keepNames(file, ["west.invalid"]);
+  installDnsCache(file, ["west.invalid"]);
   const socket = connect(port, "west.invalid");
   const [heard] = await once(socket, "data");
   assert.equal(String(heard), "here");
@@ -168,7 +168,7 @@ class Resolver {
   }
 }
 
-function lookUp(names: KeptNames, host: string, options: object): Promise<unknown> {
+function lookUp(names: DnsCache, host: string, options: object): Promise<unknown> {
   return new Promise((resolve, reject) =>
     names.lookup(host, options, (error, found) => (error ? reject(error) : resolve(found))),
   );

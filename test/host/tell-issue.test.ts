@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { tellIssue } from "../../src/host/files/schema-errors.ts";
+import { describeIssue } from "../../src/host/files/schema-errors.ts";
 
 const schema = z.strictObject({
   processes: z.union([z.literal("auto"), z.number().int().min(1)]).optional(),
@@ -34,7 +34,7 @@ const rows: readonly (readonly [given: unknown, told: string])[] = [
 
 test("a value that does not fit is told with its place and with what fits", () => {
   for (const [given, told] of rows) {
-    const { error } = schema.safeParse(given, { error: tellIssue });
+    const { error } = schema.safeParse(given, { error: describeIssue });
     assert.deepEqual(
       error?.issues.map(({ path, message }) => `${path.join(".") || "file"}: ${message}`),
       [told],

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { evidencePrefix } from "../../src/lab/kept-evidence.ts";
 import { brokeSafety, type DrillReport } from "../../src/lab/report/report.ts";
+import { evidencePrefix } from "../../src/lab/saved-evidence.ts";
 import { DemoProcess } from "./demo-process.ts";
 
 /** What is checked here are counts. How quick it is on a quiet machine, `npm run bench -- failover` tells. */

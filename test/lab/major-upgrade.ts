@@ -10,8 +10,8 @@ import { compileTopology } from "../../src/core/config/spec.ts";
 import { digest } from "../../src/host/digest.ts";
 import { programFile } from "../../src/host/program-file.ts";
 import { type DemoOptions, startDemo } from "../../src/lab/demo.ts";
+import { clientLocationsOf, untilRedundant } from "../../src/lab/drill.ts";
 import { startLoad } from "../../src/lab/load/load.ts";
-import { placesOf, untilRedundant } from "../../src/lab/rehearsal.ts";
 import { createRealGlobals, dumpOf, loadRealSchema } from "../fixtures/real-schema.ts";
 
 /** Debian's programs, or those that `scripts/install-test-parts.sh` takes from conda-forge. Empty: there are none. */
@@ -123,7 +123,7 @@ export async function startOldDeployment({ from, to, megabytes, ...options }: Op
   /** Runs `work` under pgbench, HTTP requests, and a session that remembers each acknowledged row. */
   async function underLoad(work: () => Promise<void>) {
     await using load = startLoad({
-      ...{ run: `run${written}`, places: placesOf(world), recordFile: join(root, "load.json") },
+      ...{ run: `run${written}`, places: clientLocationsOf(world), recordFile: join(root, "load.json") },
       ...{ ordersPerSecond: 10, readsPerSecond: 10, attemptTimeoutMs: 120_000, deadlineMs: 120_000 },
     });
     const bench = pgbench("-n", "-N", "-c", "4", "-R", "40", "-M", "prepared", "-T", "3600");

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { isOwnFolder, LabProcess } from "../../src/lab/process.ts";
+import { isOwnDirectory, LabProcess } from "../../src/lab/process.ts";
 
 function member(folder: string): LabProcess {
   const script = "setTimeout(() => console.log('it is ready'), 300); setInterval(() => undefined, 1000)";
@@ -61,12 +61,12 @@ test("compiled code comes from no folder that somebody else could write to", () 
   const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
   const own = join(folder, "own");
   try {
-    assert.equal(isOwnFolder(own), true, "it is made");
-    assert.equal(isOwnFolder(own), true, "it is there");
+    assert.equal(isOwnDirectory(own), true, "it is made");
+    assert.equal(isOwnDirectory(own), true, "it is there");
     symlinkSync(own, join(folder, "link"));
-    assert.equal(isOwnFolder(join(folder, "link")), false);
+    assert.equal(isOwnDirectory(join(folder, "link")), false);
     chmodSync(own, 0o777);
-    assert.equal(isOwnFolder(own), false);
+    assert.equal(isOwnDirectory(own), false);
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -4,10 +4,10 @@ import { compileTopology } from "../../src/core/config/spec.ts";
 import type { Topology } from "../../src/core/model/topology.ts";
 import { digest } from "../../src/host/digest.ts";
 import type { LabLayout } from "../../src/lab/layout.ts";
-import { prepareFolders, World } from "../../src/lab/world.ts";
+import { prepareDirectories, World } from "../../src/lab/world.ts";
 
 export function newWorld(layout: LabLayout, { withService = false } = {}): World {
-  prepareFolders(layout);
+  prepareDirectories(layout);
   const secrets = loadOrMakeSecrets(layout.secretsDir);
   return new World({
     layout,

@@ -5,7 +5,7 @@ import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import type { SignedTable } from "../../src/core/model/routing.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import type { Fault, FaultKind } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape, storeName } from "../../src/sim/shapes.ts";
@@ -76,7 +76,7 @@ test("where a person asked for the change nothing is given back, also when that 
 
 test("a region that a person has drained gets its role back when that has ended, and serves nobody before", () => {
   const simulated = new World(world);
-  new Inflictor(simulated).plan([loss]);
+  new FaultInjector(simulated).plan([loss]);
   const order = { number: 1, percent: 100, by: "clerk", why: "", at: 0, forMs: 0, ended: null };
   const drained = { schema: 1, region: "west", service: null, order, before: [] } as const;
   const key = recordKeys.drain("west");
@@ -96,7 +96,7 @@ test("a region that a person has drained gets its role back when that has ended,
 
 test("commits wait for no copy in a region in maintenance, and another region takes over without it", () => {
   const simulated = new World(world);
-  new Inflictor(simulated).plan([fault("kill-region", 40, 0, 60)]);
+  new FaultInjector(simulated).plan([fault("kill-region", 40, 0, 60)]);
   const order = { number: 1, percent: 100, by: "clerk", why: "", at: 0, forMs: 0, ended: null };
   const maintenance = { led: [] };
   simulated.run(seconds(20));

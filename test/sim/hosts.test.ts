@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { viewStatus } from "../../src/agent/status/view.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
-import { type Fault, fault, forGood } from "../../src/sim/fault.ts";
+import { type Fault, fault, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { firstHostSeed, shapeWith } from "../../src/sim/host-plans.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape, type Shape } from "../../src/sim/shapes.ts";
@@ -20,7 +20,7 @@ const surviving = (survive: "zone" | "region"): Shape => ({
   profile: "fast",
 });
 const lose = (...hosts: number[]) =>
-  hosts.map((a) => fault("kill-region", seconds(5), { a, lasts: forGood }));
+  hosts.map((a) => fault("kill-region", seconds(5), { a, lasts: forever }));
 
 /** The world after `untilS` seconds, and the status of its last agent. */
 function play(shape: Shape, faults: readonly Fault[], untilS = 12) {
@@ -34,7 +34,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS = 12) {
     tellStory: false,
     drift: 0,
   });
-  new Inflictor(world).plan(faults);
+  new FaultInjector(world).plan(faults);
   world.run(seconds(untilS));
   assert.equal(world.kernel.violation, null);
   const { state } = world.site("east").agent;
@@ -122,7 +122,7 @@ test("an RPO of five minutes is enforced", () => {
     replication: "asynchronous",
     rpoMs: 300_000,
   } as const;
-  const { oracle } = play(shape, [fault("kill-region", seconds(10), { a: 1, lasts: forGood })], 180);
+  const { oracle } = play(shape, [fault("kill-region", seconds(10), { a: 1, lasts: forever })], 180);
   assert.ok(
     seconds(155) < oracle.lastAckAt && oracle.lastAckAt < seconds(161),
     `last write at ${oracle.lastAckAt}`,

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { withAccount } from "../../src/agent/status/outlook.ts";
 import { viewStatus } from "../../src/agent/status/view.ts";
-import type { AccountView } from "../../src/core/model/account.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
+import type { SituationView } from "../../src/core/model/situation.ts";
 import type { IncidentRecord } from "../../src/core/review/incident.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
-import { type Fault, type FaultKind, fault, forGood } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { type Fault, type FaultKind, fault, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
@@ -17,7 +17,7 @@ const begins = 20;
 /** By then whoever was told to look again in a minute has done so. */
 const ends = begins + 75;
 
-const inRegion = (kind: FaultKind, a: number, lasts = forGood): Fault =>
+const inRegion = (kind: FaultKind, a: number, lasts = forever): Fault =>
   fault(kind, seconds(begins), { a, lasts });
 
 interface Night {
@@ -27,7 +27,7 @@ interface Night {
   readonly store?: "etcd";
   /** Longest time without a write in which an agent may still say that customers are served. */
   readonly unseenS: number;
-  readonly ends: AccountView["you"];
+  readonly ends: SituationView["you"];
 }
 
 const two = { members: 2, witnesses: 1 };
@@ -45,7 +45,7 @@ const nights: Readonly<Record<string, Night>> = {
     ...{ store: "etcd", faults: [inRegion("isolate", 0, seconds(45))], unseenS: 2.5, ends: "rest" },
   },
   "one link of three is cut": {
-    faults: [fault("cut", seconds(begins), { a: 0, b: 1, lasts: forGood })],
+    faults: [fault("cut", seconds(begins), { a: 0, b: 1, lasts: forever })],
     ...{ store: "etcd", unseenS: 1, ends: "rest" },
   },
   "a standby falls silent": { faults: [inRegion("kill-region", 1)], unseenS: 1, ends: "rest" },
@@ -73,8 +73,8 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
       ...{ seed: 7, store, clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
       ...{ shape: { ...plainShape, ...shape }, ablation: nothingAblated },
     });
-    new Inflictor(world).plan(faults);
-    const said = new Map<string, AccountView["you"]>();
+    new FaultInjector(world).plan(faults);
+    const said = new Map<string, SituationView["you"]>();
     let unservedAt = 0;
     for (let at = begins; at <= ends; at += 0.5) {
       world.kernel.run(seconds(at));
@@ -106,7 +106,7 @@ test("the incident counts the time in which a primary kept its lease with a full
     ...{ seed: 7, store: "embedded", clients: 6, thinkMs: 50, tellStory: false, drift: 0 },
     ...{ shape: plainShape, ablation: nothingAblated },
   });
-  new Inflictor(world).plan([inRegion("disk-full", 0)]);
+  new FaultInjector(world).plan([inRegion("disk-full", 0)]);
   let longestS = 0;
   for (let at = begins; at <= ends; at += 0.1) {
     world.kernel.run(seconds(at));
@@ -123,7 +123,7 @@ test("the cause of a failover begins with what became of the primary", () => {
       ...{ seed: 7, store: "embedded", clients: 1, thinkMs: 500, tellStory: false, drift: 0 },
       ...{ shape: plainShape, ablation: nothingAblated },
     });
-    new Inflictor(world).plan([inRegion(kind, 0)]);
+    new FaultInjector(world).plan([inRegion(kind, 0)]);
     world.kernel.run(seconds(ends));
     const { record } = world.store.records.get(recordKeys.incident(`${storeName}-2`)) ?? {};
     return (record as IncidentRecord).because;

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import type { SignedTable } from "../../src/core/model/routing.ts";
 import { fault } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { storeName } from "../../src/sim/shapes.ts";
 import { baseTopology, crashRun, type Scenario, type Stage } from "./agents/crash-run.ts";
@@ -22,7 +22,7 @@ function lostAtCommit(stage: Stage): Scenario {
       if (lost || key !== recordKeys.lease(storeName) || phase !== "claimed" || !primary) return;
       if (!stage.world.members.get(holder)?.isPrimary) return;
       lost = { at: stage.world.kernel.now, epoch };
-      new Inflictor(stage.world).inflict(
+      new FaultInjector(stage.world).inflict(
         fault("kill-region", lost.at, { a: stage.agents.indexOf(agent), lasts: seconds(20) }),
       );
     },

@@ -15,7 +15,7 @@ import {
 } from "../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import { version } from "../../src/core/model/version.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { planFor } from "../../src/sim/swarm.ts";
 import { textDigest, World } from "../../src/sim/world.ts";
@@ -26,7 +26,7 @@ const tools = { digest: textDigest };
 function recordingOf(seed: number, rotateEvery: number): string[] {
   const plan = planFor(seed);
   const world = new World(plan.world);
-  new Inflictor(world).plan(plan.faults);
+  new FaultInjector(world).plan(plan.faults);
   const lines: string[] = [];
   let startedAt = Number.NaN;
   let since = 0;

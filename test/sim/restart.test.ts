@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../src/core/model/record.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
-import { type Fault, type FaultKind, forGood } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { type Fault, type FaultKind, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
@@ -30,7 +30,7 @@ function worldWith(faults: readonly Fault[], shape: Partial<Shape> = {}) {
     tellStory: true,
     drift: 0,
   });
-  new Inflictor(world).plan(faults);
+  new FaultInjector(world).plan(faults);
   const read = <T>(key: string) => world.store.records.get(key)?.record as T;
   return {
     world,
@@ -43,7 +43,7 @@ function worldWith(faults: readonly Fault[], shape: Partial<Shape> = {}) {
   };
 }
 
-const lost = { lasts: forGood };
+const lost = { lasts: forever };
 const four = { members: 4 };
 
 test("a member that is gone is passed over, and the result says so", () => {

@@ -10,7 +10,7 @@ import type { IncidentRecord } from "../../src/core/review/incident.ts";
 import { verdictOf } from "../../src/core/review/verdict.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, type FaultKind, fault } from "../../src/sim/fault.ts";
-import { Inflictor } from "../../src/sim/inflict.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { seconds } from "../../src/sim/kernel.ts";
 import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
@@ -23,7 +23,7 @@ function start(faults: readonly Fault[], shape: Partial<Shape> = {}) {
     ...{ seed: 1, shape: { ...plainShape, storage: defaultStoragePolicy, ...shape }, store: "etcd" },
     ...{ clients: 2, thinkMs: 200, ablation: nothingAblated, tellStory: false, drift: 0 },
   });
-  const inflictor = new Inflictor(world);
+  const inflictor = new FaultInjector(world);
   inflictor.plan(faults);
   const recordOf = (key: string) => world.store.records.get(key)?.record;
   return {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { run } from "../../src/sim/run.ts";
-import { storyText } from "../../src/sim/tell.ts";
+import { storyText } from "../../src/sim/story-text.ts";
 import { assertTranscript } from "../transcript.ts";
 import { stories } from "./stories.ts";
 

@@ -25,7 +25,7 @@ export interface EdgeClientOptions {
   readonly connector?: Connector;
 }
 
-export interface AdminAnswer {
+export interface AdminResponse {
   readonly status: number;
   readonly body: unknown;
 }
@@ -51,7 +51,7 @@ export class AdminClient {
     path: string,
     body: unknown,
     signal: AbortSignal,
-  ): Promise<AdminAnswer> {
+  ): Promise<AdminResponse> {
     const { status, text } = await this.#ask(method, path, body, signal);
     try {
       return { status, body: JSON.parse(text) as unknown };

@@ -13,7 +13,7 @@ interface Certified {
   readonly endsAt: WallMs | null;
 }
 
-export interface WhatEdgesTrust {
+export interface EdgeTrustBundle {
   /** Of the last change of the shared secrets: an edge takes no older one. */
   readonly number: number;
   readonly authorities: string;
@@ -40,7 +40,7 @@ export class EdgeCertifier {
 
   /** `because`: why the edge has no current certificate; empty: it has. `issue`: PEM, for a public key; null: people put certificates beside their edges. */
   async certify(
-    trusts: WhatEdgesTrust,
+    trusts: EdgeTrustBundle,
     issue: ((publicKey: string) => Promise<string>) | null,
     sign: (text: string) => SignedTrust,
   ): Promise<Certified> {
@@ -78,7 +78,7 @@ export class EdgeCertifier {
 
   async #bring(
     held: Held,
-    trusts: WhatEdgesTrust,
+    trusts: EdgeTrustBundle,
     issue: ((publicKey: string) => Promise<string>) | null,
     sign: (text: string) => SignedTrust,
   ): Promise<Certified> {

@@ -7,7 +7,7 @@ import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
-import { type AdminAnswer, AdminClient, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
+import { AdminClient, type AdminResponse, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
@@ -16,7 +16,7 @@ const drainPieceMs: SpanMs = 100;
 const prepareTimeoutMs: SpanMs = 10_000;
 
 /** Requests in flight, by edge. A response lists the sessions of all members, so later callers share it, and its deadline. */
-const listings = new Map<string, Promise<AdminAnswer>>();
+const listings = new Map<string, Promise<AdminResponse>>();
 
 export class EdgeGate implements Gate {
   readonly #client: AdminClient;

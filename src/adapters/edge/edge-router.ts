@@ -7,7 +7,7 @@ import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { Abilities, PlaneInspection, TableMark, TrafficCounts } from "../../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
-import { firstVersion, type Speaks } from "../../core/model/version.ts";
+import { firstVersion, type VersionInfo } from "../../core/model/version.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";
 import { countsIn } from "./counts.ts";
@@ -62,7 +62,7 @@ export class EdgeRouter implements Router {
       version = firstVersion,
       reads = [],
       certificates = [],
-    } = body as Partial<Pick<Speaks, "version" | "reads">> & {
+    } = body as Partial<Pick<VersionInfo, "version" | "reads">> & {
       readonly table: TableMark | null;
       readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
     };

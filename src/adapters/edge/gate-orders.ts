@@ -3,7 +3,7 @@ import { setImmediate as endOfTurn } from "node:timers/promises";
 import { urlOf } from "../../core/model/address.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { GateOrder } from "../../ports/router.ts";
-import type { AdminAnswer, AdminClient, EdgeClientOptions } from "./admin-client.ts";
+import type { AdminClient, AdminResponse, EdgeClientOptions } from "./admin-client.ts";
 
 /** An order uses loopback and no disk. An edge that takes longer is stopped, and its gate closes by its own clock (LEASE-7). */
 export const orderTimeoutMs: SpanMs = 500;
@@ -11,7 +11,7 @@ export const orderTimeoutMs: SpanMs = 500;
 interface Batch {
   readonly orders: GateOrder[];
   /** By index. An order without a response has to be sent alone. */
-  readonly responses: Promise<readonly AdminAnswer[]>;
+  readonly responses: Promise<readonly AdminResponse[]>;
 }
 
 /** The batches of this turn, by edge and token, because each member has a client of its own. */
@@ -27,7 +27,7 @@ export class GateOrders {
   }
 
   /** Rejects with `EdgeError`. The caller sends the next order for a member only after this one has settled. */
-  async send(order: GateOrder): Promise<AdminAnswer> {
+  async send(order: GateOrder): Promise<AdminResponse> {
     if (order.mode !== "open") return this.#post("/v1/gate", order);
     const key = `${urlOf(this.#options.admin)} ${this.#options.token}`;
     const batch = gathering.get(key) ?? this.#gather(key);
@@ -42,7 +42,7 @@ export class GateOrders {
       if (orders.length === 1) return [];
       const { status, body } = await this.#post("/v1/gates", orders);
       // An edge of an older version responds with 404.
-      return status === 200 ? (body as readonly AdminAnswer[]) : [];
+      return status === 200 ? (body as readonly AdminResponse[]) : [];
     });
     const batch = { orders, responses };
     gathering.set(key, batch);
@@ -50,7 +50,7 @@ export class GateOrders {
   }
 
   /** JSON writes an instant that never comes as null, which is what the edge expects. */
-  async #post(path: string, body: unknown): Promise<AdminAnswer> {
+  async #post(path: string, body: unknown): Promise<AdminResponse> {
     // The timer of `AbortSignal.timeout` cannot be cancelled, and would wake the agent once more for each renewal.
     const call = new AbortController();
     const timer = setTimeout(

@@ -31,7 +31,7 @@ export interface Access {
 
 export type AccessSource = () => Promise<Access>;
 
-export interface Found {
+export interface ResolvedAccess {
   readonly tls?: Tls;
   readonly credentials?: Credentials;
 }
@@ -48,7 +48,7 @@ const READS_MAX = 10;
  * `read`: reads the files, and rejects if one is unusable. The first failure rejects this call too; later ones follow
  * ETCDACCESS-2.
  */
-export async function openAccess(read: () => Promise<Found>): Promise<AccessSource> {
+export async function openAccess(read: () => Promise<ResolvedAccess>): Promise<AccessSource> {
   let found = await readWhole(read, null);
   let taken = accessOf(found, {});
   let lookedAt = performance.now();
@@ -75,7 +75,10 @@ export async function openAccess(read: () => Promise<Found>): Promise<AccessSour
  * Reads until nothing changes any more. The CA of one renewal with the certificate and key of the next fit together, and open
  * nothing. `known`: as it was before.
  */
-async function readWhole(read: () => Promise<Found>, known: Found | null): Promise<Found> {
+async function readWhole(
+  read: () => Promise<ResolvedAccess>,
+  known: ResolvedAccess | null,
+): Promise<ResolvedAccess> {
   let before = JSON.stringify(known);
   for (let reads = 0; reads < READS_MAX; reads++) {
     const found = await read().catch(() => pause(HALF_WRITTEN_MS).then(read));
@@ -87,7 +90,7 @@ async function readWhole(read: () => Promise<Found>, known: Found | null): Promi
   throw new Error("the etcd credential files keep changing while they are read");
 }
 
-function accessOf({ tls, credentials }: Found, before: Access): Access {
+function accessOf({ tls, credentials }: ResolvedAccess, before: Access): Access {
   if ((before.tls && !tls) || (before.credentials && !credentials))
     throw new Error(`the files for ${before.tls && !tls ? "TLS" : "the login"} are gone`);
   const expired = tls?.certificate === undefined ? null : expiredAt(tls.certificate);

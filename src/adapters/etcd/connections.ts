@@ -26,7 +26,7 @@ export interface Connection extends Clients, Disposable {
 }
 
 /** The time limit for opening a connection. */
-export interface Within {
+export interface ConnectDeadline {
   readonly ms: number;
   readonly signal: AbortSignal;
 }
@@ -48,7 +48,7 @@ export class Connections {
    * The connection that all calls share. Resolves when requests can be sent. Nothing was sent before, so a failure here is
    * certain.
    */
-  async shared(url: string, within: Within): Promise<Connection> {
+  async shared(url: string, within: ConnectDeadline): Promise<Connection> {
     let connection = this.#ofUse(url);
     if (!connection) {
       const { tls } = await this.#access();
@@ -70,7 +70,7 @@ export class Connections {
   }
 
   /** A separate connection for a stream (ETCD-3). */
-  async own(url: string, within: Within): Promise<Connection> {
+  async own(url: string, within: ConnectDeadline): Promise<Connection> {
     const { tls } = await this.#access();
     const connection = connect(url, tls);
     try {
@@ -103,7 +103,11 @@ export class Connections {
   }
 }
 
-async function untilOpen(url: string, { session }: Connection, { ms, signal }: Within): Promise<void> {
+async function untilOpen(
+  url: string,
+  { session }: Connection,
+  { ms, signal }: ConnectDeadline,
+): Promise<void> {
   const known = session.state();
   if (known === "open" || known === "idle") return;
   const state = await orAborted(session.connect(), AbortSignal.any([signal, AbortSignal.timeout(ms)]));

@@ -13,9 +13,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";
 import type { Access, AccessSource } from "./access.ts";
-import { Choice } from "./choice.ts";
 import { type Clients, type Connection, Connections, orAborted } from "./connections.ts";
-import { EtcdFailure, type Failure, isAnswer, toFailure } from "./failure.ts";
+import { EndpointSelector } from "./endpoint-selector.ts";
+import { EtcdFailure, type Failure, isEtcdResponse, toFailure } from "./failure.ts";
 import { logIn } from "./login.ts";
 
 export interface EndpointsOptions {
@@ -27,7 +27,7 @@ export interface EndpointsOptions {
   readonly callTimeoutMs: number;
 }
 
-export interface StreamPlace extends Disposable {
+export interface StreamEndpoint extends Disposable {
   readonly url: string;
   readonly clients: Clients;
   readonly headers: Record<string, string>;
@@ -64,7 +64,7 @@ export class Endpoints {
   readonly #options: EndpointsOptions;
   readonly #access: AccessSource;
   readonly #connections: Connections;
-  readonly #choice: Choice;
+  readonly #choice: EndpointSelector;
   readonly #closing = new AbortController();
   readonly #missed = new Map<string, number>();
   #returning: NodeJS.Timeout | undefined;
@@ -76,7 +76,7 @@ export class Endpoints {
     this.#options = options;
     this.#access = options.access ?? (() => Promise.resolve({}));
     this.#connections = new Connections(this.#access);
-    this.#choice = new Choice(options.endpoints);
+    this.#choice = new EndpointSelector(options.endpoints);
   }
 
   /** Begins with the nearest endpoint, since each call to a distant one, and each event from it, takes longer. */
@@ -257,7 +257,7 @@ export class Endpoints {
   }
 
   /** The endpoint in use, with a separate connection for a stream (ETCD-3). Call `leave(url)` if the stream fails. */
-  async forStream(signal: AbortSignal): Promise<StreamPlace> {
+  async forStream(signal: AbortSignal): Promise<StreamEndpoint> {
     const { url } = this.#choice;
     const over = AbortSignal.any([signal, this.closing]);
     let clients: Connection | undefined;
@@ -330,7 +330,7 @@ const anyKey = new TextEncoder().encode("holdfast/");
 
 /** A member that refuses a request for lack of rights has answered. */
 function unlessAnswer(error: unknown): void {
-  if (!isAnswer(error)) throw error;
+  if (!isEtcdResponse(error)) throw error;
 }
 
 function timedOut(last: Failure | null, certain: boolean): Failure {

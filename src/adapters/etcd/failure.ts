@@ -85,7 +85,7 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
 ];
 
 /** Whether etcd itself answered, even with a refusal. Errors such as a missing leader do not count. */
-export function isAnswer(error: unknown): boolean {
+export function isEtcdResponse(error: unknown): boolean {
   return error instanceof ConnectError && toFailure(error).code === "HOLDFAST_STORE_DENIED" && !isTls(error);
 }
 

@@ -19,7 +19,7 @@ export interface EtcdStatus {
  * null: no answer in time. `refused`: the member answers, but shows its status only to a user with the role root. etcd 3.5.28
  * and some later versions do this with authentication on.
  */
-export async function askEtcdStatus(
+export async function fetchEtcdStatus(
   options: EndpointsOptions,
   endpoint: string,
   timeoutMs: SpanMs,

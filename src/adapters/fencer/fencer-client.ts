@@ -5,7 +5,7 @@ import type { Epoch } from "../../core/model/id.ts";
 import { type InstantMs, NEVER, type SpanMs } from "../../core/model/time.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import type { Fencer, FencerState } from "../../ports/fencer.ts";
-import type { FencerQuestion, FencerReply } from "./wire.ts";
+import type { FencerReply, FencerRequest } from "./wire.ts";
 
 export interface FencerClientOptions {
   readonly socketPath: string;
@@ -19,7 +19,7 @@ export interface FencerClientOptions {
 /** Unanswered requests at most; with more the fencer is considered dead. */
 const waitingMax = 256;
 
-type QuestionBody = FencerQuestion extends infer Q ? (Q extends unknown ? Omit<Q, "id"> : never) : never;
+type QuestionBody = FencerRequest extends infer Q ? (Q extends unknown ? Omit<Q, "id"> : never) : never;
 
 /**
  * `keepAlive` and `disarm` resolve with the fencer's answer. Without an answer they reject with HOLDFAST_FENCER_UNREACHABLE

@@ -3,7 +3,7 @@
  * the words of version 0.1.0: `pet` is a keepalive, and `burntEpoch` the highest epoch in which the fencer fired.
  */
 
-export type FencerQuestion =
+export type FencerRequest =
   | { readonly id: number; readonly ask: "pet"; readonly epoch: number; readonly deadline: number }
   | { readonly id: number; readonly ask: "disarm"; readonly epoch: number }
   /** Whether the fencer is armed for the epoch and sees the singleton. Only for a fencer that lists `singletons` in `reads`. */
@@ -11,7 +11,7 @@ export type FencerQuestion =
   | { readonly id: number; readonly ask: "state" };
 
 /** A request that only a newer version knows; the fencer answers with a refusal and keeps the connection. */
-export interface UnknownQuestion {
+export interface UnknownRequest {
   readonly id: number;
   readonly ask: "unknown";
 }
@@ -42,7 +42,7 @@ export interface FencerReply {
 export const lineBytesMax = 4096;
 
 /** Parses a request; null if it is malformed, which makes the fencer close the connection. */
-export function parseQuestion(line: string): FencerQuestion | UnknownQuestion | null {
+export function parseRequest(line: string): FencerRequest | UnknownRequest | null {
   let value: unknown;
   try {
     value = JSON.parse(line);

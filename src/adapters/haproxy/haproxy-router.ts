@@ -10,22 +10,29 @@
  * - HAPROXY-3. HAProxy resolves names only at its start. From then on the agent resolves them as the host does, and tells
  *     HAProxy the current address of a server. While a name cannot be resolved, the server keeps its address.
  *
- * `abilities.ts` lists the parts of a table that HAProxy cannot apply.
+ * `capabilities.ts` lists the parts of a table that HAProxy cannot apply.
  */
 import dns from "node:dns";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
 import type { Abilities, PlaneInspection } from "../../core/model/traffic/plane.ts";
-import { loadFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
-import { haproxyAbilities } from "./abilities.ts";
+import { haproxyCapabilities } from "./capabilities.ts";
+import { type DesiredState, desiredStateOf, type OrderTargets, type SlotState } from "./desired-state.ts";
 import { assignSlots } from "./instance-slots.ts";
-import { type HaproxyLayout, mapPathOf, placeOf, type Slot, socketPathOf, statePathOf } from "./layout.ts";
+import {
+  type HaproxyLayout,
+  mapPathOf,
+  type Slot,
+  socketPathOf,
+  statePathOf,
+  targetAddressOf,
+} from "./layout.ts";
 import { withLock } from "./lock.ts";
 import { commandMaxBytes, HaproxyError, RuntimeSocket } from "./runtime-socket.ts";
-import { type OrderTargets, type SlotState, type Wanted, wantedBy } from "./wanted.ts";
 
 /** The core's rules, passed in because adapters import only the model. */
 export interface TableRules {
@@ -44,7 +51,7 @@ const resolveWithinMs = 500;
 const followWithinMs = 5000;
 
 export class HaproxyRouter implements Router {
-  readonly abilities: Abilities = haproxyAbilities;
+  readonly abilities: Abilities = haproxyCapabilities;
   readonly #layout: HaproxyLayout;
   readonly #rules: TableRules;
   readonly #socket: RuntimeSocket;
@@ -99,18 +106,18 @@ export class HaproxyRouter implements Router {
     await this.#turn;
   }
 
-  async #wantedBy(table: RoutingTable, signal: AbortSignal): Promise<Wanted | string> {
+  async #wantedBy(table: RoutingTable, signal: AbortSignal): Promise<DesiredState | string> {
     const groups = this.#layout.services.flatMap(({ targets }) =>
       targets.filter(({ instances }) => instances),
     );
-    if (groups.length === 0) return wantedBy(this.#layout, table, this.#rules.order);
+    if (groups.length === 0) return desiredStateOf(this.#layout, table, this.#rules.order);
     await Promise.all(groups.map((group) => this.#discovery.findSoon(group, resolveWithinMs)));
     const found = readStates(await this.#socket.ask("show servers state", signal));
     const foundIn = (slot: Slot) => {
       const { address = "", port = 0, inMaintenance = true } = found.get(nameOf(slot)) ?? {};
       return { address, port, place: `${address}:${port}`, isInUse: !inMaintenance };
     };
-    return wantedBy(this.#layout, table, this.#rules.order, (target, slots) => {
+    return desiredStateOf(this.#layout, table, this.#rules.order, (target, slots) => {
       const { instances } = this.#discovery.find(target);
       if (instances !== null) return assignSlots(slots, instances, foundIn);
       // DNS has not responded since the agent started, so HAProxy keeps the instances that it has.
@@ -142,12 +149,12 @@ export class HaproxyRouter implements Router {
     const judged = this.#rules.accept(kept?.table ?? null, signed.table);
     if (judged.kind === "refuse") return refuse(judged.because);
     if (judged.kind === "take") {
-      const wanted = wantedBy(this.#layout, signed.table, this.#rules.order);
+      const wanted = desiredStateOf(this.#layout, signed.table, this.#rules.order);
       if (typeof wanted === "string") return refuse(wanted);
     }
     // The same table may have a new signature, and must then be stored, because the old key will expire.
     if (judged.kind === "take" || kept?.keyId !== signed.keyId)
-      await replaceFileLater(join(this.#layout.folder, tableName), JSON.stringify(signed));
+      await replaceFileAsync(join(this.#layout.folder, tableName), JSON.stringify(signed));
     await this.#enact(signed, signal);
     const kind = judged.kind === "take" ? "applied" : "unchanged";
     return { kind, generation: signed.table.generation };
@@ -200,8 +207,8 @@ export class HaproxyRouter implements Router {
         "HOLDFAST_HAPROXY_REPLY",
         `HAProxy has not applied the routing table: ${left.join("; ")}`,
       );
-    await replaceFileLater(mapPathOf(this.#layout), mapText(wanted.entries));
-    await replaceFileLater(statePathOf(this.#layout), await this.#socket.ask("show servers state", signal));
+    await replaceFileAsync(mapPathOf(this.#layout), mapText(wanted.entries));
+    await replaceFileAsync(statePathOf(this.#layout), await this.#socket.ask("show servers state", signal));
   }
 
   /** A single step for HAProxy: a new version is filled in parts, counted, and only then committed. */
@@ -223,7 +230,7 @@ export class HaproxyRouter implements Router {
   }
 
   /** HAPROXY-2. */
-  async #differences(wanted: Wanted, signal: AbortSignal): Promise<readonly string[]> {
+  async #differences(wanted: DesiredState, signal: AbortSignal): Promise<readonly string[]> {
     const map = await this.#socket.ask(`show map ${mapPathOf(this.#layout)}`, signal);
     const entries = new Map(
       map
@@ -273,18 +280,18 @@ interface Moved {
 
 /** HAPROXY-3. */
 async function movedServers(
-  wanted: Wanted,
+  wanted: DesiredState,
   found: ReadonlyMap<string, FoundState>,
   signal: AbortSignal,
 ): Promise<readonly Moved[]> {
   const discovered = [...wanted.slots].flatMap(([slot, state]) => {
     if (state.kind !== "ready" || !state.instance || !slot.source?.discover) return [];
-    const { host: address, port } = placeOf(state.instance);
+    const { host: address, port } = targetAddressOf(state.instance);
     const before = found.get(nameOf(slot));
     const isThere = before?.address === address && before.port === port;
     return isThere ? [] : [{ slot, address, port, before: `${before?.address}:${before?.port}` }];
   });
-  const placeIn = ({ source, target }: Slot) => placeOf(source ?? target);
+  const placeIn = ({ source, target }: Slot) => targetAddressOf(source ?? target);
   const slots = [...wanted.slots.keys()].filter((slot) => !slot.source?.discover && placeIn(slot).isName);
   const hosts = [...new Set(slots.map((slot) => placeIn(slot).host))];
   const known = new Map(

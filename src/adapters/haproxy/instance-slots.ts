@@ -5,7 +5,7 @@
  *   reused late, and its requests finish first.
  */
 import { type Instance, serverNameOf } from "../../core/model/traffic/instances.ts";
-import { drawsMax, placeOf, type Slot } from "./layout.ts";
+import { drawsMax, type Slot, targetAddressOf } from "./layout.ts";
 
 /** `foundIn`: the `host:port` that HAProxy has in a slot, and whether the slot is in use. Instances beyond the slots are left out. */
 export function assignSlots(
@@ -19,7 +19,7 @@ export function assignSlots(
   // HAProxy has no backups that change at run time.
   const best = Math.min(...instances.map(({ priority }) => priority));
   for (const instance of instances.filter(({ priority }) => priority === best)) {
-    const { host, port } = placeOf(instance);
+    const { host, port } = targetAddressOf(instance);
     const own = slots.filter((slot) => !assigned.has(slot) && fits(slot, instance));
     const known = own.filter((slot) => !slot.source?.discover || placed.get(slot) === `${host}:${port}`);
     const slot = known.find((one) => foundIn(one).isInUse) ?? known[0];
@@ -39,7 +39,9 @@ export function assignSlots(
 /** TLS and the name in the certificate are fixed in the configuration. */
 function fits({ source }: Slot, { url, serverName }: Instance): boolean {
   if (!source?.discover) return source?.url === url;
-  return serverName === serverNameOf(source) && placeOf(source).isTls === placeOf({ url }).isTls;
+  return (
+    serverName === serverNameOf(source) && targetAddressOf(source).isTls === targetAddressOf({ url }).isTls
+  );
 }
 
 /** The server for each of the `drawsMax` lots, in proportion to the weights. */

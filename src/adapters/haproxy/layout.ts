@@ -183,7 +183,7 @@ function regionRule(slot: Slot): string {
 const nowhere = "192.0.2.1";
 
 /** Where a target is. HAProxy resolves a name at its start if it can, and the agent does it from then on (HAPROXY-3). */
-export function placeOf(target: Pick<Target, "url">): {
+export function targetAddressOf(target: Pick<Target, "url">): {
   readonly host: string;
   readonly port: number;
   readonly isName: boolean;
@@ -201,7 +201,7 @@ export function placeOf(target: Pick<Target, "url">): {
  * HAProxy cannot compare with a certificate.
  */
 function placeText({ target, source }: Slot): string {
-  const { port, isName, isTls, ...place } = placeOf(source ?? target);
+  const { port, isName, isTls, ...place } = targetAddressOf(source ?? target);
   const host = source?.discover ? serverNameOf(source) : place.host;
   const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   // A slot for discovered instances has a name too, because HAProxy restores only the addresses of named servers at its start.

@@ -2,7 +2,7 @@
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { ForeignRouter, Topology } from "../../core/model/topology.ts";
-import { loadFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { mapText } from "./haproxy-router.ts";
 import { configText, type HaproxyLayout, mapPathOf, slotsOf, socketPathOf, statePathOf } from "./layout.ts";
 
@@ -51,10 +51,10 @@ export async function prepareFiles(layout: HaproxyLayout): Promise<"written" | "
   await writeIfNone(statePathOf(layout), "1\n");
   const text = configText(layout);
   if ((await loadFileIfAny(configPathOf(layout))) === text) return "unchanged";
-  await replaceFileLater(configPathOf(layout), text);
+  await replaceFileAsync(configPathOf(layout), text);
   return "written";
 }
 
 async function writeIfNone(path: string, text: string): Promise<void> {
-  if ((await loadFileIfAny(path)) === null) await replaceFileLater(path, text);
+  if ((await loadFileIfAny(path)) === null) await replaceFileAsync(path, text);
 }

@@ -3,9 +3,9 @@
 import type {
   Me,
   OpenedSession,
-  PeopleChange,
-  PeopleView,
   PublicProvider,
+  UsersChange,
+  UsersView,
 } from "../../core/model/access/users.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
@@ -28,7 +28,7 @@ import type { Address } from "../../core/model/topology.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
-import { sayWhy, wasNeverSent } from "../../host/network/failure.ts";
+import { describeNetworkError, wasNeverSent } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import { connectWithinMs, request } from "./request.ts";
@@ -96,10 +96,10 @@ export class AgentClient {
   /** The sender, as the agent sees them. */
   readonly me = () => this.#call<Me>("GET", "/v1/me");
 
-  readonly people = () => this.#call<PeopleView>("GET", "/v1/people");
+  readonly people = () => this.#call<UsersView>("GET", "/v1/people");
 
   /** `token`: the new one; null: the change made none. */
-  readonly changePeople = (change: PeopleChange & { readonly by: string }) =>
+  readonly changePeople = (change: UsersChange & { readonly by: string }) =>
     this.#call<{ readonly number: number; readonly token: string | null }>("POST", "/v1/people", change);
 
   /** Where people log in; null: there is no identity provider. Needs no token. */
@@ -253,7 +253,7 @@ export class AgentClient {
       status = answer.statusCode;
       text = await answer.body.text();
     } catch (error) {
-      const why = sayWhy(error, timeoutMs);
+      const why = describeNetworkError(error, timeoutMs);
       const known = {
         GET: "",
         POST: "; the agent may have accepted the request: send it again with the same Idempotency-Key",

@@ -4,12 +4,12 @@ import { get as getByTls } from "node:https";
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { SpanMs } from "../../core/model/time.ts";
-import { sayWhyOfService, trustFor } from "../../host/network/certificate-authorities.ts";
+import { describeServiceError, trustFor } from "../../host/network/certificate-authorities.ts";
 import { get as getPlain } from "../../host/network/http.ts";
 import type { DependencySample } from "../../ports/prober.ts";
 
 /** Never rejects. Follows no redirect, and reads nothing of the answer but its head. A `tcp:` URL only has to accept a connection. */
-export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
+export function probeDependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
   const began = performance.now();
   return new Promise((resolve) => {
     let certificateEndsAt: number | null = null;
@@ -29,14 +29,14 @@ export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<Depend
           port: Number(port),
           signal: options.signal,
         });
-        socket.on("error", (error) => end(sayWhyOfService(error, timeoutMs)));
+        socket.on("error", (error) => end(describeServiceError(error, timeoutMs)));
         socket.on("connect", () => socket.destroy()).on("close", () => end(""));
         return;
       }
       const asked = url.startsWith("https:")
         ? getByTls(url, options, answered)
         : getPlain(url, options, answered);
-      asked.on("error", (error) => end(`GET ${url}: ${sayWhyOfService(error, timeoutMs)}`));
+      asked.on("error", (error) => end(`GET ${url}: ${describeServiceError(error, timeoutMs)}`));
       asked.on("socket", (socket) =>
         socket.once("secureConnect", () => {
           const ends = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to);
@@ -44,7 +44,7 @@ export function lookAtDependency(url: string, timeoutMs: SpanMs): Promise<Depend
         }),
       );
     } catch (error) {
-      end(`GET ${url}: ${sayWhyOfService(error, timeoutMs)}`);
+      end(`GET ${url}: ${describeServiceError(error, timeoutMs)}`);
     }
   });
 }

@@ -10,7 +10,7 @@ import { Discovery } from "../../host/instances/discovery.ts";
 import { healthMethod, healthRequest, whyNotServing } from "../../host/instances/grpc-health.ts";
 import { dialInstance, hostFieldOf, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
-import { sayWhyOfService } from "../../host/network/certificate-authorities.ts";
+import { describeServiceError } from "../../host/network/certificate-authorities.ts";
 import { request } from "../../host/network/http.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 
@@ -77,7 +77,7 @@ export class InstanceProber {
     const check = async (found: Instance): Promise<void> => {
       const instance = { ...found, healthPath: path ?? found.healthPath };
       const why = await this.#check(group, instance, signal).catch((error) =>
-        sayWhyOfService(error, timeoutMs),
+        describeServiceError(error, timeoutMs),
       );
       if (why === "") return void this.#healthy.set(key, instance.url);
       failure ||= `${instance.url}${group.protocol === "grpc" ? "" : instance.healthPath}: ${why}`;

@@ -3,10 +3,10 @@ import { urlOf } from "../../core/model/address.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { sayWhy } from "../../host/network/failure.ts";
+import { describeNetworkError } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
-import type { PeerAnswer, PeerQuestion, Peers, SealNotice, WalQuestion } from "../../ports/peers.ts";
+import type { PeerRequest, PeerResponse, Peers, SealNotice, WalRequest } from "../../ports/peers.ts";
 import type { WalPiece } from "../../ports/wal-tail.ts";
 import { connectWithinMs, request } from "./request.ts";
 
@@ -56,7 +56,7 @@ export class PeersClient implements Peers {
     this.#wal = new Agent({ ...each, connections: 1, maxResponseSize: walBytesMax });
   }
 
-  async ask(region: RegionName, question: PeerQuestion, signal: AbortSignal): Promise<PeerAnswer> {
+  async ask(region: RegionName, question: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
     const address = this.#options.agents[region];
     const tried = `cannot query the agent of ${region}`;
     if (address === undefined) {
@@ -78,7 +78,7 @@ export class PeersClient implements Peers {
     } catch (error) {
       throw new HoldfastError(
         "HOLDFAST_PEER_UNREACHABLE",
-        `${tried} at ${url}: ${sayWhy(error, null)}; it made no promise`,
+        `${tried} at ${url}: ${describeNetworkError(error, null)}; it made no promise`,
         error,
       );
     }
@@ -90,7 +90,7 @@ export class PeersClient implements Peers {
     );
   }
 
-  readWal(region: RegionName, question: WalQuestion, signal: AbortSignal): Promise<WalPiece> {
+  readWal(region: RegionName, question: WalRequest, signal: AbortSignal): Promise<WalPiece> {
     return this.#read(region, "wal", question, signal) as Promise<WalPiece>;
   }
 
@@ -115,7 +115,11 @@ export class PeersClient implements Peers {
       signal,
       dispatcher: this.#wal,
     }).catch((error: unknown) => {
-      throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${tried}: ${sayWhy(error, null)}`, error);
+      throw new HoldfastError(
+        "HOLDFAST_PEER_UNREACHABLE",
+        `${tried}: ${describeNetworkError(error, null)}`,
+        error,
+      );
     });
     const text = await answer.body.text();
     if (answer.statusCode !== 200)
@@ -165,7 +169,7 @@ export class PeersClient implements Peers {
 }
 
 /** Only an answer with exactly "promised" counts as a promise. */
-function parseAnswer(text: string): PeerAnswer | null {
+function parseAnswer(text: string): PeerResponse | null {
   let value: { readonly kind?: unknown; readonly because?: unknown } | null;
   try {
     value = JSON.parse(text) as typeof value;

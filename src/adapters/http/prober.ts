@@ -10,11 +10,11 @@ import type { JourneyStep } from "../../core/model/topology.ts";
 import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { dialInstance, hostFieldOf } from "../../host/instances/instance-dialer.ts";
-import { sayWhyOfService, trustFor } from "../../host/network/certificate-authorities.ts";
+import { describeServiceError, trustFor } from "../../host/network/certificate-authorities.ts";
 import { get as getPlain } from "../../host/network/http.ts";
 import { Agent, buildConnector } from "../../host/network/undici.ts";
 import type { DependencySample, Prober, Sample } from "../../ports/prober.ts";
-import { lookAtDependency } from "./dependency.ts";
+import { probeDependency } from "./dependency.ts";
 import { InstanceProber, type Vantage } from "./instance-prober.ts";
 import { connectWithinMs, request } from "./request.ts";
 
@@ -69,7 +69,7 @@ export class HttpProber implements Prober {
         resolve(problem && `GET ${url}: ${problem}`);
       };
       const timer = setTimeout(end, timeoutMs, `no answer within ${timeoutMs} ms`);
-      const fail = (error: unknown) => end(sayWhyOfService(error, timeoutMs));
+      const fail = (error: unknown) => end(describeServiceError(error, timeoutMs));
       try {
         const get = url.startsWith("https:") ? getByTls : getPlain;
         looking = get(url, { agent: false, ...trustFor(url) }, (answer) => {
@@ -131,7 +131,7 @@ export class HttpProber implements Prober {
   }
 
   dependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
-    return lookAtDependency(url, timeoutMs);
+    return probeDependency(url, timeoutMs);
   }
 
   async close(): Promise<void> {
@@ -162,7 +162,7 @@ export class HttpProber implements Prober {
       if (fits) return "";
       return `${method} ${url}: status ${statusCode}, expected ${expectStatus ?? "200 to 299"}`;
     } catch (error) {
-      return `${method} ${url}: ${sayWhyOfService(error, timeoutMs)}`;
+      return `${method} ${url}: ${describeServiceError(error, timeoutMs)}`;
     }
   }
 }

@@ -7,7 +7,7 @@
  * MOVE-2. A lease that was taken out is kept as a parcel in both stores until it is in the target. So a kill, a power cut or
  *     the loss of either store loses nothing at any step, and the same command continues the move.
  * - Both stores have a mark until the target is complete, and the source keeps it for ever. An agent that starts on a
- *     marked store refuses to act (`mark.ts`).
+ *     marked store refuses to act (`marker.ts`).
  * MOVE-4. All records are read back and compared before the first lease is taken out, and again before the target's mark is
  *     removed.
  * MOVE-5. After an unknown outcome, the record is read again.
@@ -21,12 +21,19 @@ import type { MemberName, Revision, StoreName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
-import { judgeMove, type MoveFacts, type MovePlan, type MoveVerdict, type StoreSight } from "./judge.ts";
-import { type Mark, markKey, type Parcel, parcelPrefix, readMark, readParcel } from "./mark.ts";
+import {
+  type MigratingLease,
+  type MigrationMarker,
+  markerKey,
+  migratingLeasePrefix,
+  readMigratingLease,
+  readMigrationMarker,
+} from "./marker.ts";
+import { type MoveFacts, type MovePlan, type MoveVerdict, planMove, type StoreSnapshot } from "./plan.ts";
 
 export interface MoveOptions {
-  readonly from: Place;
-  readonly to: Place;
+  readonly from: MigrationStore;
+  readonly to: MigrationStore;
   readonly members: ReadonlyMap<StoreName, readonly MemberName[]>;
   /** How long both stores must be without a write: longer than a running agent is silent. */
   readonly quietMs: SpanMs;
@@ -38,7 +45,7 @@ export interface MoveOptions {
   readonly say: (text: string) => void;
 }
 
-export interface Place {
+export interface MigrationStore {
   readonly name: string;
   /** null: the store does not exist yet, and a dry run creates none. */
   readonly store: Store | null;
@@ -63,7 +70,7 @@ const writersMax = 16;
 
 export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
   const { say } = options;
-  const first = judgeMove(await look(options));
+  const first = planMove(await look(options));
   if (first.kind !== "move") return first;
   if (!options.dryRun)
     say(
@@ -74,11 +81,11 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
   if (options.dryRun) return { kind: "would-move", plan: first.plan };
 
   const facts = await look(options);
-  const verdict = judgeMove(facts);
+  const verdict = planMove(facts);
   if (verdict.kind !== "move") return verdict;
   const { plan } = verdict;
   const [from, to] = [storeOf(options.from), storeOf(options.to)];
-  const mark: Mark = {
+  const mark: MigrationMarker = {
     schema: 1,
     id: plan.id ?? options.id,
     run: options.id,
@@ -86,7 +93,7 @@ export async function migrate(options: MoveOptions): Promise<MoveOutcome> {
     other: options.to.name,
     at: options.wall(),
   };
-  const arriving: Mark = { ...mark, state: "arriving", other: options.from.name };
+  const arriving: MigrationMarker = { ...mark, state: "arriving", other: options.from.name };
   if (plan.from === "copy") {
     const marked = await setMark(from, markIn(facts.from)?.revision ?? 0, mark);
     await setMark(to, markIn(facts.to)?.revision ?? 0, arriving);
@@ -118,8 +125,8 @@ export async function undo(
 ): Promise<{ readonly kind: "undone" | "refused"; readonly because: string }> {
   const from = storeOf(options.from);
   const { records } = await sight(options.from);
-  const found = records.find(({ key }) => key === markKey);
-  const mark = readMark(found);
+  const found = records.find(({ key }) => key === markerKey);
+  const mark = readMigrationMarker(found);
   if (!found || mark?.state !== "leaving")
     return {
       kind: "refused",
@@ -131,11 +138,11 @@ export async function undo(
   // MOVE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
   // `left`.
   const marked = await setMark(from, found.revision, { ...mark, run: options.id });
-  const parcels = records.filter(({ key }) => key.startsWith(parcelPrefix));
+  const parcels = records.filter(({ key }) => key.startsWith(migratingLeasePrefix));
   const leases = new Map<string, string>();
   for (const { key, value } of parcels) {
-    const parcel = readParcel(value);
-    if (parcel) leases.set(recordKeys.lease(key.slice(parcelPrefix.length)), parcel.value);
+    const parcel = readMigratingLease(value);
+    if (parcel) leases.set(recordKeys.lease(key.slice(migratingLeasePrefix.length)), parcel.value);
   }
   for (const { key, value } of records) if (key.startsWith("lease/")) leases.set(key, value);
   for (const [key, text] of leases) await renew(from, key, text);
@@ -143,8 +150,8 @@ export async function undo(
   if (options.to.store !== null) {
     const there = await sight(options.to);
     const arriving = markIn(there);
-    if (arriving && readMark(arriving)?.id === mark.id) {
-      const rest = there.records.filter(({ key }) => key !== markKey);
+    if (arriving && readMigrationMarker(arriving)?.id === mark.id) {
+      const rest = there.records.filter(({ key }) => key !== markerKey);
       await together(rest, (record) => must(storeOf(options.to), record.key, record.revision, null));
       await setMark(storeOf(options.to), arriving.revision, null);
     }
@@ -176,8 +183,8 @@ async function renew(from: Store, key: string, text: string): Promise<void> {
 function expected(plan: MovePlan): Map<string, string> {
   const wanted = new Map(plan.others);
   for (const { dataStore, revision, text } of plan.leases) {
-    const parcel: Parcel = { schema: 1, revision, value: text };
-    wanted.set(parcelPrefix + dataStore, JSON.stringify(parcel));
+    const parcel: MigratingLease = { schema: 1, revision, value: text };
+    wanted.set(migratingLeasePrefix + dataStore, JSON.stringify(parcel));
   }
   return wanted;
 }
@@ -187,11 +194,11 @@ async function copy(from: Store, to: Store, plan: MovePlan, say: (text: string) 
   const wanted = expected(plan);
   const here = byKey((await from.list("", deadline())).records);
   for (const [key, text] of wanted)
-    if (key.startsWith(parcelPrefix) && here.get(key)?.value !== text)
+    if (key.startsWith(migratingLeasePrefix) && here.get(key)?.value !== text)
       await must(from, key, here.get(key)?.revision ?? 0, text);
   const there = byKey((await to.list("", deadline())).records);
   const writes = [...wanted].filter(([key, text]) => there.get(key)?.value !== text);
-  const extra = [...there.values()].filter(({ key }) => key !== markKey && !wanted.has(key));
+  const extra = [...there.values()].filter(({ key }) => key !== markerKey && !wanted.has(key));
   let done = 0;
   await together(writes, async ([key, text]) => {
     await must(to, key, there.get(key)?.revision ?? 0, text);
@@ -237,23 +244,24 @@ async function putLeases(to: Store, plan: MovePlan, say: (text: string) => void)
 }
 
 /** Checks MOVE-4, and then removes the mark, so that the target is a store like any other. */
-async function finish(to: Place, plan: MovePlan): Promise<void> {
+async function finish(to: MigrationStore, plan: MovePlan): Promise<void> {
   const leases = plan.leases.map(({ dataStore, text }) => [recordKeys.lease(dataStore), text] as const);
   await verify(to, new Map([...plan.others, ...leases]));
   const { records } = await sight(to);
   const store = storeOf(to);
   await together(
-    records.filter(({ key }) => key.startsWith(parcelPrefix)),
+    records.filter(({ key }) => key.startsWith(migratingLeasePrefix)),
     ({ key, revision }) => must(store, key, revision, null),
   );
   await setMark(store, markIn(await sight(to))?.revision ?? 0, null);
 }
 
-async function verify(place: Place, wanted: ReadonlyMap<string, string>): Promise<void> {
+async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>): Promise<void> {
   const found = byKey((await sight(place)).records);
   const wrong = [...wanted].filter(([key, text]) => found.get(key)?.value !== text).map(([key]) => key);
   // A continued move may already have put leases into the target and removed parcels.
-  const mayBe = (key: string) => key === markKey || key.startsWith(parcelPrefix) || key.startsWith("lease/");
+  const mayBe = (key: string) =>
+    key === markerKey || key.startsWith(migratingLeasePrefix) || key.startsWith("lease/");
   const extra = [...found.keys()].filter((key) => !wanted.has(key) && !mayBe(key));
   if (wrong.length === 0 && extra.length === 0) return;
   throw new HoldfastError(
@@ -271,7 +279,7 @@ async function whoWrites({ from, to, quietMs }: MoveOptions): Promise<string | n
     await pause(Math.min(250, quietMs));
     const now = await Promise.all(places.map(sight));
     for (const [index, place] of places.entries()) {
-      const key = firstChange(before[index] as StoreSight, now[index] as StoreSight);
+      const key = firstChange(before[index] as StoreSnapshot, now[index] as StoreSnapshot);
       if (key === null) continue;
       const [room, name] = [key.slice(0, key.indexOf("/")), key.slice(key.indexOf("/") + 1)];
       return room === "agent"
@@ -282,7 +290,7 @@ async function whoWrites({ from, to, quietMs }: MoveOptions): Promise<string | n
   return null;
 }
 
-function firstChange(before: StoreSight, now: StoreSight): string | null {
+function firstChange(before: StoreSnapshot, now: StoreSnapshot): string | null {
   const [old, found] = [byKey(before.records), byKey(now.records)];
   const changed = now.records.filter(({ key, revision }) => old.get(key)?.revision !== revision);
   const beats = changed.find(({ key }) => key.startsWith("agent/")) ?? changed[0];
@@ -294,17 +302,17 @@ async function look({ from, to, members }: MoveOptions): Promise<MoveFacts> {
   return { from: source, to: target, members };
 }
 
-async function sight({ name, store }: Place): Promise<StoreSight> {
+async function sight({ name, store }: MigrationStore): Promise<StoreSnapshot> {
   if (store === null) return { place: name, records: [], revision: 0 };
   return { place: name, ...(await store.list("", deadline())) };
 }
 
-function markIn(seen: StoreSight): StoredRecord | undefined {
-  return seen.records.find(({ key }) => key === markKey);
+function markIn(seen: StoreSnapshot): StoredRecord | undefined {
+  return seen.records.find(({ key }) => key === markerKey);
 }
 
-function setMark(store: Store, expect: Revision, mark: Mark | null): Promise<Revision> {
-  return must(store, markKey, expect, mark && JSON.stringify(mark));
+function setMark(store: Store, expect: Revision, mark: MigrationMarker | null): Promise<Revision> {
+  return must(store, markerKey, expect, mark && JSON.stringify(mark));
 }
 
 /**
@@ -353,7 +361,7 @@ async function together<T>(
   if (failed) throw failed.reason;
 }
 
-function storeOf({ name, store }: Place): Store {
+function storeOf({ name, store }: MigrationStore): Store {
   if (store) return store;
   throw new HoldfastError("HOLDFAST_STORE_UNREACHABLE", `${name} is not open`);
 }

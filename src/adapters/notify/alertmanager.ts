@@ -1,6 +1,6 @@
 /** Conditions as alerts of Prometheus' Alertmanager (API v2), which groups, repeats and routes them by itself. */
 
-import type { Alert } from "../../core/model/notice.ts";
+import type { Alert } from "../../core/model/notification.ts";
 import { post } from "../../host/network/post.ts";
 import type { AlertSink } from "../../ports/messenger.ts";
 

@@ -3,10 +3,10 @@
  * recipient by itself, often for some minutes only (greylisting): who has a notice does not get it again.
  */
 import { networkInterfaces, hostname as ownName } from "node:os";
-import type { Notice } from "../../core/model/notice.ts";
+import type { NotificationMessage } from "../../core/model/notification.ts";
 import { trustOfThisHost, whyNotReached } from "../../host/network/certificate-authorities.ts";
 import type { Messenger } from "../../ports/messenger.ts";
-import { escaped } from "./escaped.ts";
+import { escapeMarkup } from "./escape-markup.ts";
 import { readSecret } from "./secret.ts";
 
 const timeoutMs = 10_000;
@@ -102,7 +102,7 @@ function addressIn(mailbox: string): string {
   return /<(.*)>$/.exec(mailbox)?.[1] ?? mailbox;
 }
 
-function mailOf(notice: Notice) {
+function mailOf(notice: NotificationMessage) {
   const { id, alarm, topology, title, at } = notice;
   const thread = `<${alarm}.${topology}@holdfast.invalid>`;
   return {
@@ -118,7 +118,7 @@ function mailOf(notice: Notice) {
   };
 }
 
-function textOf({ lines, link, acknowledge = [] }: Notice): string {
+function textOf({ lines, link, acknowledge = [] }: NotificationMessage): string {
   const links = acknowledge.map(({ region, url }) => `${region}: ${url}`);
   return [
     ...lines.map((line) => `- ${line}`),
@@ -130,12 +130,12 @@ function textOf({ lines, link, acknowledge = [] }: Notice): string {
 }
 
 /** The same with links that a thumb can hit. */
-function htmlOf({ lines, link, acknowledge = [] }: Notice): string {
+function htmlOf({ lines, link, acknowledge = [] }: NotificationMessage): string {
   const linkTo = (url: string, text: string) =>
-    `<a href="${escaped(url).replaceAll('"', "%22")}">${escaped(text)}</a>`;
+    `<a href="${escapeMarkup(url).replaceAll('"', "%22")}">${escapeMarkup(text)}</a>`;
   const links = acknowledge.map(({ region, url }) => linkTo(url, `at ${region}`));
   return [
-    `<ul>${lines.map((line) => `<li>${escaped(line)}</li>`).join("")}</ul>`,
+    `<ul>${lines.map((line) => `<li>${escapeMarkup(line)}</li>`).join("")}</ul>`,
     ...(links.length === 0 ? [] : [`<p>Acknowledge: ${links.join(", or ")}</p>`]),
     ...(link === "" ? [] : [`<p>${linkTo(link, "Open the console")}</p>`]),
   ].join("\n");

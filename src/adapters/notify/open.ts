@@ -1,5 +1,5 @@
 /** From a notifier of the topology to what sends its messages. */
-import type { Channel } from "../../core/model/notice.ts";
+import type { Channel } from "../../core/model/notification.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import { openAlertmanager } from "./alertmanager.ts";
 import { openMail } from "./mail.ts";

@@ -7,14 +7,14 @@
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
-import type { Notice } from "../../core/model/notice.ts";
+import type { NotificationMessage } from "../../core/model/notification.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { post } from "../../host/network/post.ts";
-import type { Heard, Messenger, Posted } from "../../ports/messenger.ts";
+import type { Messenger, Posted, SinkFeedback } from "../../ports/messenger.ts";
 import { readSecret } from "./secret.ts";
 
-const actions: Readonly<Record<Notice["about"], string>> = {
+const actions: Readonly<Record<NotificationMessage["about"], string>> = {
   opened: "trigger",
   worse: "trigger",
   acknowledged: "acknowledge",
@@ -54,7 +54,7 @@ export function openPagerduty(options: {
 }
 
 /** One for each alert that it concerns. */
-function noticesOf(notice: Notice): readonly Notice[] {
+function noticesOf(notice: NotificationMessage): readonly NotificationMessage[] {
   const { about, alert: last = 1 } = notice;
   const oldest = Math.max(1, last - alertsMax + 1);
   if (actions[about] !== "trigger")
@@ -62,7 +62,7 @@ function noticesOf(notice: Notice): readonly Notice[] {
   return oldest === 1 ? [notice] : [notice, { ...notice, about: "over", alert: oldest - 1 }];
 }
 
-export function eventOf(notice: Notice, routingKey: string): object {
+export function eventOf(notice: NotificationMessage, routingKey: string): object {
   const { about, alarm, alert, title, lines, topology, region, urgency, link, at, acknowledge = [] } = notice;
   const links = [
     ...(link === "" ? [] : [{ href: link, text: "Console" }]),
@@ -106,7 +106,7 @@ const acknowledgement = z.object({
   }),
 });
 
-function heard({ body, topology, alarm }: Posted): Heard {
+function heard({ body, topology, alarm }: Posted): SinkFeedback {
   const read = acknowledgement.safeParse(jsonIfAny(body));
   if (!read.success || alarm === null) return { kind: "nothing-to-do" };
   const { agent, data, occurred_at: at } = read.data.event;

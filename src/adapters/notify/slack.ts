@@ -1,11 +1,11 @@
 /** Notices for an incoming webhook of Slack, and of the chats that take the same (Mattermost, Rocket.Chat, Google Chat, Discord with `/slack`). */
-import type { Notice } from "../../core/model/notice.ts";
+import type { NotificationMessage } from "../../core/model/notification.ts";
 import { post } from "../../host/network/post.ts";
 import type { Messenger } from "../../ports/messenger.ts";
-import { escaped } from "./escaped.ts";
+import { escapeMarkup } from "./escape-markup.ts";
 import { readSecret } from "./secret.ts";
 
-const signs: Readonly<Record<Notice["about"], string>> = {
+const signs: Readonly<Record<NotificationMessage["about"], string>> = {
   opened: "\u{1F534}",
   worse: "\u{1F534}",
   acknowledged: "\u{1F440}",
@@ -36,7 +36,7 @@ export function openSlack(options: { readonly urlFile: string }): Messenger {
   };
 }
 
-export function messageOf({ about, isServed, title, lines, link, acknowledge = [] }: Notice): {
+export function messageOf({ about, isServed, title, lines, link, acknowledge = [] }: NotificationMessage): {
   readonly text: string;
   readonly blocks: readonly object[];
 } {
@@ -45,7 +45,7 @@ export function messageOf({ about, isServed, title, lines, link, acknowledge = [
     text: { type, text: text.slice(0, textMax) },
   });
   const links = [
-    ...acknowledge.map(({ region, url }) => `<${url}|Acknowledge at ${escaped(region)}>`),
+    ...acknowledge.map(({ region, url }) => `<${url}|Acknowledge at ${escapeMarkup(region)}>`),
     ...(link === "" ? [] : [`<${link}|Open the console>`]),
   ];
   // Good news of an open alarm.
@@ -57,7 +57,7 @@ export function messageOf({ about, isServed, title, lines, link, acknowledge = [
     .slice(0, room);
   return {
     // A phone shows its beginning. Mattermost, Rocket.Chat and Discord show it whole: they read no blocks.
-    text: [escaped(head), escaped(body), ...links].join("\n"),
+    text: [escapeMarkup(head), escapeMarkup(body), ...links].join("\n"),
     // Names and reasons are plain text: in `mrkdwn` an asterisk or a backtick would be markup.
     blocks: [
       section("plain_text", head),
@@ -69,7 +69,7 @@ export function messageOf({ about, isServed, title, lines, link, acknowledge = [
         : [
             section(
               "mrkdwn",
-              `Acknowledge: ${acknowledge.map(({ region, url }) => `<${url}|at ${escaped(region)}>`).join(", or ")}`,
+              `Acknowledge: ${acknowledge.map(({ region, url }) => `<${url}|at ${escapeMarkup(region)}>`).join(", or ")}`,
             ),
           ]),
       ...(link === "" ? [] : [section("mrkdwn", `<${link}|Open the console>`)]),

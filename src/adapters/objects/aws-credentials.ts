@@ -2,7 +2,7 @@
 import type { Readable } from "node:stream";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { type AwsKey, awsKeyIn } from "../../host/network/aws-signature.ts";
-import { wayOutTo } from "../../host/network/outbound.ts";
+import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
 
 export interface AwsCredentials {
@@ -65,7 +65,7 @@ const stsWithinMs = 15_000;
 async function handle({ method, protocol, hostname, port, path, query, headers, body }: SdkRequest) {
   const target = new URL(`${protocol}//${hostname}${port ? `:${port}` : ""}${path}`);
   target.search = new URLSearchParams(query).toString();
-  const { url, dispatcher } = wayOutTo(target);
+  const { url, dispatcher } = outboundRouteTo(target);
   const signal = AbortSignal.timeout(stsWithinMs);
   const response = await request(url, { method, headers, body: body ?? null, dispatcher, signal });
   return { response: { statusCode: response.statusCode, headers: response.headers, body: response.body } };

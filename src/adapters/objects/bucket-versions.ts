@@ -5,8 +5,8 @@
  */
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
-import type { ObjectSight, Objects } from "../../ports/objects.ts";
-import { byName, keyPrefix, requireProgress, sightOf } from "./bucket.ts";
+import type { ObjectInfo, Objects } from "../../ports/objects.ts";
+import { byName, keyPrefix, objectInfoOf, requireProgress } from "./bucket.ts";
 import { type OutagePolicy, S3Client } from "./s3-client.ts";
 import { elementsIn, fieldIn } from "./s3-xml.ts";
 
@@ -23,9 +23,9 @@ export class OldestVersions implements Objects {
     this.title = this.#client.title;
   }
 
-  async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectSight[]> {
+  async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
     const what = `list the versions of ${prefix}`;
-    const found = new Map<string, { readonly sight: ObjectSight; readonly version: string }>();
+    const found = new Map<string, { readonly sight: ObjectInfo; readonly version: string }>();
     const seenPages = new Set<string>();
     let page: Record<string, string> = after === "" ? {} : { "key-marker": this.#prefix + after };
     for (;;) {
@@ -36,7 +36,7 @@ export class OldestVersions implements Objects {
         throw this.#client.refusal({ what }, response);
       // S3 lists the versions of a key from the newest to the oldest.
       for (const entry of elementsIn(text, "Version")) {
-        const sight = sightOf(entry, this.#prefix);
+        const sight = objectInfoOf(entry, this.#prefix);
         if (sight && after < sight.name)
           found.set(sight.name, { sight, version: fieldIn(entry, "VersionId") });
       }

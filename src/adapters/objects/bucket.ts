@@ -1,7 +1,7 @@
 /** Objects in an S3 bucket. */
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
-import type { ObjectSight, Objects } from "../../ports/objects.ts";
+import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { isNotImplemented, type OutagePolicy, S3Client, type S3Response } from "./s3-client.ts";
 import { elementsIn, fieldIn } from "./s3-xml.ts";
 
@@ -47,9 +47,9 @@ export class BucketObjects implements Objects {
     return listed?.every((one) => one.name !== name) ? null : this.#contentOf(name, response);
   }
 
-  async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectSight[]> {
+  async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
     const what = `list ${prefix}`;
-    const found = new Map<string, ObjectSight>();
+    const found = new Map<string, ObjectInfo>();
     const seenPages = new Set<string>();
     let page: Record<string, string> = after === "" ? {} : { "start-after": this.#prefix + after };
     for (;;) {
@@ -60,7 +60,7 @@ export class BucketObjects implements Objects {
         throw this.#client.refusal({ what }, response);
       const entries = elementsIn(text, "Contents");
       for (const entry of entries) {
-        const sight = sightOf(entry, this.#prefix);
+        const sight = objectInfoOf(entry, this.#prefix);
         if (sight?.name.startsWith(prefix) && after < sight.name) found.set(sight.name, sight);
       }
       if (fieldIn(text, "IsTruncated") !== "true") return [...found.values()].sort(byName);
@@ -120,14 +120,14 @@ export class BucketObjects implements Objects {
 }
 
 /** null: the entry of a listing is not below `prefix`, or is a folder that a console or gateway has created. */
-export function sightOf(entry: string, prefix: string): ObjectSight | null {
+export function objectInfoOf(entry: string, prefix: string): ObjectInfo | null {
   const key = fieldIn(entry, "Key");
   if (!key.startsWith(prefix) || key.endsWith("/")) return null;
   const [bytes, storedAt] = [Number(fieldIn(entry, "Size")), Date.parse(fieldIn(entry, "LastModified"))];
   return { name: key.slice(prefix.length), bytes, storedAt };
 }
 
-export const byName = (a: ObjectSight, b: ObjectSight) => (a.name < b.name ? -1 : 1);
+export const byName = (a: ObjectInfo, b: ObjectInfo) => (a.name < b.name ? -1 : 1);
 
 /** A listing that stops early must not look complete: a restore would end there. */
 export function requireProgress(seen: Set<string>, page: string, title: string, prefix: string): void {

@@ -2,13 +2,13 @@
 
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { StoreName } from "../../core/model/id.ts";
-import type { ArchivePlace } from "../../core/model/topology.ts";
+import type { ArchiveDestination } from "../../core/model/topology.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { type AgeKeys, parseKeyFile } from "./age.ts";
 import { BucketObjects } from "./bucket.ts";
 import { OldestVersions } from "./bucket-versions.ts";
-import { FolderObjects } from "./folder.ts";
+import { DirectoryObjects } from "./directory.ts";
 import { PackedObjects } from "./packed.ts";
 import type { OutagePolicy } from "./s3-client.ts";
 
@@ -20,17 +20,17 @@ interface OpenOptions {
 }
 
 /** For base backups and restores, which lose hours of work if one request fails. */
-export const longJob: OutagePolicy = { retryForMs: 15 * 60_000 };
+export const longJobOutagePolicy: OutagePolicy = { retryForMs: 15 * 60_000 };
 
 /** `keyFile`: read at each use, so that a new key needs no restart; absent: nothing is encrypted. */
-export function openPlace(
-  { to }: ArchivePlace,
+export function openDestination(
+  { to }: ArchiveDestination,
   store: StoreName,
   keyFile?: string,
   { outage, includeDeleted }: OpenOptions = {},
 ): Objects {
   const Bucket = includeDeleted ? OldestVersions : BucketObjects;
-  const place = to.kind === "folder" ? new FolderObjects(to.path, store) : new Bucket(to, store, outage);
+  const place = to.kind === "folder" ? new DirectoryObjects(to.path, store) : new Bucket(to, store, outage);
   return new PackedObjects(place, keyFile === undefined ? undefined : keyReader(keyFile));
 }
 

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import * as zlib from "node:zlib";
 import type { ArchiveKeys } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import type { ObjectSight, Objects } from "../../ports/objects.ts";
+import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { type AgeKeys, decrypt, encrypt, NoMatchingKey } from "./age.ts";
 
 type Packer = (
@@ -97,7 +97,7 @@ export class PackedObjects implements Objects {
     return keys && { recipients: keys.recipients, listed: keys.listed, canDecrypt: keys.canDecrypt };
   }
 
-  list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectSight[]> {
+  list(prefix: string, signal: AbortSignal, after?: string): Promise<readonly ObjectInfo[]> {
     return this.#place.list(prefix, signal, after);
   }
 

@@ -6,7 +6,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import { signForAws } from "../../host/network/aws-signature.ts";
 import { whyNotReached } from "../../host/network/certificate-authorities.ts";
-import { wayOutTo } from "../../host/network/outbound.ts";
+import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
 import { type AwsCredentials, awsCredentials } from "./aws-credentials.ts";
 import { fieldIn } from "./s3-xml.ts";
@@ -119,7 +119,7 @@ export class S3Client {
   async #attempt(s3Request: S3Request, digests: Digests, signal: AbortSignal): Promise<S3Response> {
     const { region } = this.#bucket;
     const { method, key, query = {}, content } = s3Request;
-    const { url: target, dispatcher } = wayOutTo(urlOf(this.#bucket, key));
+    const { url: target, dispatcher } = outboundRouteTo(urlOf(this.#bucket, key));
     const url = new URL(target);
     for (const [field, value] of Object.entries(query)) url.searchParams.set(field, value);
     const headers = { ...s3Request.headers, ...digests };

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../core/model/database/lsn.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
-import type { Remark } from "../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { copiesIn } from "../../core/model/topology.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
-import { restoredBeside } from "./archive/restored.ts";
+import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
 import { LocalTimeline } from "./replication/local-timeline.ts";
 import { ReplayWatch, settingsToRaise } from "./replication/replay.ts";
@@ -110,7 +110,7 @@ export class Inspector {
   readonly #timeline: LocalTimeline;
   readonly #damage: CorruptionWatch;
   readonly #programs: ReplacedPrograms;
-  #replaced: Remark | null = null;
+  #replaced: MemberDiagnostic | null = null;
   readonly slots: Slots;
   readonly keptWal: WalRetention;
   readonly #leftWal: UnarchivedWal;
@@ -406,14 +406,14 @@ export class Inspector {
     };
   }
 
-  get #remarks(): readonly Remark[] {
+  get #remarks(): readonly MemberDiagnostic[] {
     const unread = this.#file.state.role === "primary" ? this.slots.inactiveSlotDiagnostic : null;
     return [this.tails.beforeRestore, this.tails.otherVersion, unread, this.#replaced].filter(
       (remark) => remark !== null,
     );
   }
 
-  get #primaryRemarks(): readonly Remark[] {
+  get #primaryRemarks(): readonly MemberDiagnostic[] {
     const { found } = this.#unlogged;
     return [...(found.length > 0 ? [unloggedDiagnostic(found)] : []), ...this.#unfenced.diagnostics];
   }
@@ -448,7 +448,7 @@ export class Inspector {
       ...(this.tails.divergedWrites.length > 0 && { aside: this.tails.divergedWrites }),
       ...(complaints !== "" && { refused: complaints }),
       ...(this.#remarks.length > 0 && { remarks: this.#remarks }),
-      ...restoredBeside(this.#file.stateDir),
+      ...stagedRestoreOf(this.#file.stateDir),
       problem: "",
     };
   }

@@ -1,5 +1,5 @@
 /** What the port `database` needs to know of a member and its host. */
-import type { ArchivePlace, DataStore, Member } from "../../core/model/topology.ts";
+import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import type { Objects } from "../../ports/objects.ts";
@@ -36,7 +36,7 @@ export interface OpenRequest {
   /** Passwords of the roles that the topology names; read from time to time. */
   readonly rolePasswords?: ReadPasswords;
   /** Opens a place of the data store's archive. Absent: new copies come from the primary alone. */
-  readonly openPlace?: (place: ArchivePlace) => Objects;
+  readonly openPlace?: (place: ArchiveDestination) => Objects;
   /** Receives a line for each act on the server that no person ordered, such as an ended reader or a raised setting. */
   readonly note?: (text: string) => void;
 }

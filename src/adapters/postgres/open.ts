@@ -28,7 +28,7 @@ export function isDiskFailure(error: unknown): boolean {
 }
 
 /** The programs of a member, and what they say of its settings. It changes nothing, but starts processes: seconds on a busy host. */
-export async function askPrograms(
+export async function inspectPrograms(
   request: Pick<OpenRequest, "member" | "store" | "binDir" | "runAs" | "settings">,
 ) {
   const { member, store } = request;
@@ -48,12 +48,12 @@ export async function askPrograms(
   return { account, binaries, findPrograms, settings, found };
 }
 
-export type Programs = Awaited<ReturnType<typeof askPrograms>>;
+export type Programs = Awaited<ReturnType<typeof inspectPrograms>>;
 
 /** Opens a member. A server that already runs keeps running. Rejects with `DatabaseError`. */
 export async function openMember(request: OpenRequest, asked?: Programs): Promise<Database> {
   const { member, store, topology } = request;
-  const { account, binaries, findPrograms, settings, found } = asked ?? (await askPrograms(request));
+  const { account, binaries, findPrograms, settings, found } = asked ?? (await inspectPrograms(request));
   const file = await MemberFile.open({
     dataDir: member.dataDir,
     topology,

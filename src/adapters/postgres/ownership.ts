@@ -1,13 +1,13 @@
 /** Whose cluster the folder of a member holds. Holdfast changes only its own (ADOPT-2). */
-import type { CopyOfOld } from "./adopt/copy-of-old.ts";
+import type { ExternalStandby } from "./adopt/external-standby.ts";
 import { type Adoption, readAdoption } from "./server/storage/adoption.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
 
 export class Ownership {
   readonly #file: MemberFile;
-  readonly #copyOfOld: CopyOfOld;
+  readonly #copyOfOld: ExternalStandby;
 
-  constructor(file: MemberFile, copyOfOld: CopyOfOld) {
+  constructor(file: MemberFile, copyOfOld: ExternalStandby) {
     this.#file = file;
     this.#copyOfOld = copyOfOld;
   }

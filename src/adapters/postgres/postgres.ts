@@ -5,20 +5,20 @@ import type { Epoch, MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import type { RoleKeys } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Database, Outcome, Question, Upstream } from "../../ports/database.ts";
+import type { Database, Outcome, ScalarQuery, Upstream } from "../../ports/database.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
-import { LostVersions } from "./active-active/kept-versions.ts";
+import { LostVersions } from "./active-active/lost-versions.ts";
 import { SharedTables } from "./active-active/shared-tables.ts";
-import { CopyOfOld } from "./adopt/copy-of-old.ts";
-import { OldPrimaryWatch } from "./adopt/old-watch.ts";
+import { completeHandover } from "./adopt/complete-handover.ts";
+import { ExternalStandby } from "./adopt/external-standby.ts";
+import { OldPrimaryWatch } from "./adopt/old-primary-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
-import { takeWrites } from "./adopt/take-writes.ts";
 import { ArchiveCatchUp } from "./archive/catch-up.ts";
-import { findArchivedCopy, placesNear } from "./archive/copy-archived.ts";
+import { findArchivedCopy, reachableDestinations } from "./archive/copy-archived.ts";
 import { findLoss } from "./archive/find-loss.ts";
-import { beginWithRestoredBeside, returnKept } from "./archive/restored.ts";
+import { activateStagedRestore, returnRetainedData } from "./archive/restored.ts";
 import { WalShipper } from "./archive/ship.ts";
-import { keepFrom } from "./archive/slot.ts";
+import { retainWalFrom } from "./archive/slot.ts";
 import { markPrimary } from "./archive/wal-bytes.ts";
 import { followPromoted } from "./changes/follow.ts";
 import { promoteMember } from "./changes/promote.ts";
@@ -29,6 +29,7 @@ import { SeedBackoff } from "./changes/seed-backoff.ts";
 import { prepareStop, stopCleanly } from "./changes/stop.ts";
 import { readSealedWal, takeWal } from "./changes/take-wal.ts";
 import { DatabaseError } from "./database-error.ts";
+import { Housekeeping } from "./housekeeping.ts";
 import { Inspector } from "./inspect.ts";
 import { finishSwitch, switchData } from "./major-upgrade/directories.ts";
 import { PostgresUpgrade } from "./major-upgrade/major-upgrade.ts";
@@ -47,7 +48,6 @@ import type { Server } from "./server/server.ts";
 import { isPending } from "./server/storage/adoption.ts";
 import { DiskErrorBackoff } from "./server/storage/disk-health.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
-import { Upkeep } from "./upkeep.ts";
 
 /** A hint that waits longer comes too late. */
 const expectWithinMs = 500;
@@ -69,11 +69,11 @@ export class PostgresMember implements Database {
   readonly #archive: SeedingArchive;
   readonly #missingWal: ArchiveCatchUp;
   readonly #declared: DeclaredObjects;
-  readonly #copyOfOld: CopyOfOld;
+  readonly #copyOfOld: ExternalStandby;
   readonly #oldPrimary: OldPrimaryWatch;
   readonly #operations = new Operations((what, signal) => this.#begin(what, signal));
   readonly #ownership: Ownership;
-  readonly #upkeep: Upkeep;
+  readonly #upkeep: Housekeeping;
   readonly wal: MemberWal;
   readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
@@ -89,16 +89,16 @@ export class PostgresMember implements Database {
     this.#inspector = new Inspector(server, file, request.clock);
     this.#warmConnections = new WarmReplicationPool(server);
     this.#declared = new DeclaredObjects(server, request.rolePasswords ?? (() => ({})));
-    this.#copyOfOld = new CopyOfOld(server, file);
+    this.#copyOfOld = new ExternalStandby(server, file);
     this.#oldPrimary = new OldPrimaryWatch(file);
     this.#ownership = new Ownership(file, this.#copyOfOld);
-    this.#upkeep = new Upkeep(server, file, this.#inspector, this.#copyOfOld, this.#operations);
+    this.#upkeep = new Housekeeping(server, file, this.#inspector, this.#copyOfOld, this.#operations);
     const shipper = new WalShipper(server, () => request.clock.wall());
     this.wal = {
       ship: (wanted, signal) => shipper.ship(wanted, signal),
       findLoss,
       mark: (primary, signal) => markPrimary(server, primary, signal),
-      keepFrom: (position) => keepFrom(server, position),
+      keepFrom: (position) => retainWalFrom(server, position),
     };
     this.checkpoints = new MemberCheckpoints(server);
     this.majorUpgrade = new PostgresUpgrade(server, file);
@@ -106,7 +106,9 @@ export class PostgresMember implements Database {
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
     this.#seedBackoff = new SeedBackoff(() => request.clock.now());
     const { member, store, openPlace } = request;
-    const places = openPlace ? placesNear(store.archive?.places ?? [], hostOf(member), openPlace) : [];
+    const places = openPlace
+      ? reachableDestinations(store.archive?.places ?? [], hostOf(member), openPlace)
+      : [];
     // Another host's directory may be a mount that this host shares.
     this.#missingWal = new ArchiveCatchUp(
       server,
@@ -171,7 +173,7 @@ export class PostgresMember implements Database {
     return this.#operations.run("initialize", signal, async (both) => {
       if (request.restores) {
         this.#commits.reset();
-        const incarnation = await beginWithRestoredBeside(this.#server, this.#file, request.epoch, both);
+        const incarnation = await activateStagedRestore(this.#server, this.#file, request.epoch, both);
         this.#inspector.tails.refreshSoon();
         return { incarnation };
       }
@@ -184,7 +186,9 @@ export class PostgresMember implements Database {
       if (this.#copyOfOld.handover !== null) {
         this.#commits.reset();
         const { epoch } = request;
-        return { incarnation: await takeWrites(this.#server, this.#file, this.#copyOfOld, epoch, both) };
+        return {
+          incarnation: await completeHandover(this.#server, this.#file, this.#copyOfOld, epoch, both),
+        };
       }
       if (this.#file.state.unfinished === "initialize") await this.#server.kill(both);
       else if (this.#server.hasData())
@@ -222,7 +226,7 @@ export class PostgresMember implements Database {
         const { replace = false, neighbour } = request;
         if (this.#file.state.unfinished === "initialize") {
           await this.#server.kill(both);
-          await returnKept(this.#request.member, this.#server.context.account);
+          await returnRetainedData(this.#request.member, this.#server.context.account);
         }
         const rejoined = await this.#disk.guard(() =>
           rejoinMember(deps, { upstream, neighbour, replace, maxBytesPerSecond, onProgress }, both),
@@ -373,7 +377,7 @@ export class PostgresMember implements Database {
     return roleKeysOf(this.#server, timeoutMs);
   }
 
-  answer(question: Question, timeoutMs: number): Promise<string> {
+  answer(question: ScalarQuery, timeoutMs: number): Promise<string> {
     return queryScalar(this.#server, question, timeoutMs);
   }
 

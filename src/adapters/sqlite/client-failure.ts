@@ -6,7 +6,7 @@ import type { Failure, Request } from "./protocol.ts";
 export const pendingMax = 1000;
 
 /** Failure of a request with a key or value outside the store's limits; null: the request is valid. */
-export function whyRefused(request: Request): Failure | null {
+export function limitFailure(request: Request): Failure | null {
   // The empty prefix stands for all keys.
   if (request.kind === "list" && request.prefix === "") return null;
   const key = request.kind === "list" ? request.prefix : request.key;

@@ -1,25 +1,25 @@
 /** Detects commits of other processes at once, so that watches need not poll the file. */
 import { type FSWatcher, watch } from "node:fs";
-import { type Bell, ring, setRung } from "./protocol.ts";
+import { setSignalled, type WakeSignal, wakeThread } from "./protocol.ts";
 
 /**
  * Rings the bell at each commit. SQLite writes the file itself last, under a lock that the thread then waits for, and inotify
  * reports that within 1 ms. Its folder would also report each of the many writes to the journal before. Polling takes 5 ms, and
  * keeps an idle agent awake; the thread polls if this returns null or fails later. It follows the file, not its path.
  */
-export function ringAtCommits(path: string, bell: Bell): FSWatcher | null {
+export function wakeOnCommits(path: string, bell: WakeSignal): FSWatcher | null {
   if (process.platform !== "linux") return null;
   try {
-    const watcher = watch(path, () => ring(bell));
+    const watcher = watch(path, () => wakeThread(bell));
     watcher.on("error", () => {
-      setRung(bell, false);
+      setSignalled(bell, false);
       watcher.close();
     });
-    setRung(bell, true);
+    setSignalled(bell, true);
     return watcher;
   } catch {
     // The file is gone, or the limit of watches is reached (fs.inotify.max_user_watches).
-    setRung(bell, false);
+    setSignalled(bell, false);
     return null;
   }
 }

@@ -23,7 +23,7 @@ export type Request =
       readonly orValue: string | undefined;
     };
 
-export type Answer =
+export type ThreadResponse =
   | { readonly kind: "record"; readonly record: StoredRecord | null }
   | { readonly kind: "records"; readonly records: readonly StoredRecord[]; readonly revision: Revision }
   | { readonly kind: "swap"; readonly outcome: CasOutcome }
@@ -45,7 +45,7 @@ export type FromThread =
   | { readonly kind: "opened" }
   /** The file cannot be opened; the thread ends. */
   | { readonly kind: "refused"; readonly failure: Failure }
-  | { readonly kind: "answers"; readonly answers: readonly (readonly [id: number, answer: Answer])[] }
+  | { readonly kind: "answers"; readonly answers: readonly (readonly [id: number, answer: ThreadResponse])[] }
   | {
       readonly kind: "changes";
       readonly id: number;
@@ -78,21 +78,21 @@ export function newTicket(): Ticket {
 }
 
 /** False: the caller has given up the request. */
-export function begin(ticket: Ticket): boolean {
+export function claimTicket(ticket: Ticket): boolean {
   return Atomics.compareExchange(ticket, 0, WAITING, BEGUN) === WAITING;
 }
 
 /** The attempt certainly had no effect, and the request waits again. */
-export function putBack(ticket: Ticket): void {
+export function releaseTicket(ticket: Ticket): void {
   Atomics.compareExchange(ticket, 0, BEGUN, WAITING);
 }
 
 /** True: the request was not begun, and never will be. */
-export function giveUp(ticket: Ticket): boolean {
+export function abandonTicket(ticket: Ticket): boolean {
   return Atomics.compareExchange(ticket, 0, WAITING, GIVEN_UP) === WAITING;
 }
 
-export function isGivenUp(ticket: Ticket): boolean {
+export function isAbandoned(ticket: Ticket): boolean {
   return Atomics.load(ticket, 0) === GIVEN_UP;
 }
 
@@ -105,7 +105,7 @@ export interface ThreadOptions {
   readonly topology: string;
   readonly openTimeoutMs: number;
   readonly keepRevisions: number;
-  readonly bell: Bell;
+  readonly bell: WakeSignal;
   /** False after a restart: a missing file is then not created again. */
   readonly mayCreate: boolean;
   readonly engine: EngineName | undefined;
@@ -115,21 +115,21 @@ export interface ThreadOptions {
  * The bell that wakes the thread, which has no event loop. The first word counts the rings. The second is 1 while the kernel's
  * reports of other processes' writes ring it too.
  */
-export type Bell = Int32Array;
+export type WakeSignal = Int32Array;
 
-export function newBell(): Bell {
+export function newWakeSignal(): WakeSignal {
   return new Int32Array(new SharedArrayBuffer(8));
 }
 
-export function ring(bell: Bell): void {
+export function wakeThread(bell: WakeSignal): void {
   Atomics.add(bell, 0, 1);
   Atomics.notify(bell, 0);
 }
 
-export function setRung(bell: Bell, byKernel: boolean): void {
+export function setSignalled(bell: WakeSignal, byKernel: boolean): void {
   Atomics.store(bell, 1, byKernel ? 1 : 0);
 }
 
-export function isRung(bell: Bell): boolean {
+export function isSignalled(bell: WakeSignal): boolean {
   return Atomics.load(bell, 1) === 1;
 }

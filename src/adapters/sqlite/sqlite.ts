@@ -11,21 +11,21 @@ import type { Revision } from "../../core/model/id.ts";
 import { deferred } from "../../host/deferred.ts";
 import { programFile } from "../../host/program-file.ts";
 import type { CasOutcome, Store, StoredRecord, StoreError, WatchEvent } from "../../ports/store.ts";
-import { closed, ended, overloaded, pendingMax, timedOut, toError, whyRefused } from "./client-failure.ts";
-import { ringAtCommits } from "./commit-watch.ts";
+import { closed, ended, limitFailure, overloaded, pendingMax, timedOut, toError } from "./client-failure.ts";
+import { wakeOnCommits } from "./commit-watch.ts";
 import {
-  type Answer,
-  type Bell,
+  abandonTicket,
   type EngineName,
   type Failure,
   type FromThread,
-  giveUp,
-  newBell,
   newTicket,
+  newWakeSignal,
   type Request,
-  ring,
   type ThreadOptions,
+  type ThreadResponse,
   type ToThread,
+  type WakeSignal,
+  wakeThread,
 } from "./protocol.ts";
 import { Subscription } from "./subscription.ts";
 
@@ -66,7 +66,7 @@ export async function openSqliteStore(options: SqliteStoreOptions): Promise<Stor
 }
 
 interface Pending {
-  readonly resolve: (answer: Answer) => void;
+  readonly resolve: (answer: ThreadResponse) => void;
 }
 
 class SqliteStore implements Store {
@@ -80,7 +80,7 @@ class SqliteStore implements Store {
   #lastId = 0;
   #worker!: Worker;
   #port!: MessagePort;
-  #bell!: Bell;
+  #bell!: WakeSignal;
   #everOpened = false;
   #closing = false;
   #watchdog: NodeJS.Timeout | null = null;
@@ -148,7 +148,7 @@ class SqliteStore implements Store {
 
   #start(mayCreate: boolean, onOpened: (failure: Failure | null) => void): void {
     const { port1, port2 } = new MessageChannel();
-    const bell = newBell();
+    const bell = newWakeSignal();
     const options: ThreadOptions = {
       path: this.#options.path,
       topology: this.#options.topology,
@@ -164,7 +164,7 @@ class SqliteStore implements Store {
       // A watch also gets a snapshot when another file has taken the place of the one before.
       if (message.kind === "opened" || message.kind === "snapshot") {
         this.#kernel?.close();
-        this.#kernel = ringAtCommits(this.#options.path, bell);
+        this.#kernel = wakeOnCommits(this.#options.path, bell);
       }
       if (message.kind === "opened") {
         this.#everOpened = true;
@@ -299,14 +299,14 @@ class SqliteStore implements Store {
   }
 
   /** Never rejects. Resolves with `failed` and a timeout if the signal aborts first. */
-  #ask(request: Request, signal: AbortSignal): Promise<Answer> {
+  #ask(request: Request, signal: AbortSignal): Promise<ThreadResponse> {
     const refusal = this.#refuse(request, signal);
     if (refusal !== null) return Promise.resolve({ kind: "failed", failure: refusal, certain: true });
     this.#lastId += 1;
     const id = this.#lastId;
     const ticket = newTicket();
     return new Promise((resolve) => {
-      const settle = (answer: Answer) => {
+      const settle = (answer: ThreadResponse) => {
         signal.removeEventListener("abort", onAbort);
         this.#pending.delete(id);
         resolve(answer);
@@ -315,7 +315,7 @@ class SqliteStore implements Store {
         settle({
           kind: "failed",
           failure: timedOut,
-          certain: giveUp(ticket) || request.kind !== "compare-and-swap",
+          certain: abandonTicket(ticket) || request.kind !== "compare-and-swap",
         });
       signal.addEventListener("abort", onAbort, { once: true });
       this.#pending.set(id, { resolve: settle });
@@ -328,16 +328,16 @@ class SqliteStore implements Store {
     if (signal.aborted) return timedOut;
     if (this.#restart !== null) return ended("the thread of the control store is restarting");
     if (pendingMax <= this.#pending.size) return overloaded;
-    return whyRefused(request);
+    return limitFailure(request);
   }
 
   #tell(message: ToThread): void {
     this.#port.postMessage(message);
     // After the caller's other requests, so that the thread finds them all and commits once.
-    queueMicrotask(() => ring(this.#bell));
+    queueMicrotask(() => wakeThread(this.#bell));
   }
 
-  #toError(answer: Answer, attempt: string): StoreError {
+  #toError(answer: ThreadResponse, attempt: string): StoreError {
     const failure =
       answer.kind === "failed" ? answer.failure : ended("the store's thread sent an unexpected response");
     return toError(failure, attempt, this.#options.path);

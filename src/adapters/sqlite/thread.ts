@@ -11,15 +11,15 @@ import type { Revision } from "../../core/model/id.ts";
 import { endsConnection, FileFailure, isBusy, toFailure } from "./failure.ts";
 import { ControlFile } from "./file.ts";
 import {
-  type Answer,
-  begin,
+  claimTicket,
   type Failure,
   type FromThread,
-  isGivenUp,
-  isRung,
-  putBack,
+  isAbandoned,
+  isSignalled,
   type Request,
+  releaseTicket,
   type ThreadOptions,
+  type ThreadResponse,
   type Ticket,
   type ToThread,
 } from "./protocol.ts";
@@ -155,13 +155,13 @@ function listen(): void {
 function serveRequests(): void {
   let placeChecked = false;
   let writersLocked = false;
-  for (const group of grouped(waiting.splice(0).filter(({ ticket }) => !isGivenUp(ticket)))) {
+  for (const group of grouped(waiting.splice(0).filter(({ ticket }) => !isAbandoned(ticket)))) {
     const writes = group[0]?.request.kind === "compare-and-swap";
     if (writersLocked && writes) {
       waiting.push(...group);
       continue;
     }
-    const begun = group.filter(({ ticket }) => begin(ticket));
+    const begun = group.filter(({ ticket }) => claimTicket(ticket));
     try {
       const open = opened();
       if (!placeChecked) open.checkPlace();
@@ -171,7 +171,7 @@ function serveRequests(): void {
       if (writes) servedVersion = null;
     } catch (error) {
       if (isBusy(error)) {
-        for (const { ticket } of begun) putBack(ticket);
+        for (const { ticket } of begun) releaseTicket(ticket);
         waiting.push(...begun);
         writersLocked = true;
       } else fail(begun, noteFailure(error), error instanceof FileFailure || !writes);
@@ -200,7 +200,7 @@ function fail(requests: readonly Waiting[], failure: Failure, certain: boolean):
   say({ kind: "answers", answers: requests.map(({ id }) => [id, { kind: "failed", failure, certain }]) });
 }
 
-function perform(open: ControlFile, request: Request): Answer {
+function perform(open: ControlFile, request: Request): ThreadResponse {
   switch (request.kind) {
     case "get":
       return { kind: "record", record: open.get(request.key) };
@@ -293,7 +293,7 @@ function pauseMs(): number {
   if (subscriptions.size === 0) return Number.POSITIVE_INFINITY;
   if (file === null) return REOPEN_MS;
   if (servedVersion === null || locked) return RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS;
-  if (isRung(options.bell)) return POLL_RUNG_MS;
+  if (isSignalled(options.bell)) return POLL_RUNG_MS;
   return performance.now() - changedAt < IDLE_AFTER_MS ? POLL_BUSY_MS : POLL_IDLE_MS;
 }
 

@@ -3,7 +3,7 @@
 import { connect } from "node:tls";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { sayWhy } from "../../host/network/failure.ts";
+import { describeNetworkError } from "../../host/network/failure.ts";
 import { identityIn, uriOf } from "../../host/trust/identity.ts";
 
 export interface ProcessCertificate {
@@ -46,7 +46,7 @@ function check({
       .on("connect", () => {
         isThere = true;
       })
-      .on("error", (error) => silent(sayWhy(error, null)))
+      .on("error", (error) => silent(describeNetworkError(error, null)))
       .on("secureConnect", () => {
         const shown = socket.getPeerX509Certificate();
         if (shown === undefined) return silent("the server presented no certificate");

@@ -7,7 +7,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { SpanMs } from "../../core/model/time.ts";
 
-export interface ClockSight {
+export interface ClockMeasurement {
   /** The other clock minus this host's. */
   readonly offsetMs: SpanMs;
   readonly errorMs: SpanMs;
@@ -20,12 +20,12 @@ export interface ClockSight {
   readonly againstMonotonicMs: number;
 }
 
-export interface AgentSight {
+export interface AgentProbe {
   /** Round trips. */
   readonly ms: readonly SpanMs[];
   /** Why there was no answer; empty: there was one. */
   readonly because: string;
-  readonly clock: ClockSight | null;
+  readonly clock: ClockMeasurement | null;
 }
 
 const everyMs = 10;
@@ -36,10 +36,10 @@ const atLeastMs = 1200;
 const atMostMs = 3000;
 
 /** Asks `url` (an agent's `/livez`, which needs no token) for a little over a second, or until it sees a change. */
-export async function sightAgent(url: string, timeoutMs: SpanMs): Promise<AgentSight> {
+export async function probeAgent(url: string, timeoutMs: SpanMs): Promise<AgentProbe> {
   const ms: SpanMs[] = [];
   let before: { readonly second: number; readonly at: number } | null = null;
-  let clock: ClockSight | null = null;
+  let clock: ClockMeasurement | null = null;
   let failures = 0;
   const startedAt = performance.now();
   const elapsedMs = () => performance.now() - startedAt;
@@ -71,7 +71,7 @@ export async function sightAgent(url: string, timeoutMs: SpanMs): Promise<AgentS
 }
 
 /** The second began between `after` and `by`, by this host's monotonic clock. */
-function sightOf(second: number, after: number, by: number): ClockSight {
+function sightOf(second: number, after: number, by: number): ClockMeasurement {
   const at = (after + by) / 2;
   const ours = Date.now() - (performance.now() - at);
   return { offsetMs: second - ours, errorMs: (by - after) / 2, at, againstMonotonicMs: second - at };

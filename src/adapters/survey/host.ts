@@ -13,7 +13,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { SpanMs } from "../../core/model/time.ts";
 
-export interface DiskSight {
+export interface DiskMeasurement {
   readonly ms: readonly SpanMs[];
   /** Why the measurement is incomplete; empty: it is complete. */
   readonly because: string;
@@ -23,14 +23,14 @@ export interface DiskSight {
 const block = Buffer.alloc(8192, 1);
 
 /** The folder itself, or its nearest existing parent; null: only the root exists on this host. */
-export function nearestFolder(path: string): string | null {
+export function nearestDirectory(path: string): string | null {
   let folder = path;
   while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
   return folder === dirname(folder) ? null : folder;
 }
 
 /** Writes and syncs 8 KiB repeatedly, in a file that is removed afterwards. */
-export async function timeFsync(folder: string, id: string, forMs: SpanMs): Promise<DiskSight> {
+export async function timeFsync(folder: string, id: string, forMs: SpanMs): Promise<DiskMeasurement> {
   const file = join(folder, `.holdfast-doctor-${id}`);
   const ms: SpanMs[] = [];
   try {
@@ -55,7 +55,7 @@ export async function timeFsync(folder: string, id: string, forMs: SpanMs): Prom
   }
 }
 
-export interface HostParts {
+export interface HostFeatures {
   readonly isRoot: boolean;
   /** Version 2 with `cgroup.kill` (Linux 5.14), which ends a whole process tree at once. */
   readonly cgroup: "writable" | "read-only" | "none";
@@ -63,7 +63,7 @@ export interface HostParts {
   readonly watchdog: string | null;
 }
 
-export function lookAtParts(): HostParts {
+export function inspectHostFeatures(): HostFeatures {
   const root = "/sys/fs/cgroup";
   const can = (path: string) => {
     try {

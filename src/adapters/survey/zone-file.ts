@@ -41,7 +41,7 @@ export function surveyZoneFile(zone: Zone): ZoneFileSurvey | null {
   if (file === undefined || !existsSync(file)) return null;
   try {
     const { text, include } = readZoneText(file, zoneFileMaxBytes);
-    return judgeZoneFile(zone, parseZoneFile(text, originOf(zone), include));
+    return checkZoneFile(zone, parseZoneFile(text, originOf(zone), include));
   } catch (error) {
     // Edges run as another account.
     if ((error as NodeJS.ErrnoException).code === "EACCES") return null;
@@ -49,7 +49,7 @@ export function surveyZoneFile(zone: Zone): ZoneFileSurvey | null {
   }
 }
 
-export function judgeZoneFile(zone: Zone, { records, problems }: ZoneFile): ZoneFileSurvey {
+export function checkZoneFile(zone: Zone, { records, problems }: ZoneFile): ZoneFileSurvey {
   if (problems.length > 0) {
     const shown = problems.slice(0, shownMax).map(({ file, line, message }) => {
       const place = file === undefined ? "" : `${file}, `;

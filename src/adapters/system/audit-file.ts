@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, readFileSync, statSync, truncateSync } from "nod
 import { open, readFile, rename, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type AuditDraft, auditBytesMax } from "../../core/model/access/audit.ts";
-import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import type { AuditCopy } from "../../ports/audit.ts";
-import { turnedOver } from "./journal.ts";
+import { rotatedFiles } from "./journal.ts";
 
 const files = 16;
 const newLine = 10;
@@ -59,7 +59,7 @@ export class FileAuditCopy implements AuditCopy {
   }
 
   keepWaiting(drafts: readonly AuditDraft[]): Promise<void> {
-    const work = this.#working.then(() => replaceFileLater(this.#waitingPath, JSON.stringify(drafts)));
+    const work = this.#working.then(() => replaceFileAsync(this.#waitingPath, JSON.stringify(drafts)));
     this.#working = work.catch(() => undefined);
     return work;
   }
@@ -100,7 +100,7 @@ export class FileAuditCopy implements AuditCopy {
 /** The newest first: `audit.jsonl`, `audit.jsonl.1`, ... */
 const filesAt = (path: string): readonly string[] => [
   ...(existsSync(path) ? [path] : []),
-  ...turnedOver(path).map(({ file }) => file),
+  ...rotatedFiles(path).map(({ file }) => file),
 ];
 
 /** A damaged line has the number of its place, and so goes with the lines before it. */

@@ -4,8 +4,8 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
-import type { LeafWish } from "./authority.ts";
-import { isTlsRequired, leafFileOf, openCredentials, requiredFile, trustFiles } from "./trust-folder.ts";
+import type { LeafRequest } from "./certificate-authority.ts";
+import { isTlsRequired, leafFileOf, openCredentials, requiredFile, trustFiles } from "./trust-directory.ts";
 
 /** Whether a certificate is due is looked at so often. */
 const dueEveryMs = 60_000;
@@ -13,7 +13,7 @@ const dueEveryMs = 60_000;
 export class HostTrust {
   readonly live = new LiveTrust(null);
   readonly folder: string;
-  readonly #wish: LeafWish;
+  readonly #wish: LeafRequest;
   readonly #note: (text: string) => void;
   #marks = "";
   #lookedAt = Number.NEGATIVE_INFINITY;
@@ -22,14 +22,14 @@ export class HostTrust {
   /** The file that says whether every process speaks TLS could not be changed. */
   #isUnsaved = false;
 
-  private constructor(folder: string, wish: LeafWish, note: (text: string) => void) {
+  private constructor(folder: string, wish: LeafRequest, note: (text: string) => void) {
     this.folder = folder;
     this.#wish = wish;
     this.#note = note;
   }
 
   /** Rejects with HOLDFAST_SECRET_INVALID if there is a trust folder and nothing in it for this process. */
-  static async open(folder: string, wish: LeafWish, note: (text: string) => void): Promise<HostTrust> {
+  static async open(folder: string, wish: LeafRequest, note: (text: string) => void): Promise<HostTrust> {
     const trust = new HostTrust(folder, wish, note);
     await trust.#read();
     trust.live.isRequired = isTlsRequired(folder);

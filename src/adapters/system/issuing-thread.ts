@@ -17,7 +17,7 @@ import {
   X509CrlGenerator,
   X509CrlReason,
 } from "@peculiar/x509";
-import type { IssuingOrder } from "./authority.ts";
+import type { IssuingOrder } from "./certificate-authority.ts";
 
 type Key = webcrypto.CryptoKey;
 

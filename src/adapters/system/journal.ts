@@ -141,7 +141,7 @@ export class FileJournal implements Journal {
     await this.#file?.close();
     this.#file = null;
     await this.#packing;
-    const kept = turnedOver(this.#path);
+    const kept = rotatedFiles(this.#path);
     const isOver = this.#packed
       ? (at: number) => this.#fileBytesMax * (this.#filesMax - 1) < sum(kept.slice(0, at + 1))
       : (at: number) => this.#filesMax - 2 <= at;
@@ -159,7 +159,7 @@ export class FileJournal implements Journal {
   }
 }
 
-export interface TurnedOver {
+export interface RotatedFile {
   readonly file: string;
   /** 1: the newest. */
   readonly n: number;
@@ -170,10 +170,10 @@ export interface TurnedOver {
 const packedEnding = ".gz";
 
 /** The newest first. */
-export function turnedOver(path: string): readonly TurnedOver[] {
+export function rotatedFiles(path: string): readonly RotatedFile[] {
   const prefix = `${basename(path)}.`;
   return readdirSync(dirname(path))
-    .flatMap((name): TurnedOver[] => {
+    .flatMap((name): RotatedFile[] => {
       const found = name.startsWith(prefix) && /^([1-9]\d*)(\.gz)?$/.exec(name.slice(prefix.length));
       if (!found) return [];
       const file = join(dirname(path), name);
@@ -183,7 +183,7 @@ export function turnedOver(path: string): readonly TurnedOver[] {
     .sort((a, b) => a.n - b.n);
 }
 
-function sum(files: readonly TurnedOver[]): number {
+function sum(files: readonly RotatedFile[]): number {
   return files.reduce((bytes, file) => bytes + file.bytes, 0);
 }
 

@@ -6,9 +6,15 @@ import { dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { type Connector, connectorTo } from "../../host/trust/connector.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
-import type { Shown } from "../../host/trust/known-servers.ts";
+import type { ClientCredentials } from "../../host/trust/known-servers.ts";
 import { listsIn } from "../../host/trust/revocations.ts";
-import { openCredentials, readAuthority, readTrust, requiredFile, trustFolderOf } from "./trust-folder.ts";
+import {
+  openCredentials,
+  readAuthority,
+  readTrust,
+  requiredFile,
+  trustDirectoryOf,
+} from "./trust-directory.ts";
 
 const connectWithinMs = 2000;
 
@@ -17,7 +23,7 @@ const connectWithinMs = 2000;
  * authorities or the list of revoked ones change: a command may wait for just that.
  */
 export function operatorConnector(tokenFiles: readonly string[]): Connector {
-  const folders = tokenFiles.map((file) => trustFolderOf(dirname(file)));
+  const folders = tokenFiles.map((file) => trustDirectoryOf(dirname(file)));
   let opened: { readonly for: string; readonly connector: Promise<Connector> } | null = null;
   return (wanted, onSocket) => {
     // Looked for at each connection: the command may wait for the first authority.
@@ -41,7 +47,7 @@ async function open(folder: string | null): Promise<Connector> {
 }
 
 /** null: the host has no trust folder. Without a certificate of its own it still finds out whom it speaks to. */
-async function shownIn(folder: string): Promise<Shown | null> {
+async function shownIn(folder: string): Promise<ClientCredentials | null> {
   const { authorities, revoked } = readTrust(folder);
   if (authorities === null) return null;
   const topology = topologyOf(authorities);

@@ -29,7 +29,7 @@ const logBytesMax = 16 * 2 ** 20;
 const killWithinMs = 2000;
 const pollMs = 50;
 
-export interface SingletonPlace {
+export interface SingletonContext {
   readonly commandsFile: string;
   /** For the log files. */
   readonly directory: string;
@@ -37,13 +37,13 @@ export interface SingletonPlace {
   readonly dataDir: string;
 }
 
-export function openSingletons({ commandsFile, directory, dataDir }: SingletonPlace): Singletons {
+export function openSingletons({ commandsFile, directory, dataDir }: SingletonContext): Singletons {
   const logFile = (name: string) => join(directory, `${name}.log`);
   const workersOf = (name: string) =>
     findSingletons(dataDir).filter(({ singleton, isLeader }) => singleton === name && !isLeader);
   return {
     logFile,
-    whyNotAllowed: (name) => whyNoSingleton(commandsFile, name),
+    whyNotAllowed: (name) => singletonRefusal(commandsFile, name),
     list() {
       const states = new Map<string, "running" | "exited">();
       for (const { singleton, isLeader, isStopped } of findSingletons(dataDir))
@@ -91,7 +91,7 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonPl
 }
 
 /** Why this host does not allow the command as a singleton; empty: it does. */
-export function whyNoSingleton(commandsFile: string, name: string, agentUid?: number): string {
+export function singletonRefusal(commandsFile: string, name: string, agentUid?: number): string {
   const found = findSingleton(commandsFile, name, agentUid);
   return typeof found === "string" ? found : "";
 }

@@ -7,8 +7,8 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
 import { revocationsText, revokedIn } from "../../host/trust/revocations.ts";
-import { revocationList } from "./authority.ts";
-import { readAuthority, readTrust, trustFiles, trustFolderOf } from "./trust-folder.ts";
+import { revocationList } from "./certificate-authority.ts";
+import { readAuthority, readTrust, trustDirectoryOf, trustFiles } from "./trust-directory.ts";
 
 export const trustKeyFile = `trust/${trustFiles.key}`;
 export const trustAuthoritiesFile = `trust/${trustFiles.authorities}`;
@@ -19,7 +19,7 @@ type Files = Readonly<Record<string, string>>;
 
 /** Private key and certificate of the authority that issues here; empty: none does. */
 export function authorityIn(folder: string): string {
-  const authority = readAuthority(trustFolderOf(folder));
+  const authority = readAuthority(trustDirectoryOf(folder));
   return authority === null ? "" : authority.key + authority.certificate;
 }
 
@@ -34,7 +34,7 @@ export function trustTexts({ authority, rotation }: SecretsContents): Files {
 }
 
 /** As it is: a region that was away gets the newest change alone, whatever that is about. */
-export function keptRevocations(folder: string): Files {
+export function storedRevocations(folder: string): Files {
   const text = readTextIfAny(join(folder, trustRevokedFile));
   return text === null ? {} : { [trustRevokedFile]: text };
 }
@@ -48,7 +48,7 @@ export async function revokedTexts(
 ): Promise<Files> {
   const { revoked } = next.rotation;
   if (revoked.length === 0)
-    return trustRevokedFile in keptRevocations(folder) ? { [trustRevokedFile]: "" } : {};
+    return trustRevokedFile in storedRevocations(folder) ? { [trustRevokedFile]: "" } : {};
   const keys = [before, next].flatMap(({ authority, rotation }) => [
     authority,
     rotation.next.authority ?? "",
@@ -68,12 +68,12 @@ function privateHalf(authority: string): string {
 }
 
 /** Revokes on this host alone, without the control store. Returns why not; empty: done. */
-export async function revokeHere(
+export async function revokeLocally(
   folder: string,
   certificates: readonly RevokedCertificate[],
   at: WallMs,
 ): Promise<string> {
-  const trust = trustFolderOf(folder);
+  const trust = trustDirectoryOf(folder);
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null) return `${trust} has no CA key to sign the revocation list`;

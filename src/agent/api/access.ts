@@ -8,15 +8,26 @@
  */
 
 import type { Context } from "hono";
-import { type Guarded, isLifted, liftersOf, type PlannedAct } from "../../core/auth/guardrails.ts";
-import { type Act, type Judgement, judgeAct, rules, secondsFor } from "../../core/auth/rules.ts";
-import { type Actor, noUsers, type PeopleRecord, type Role } from "../../core/model/access/users.ts";
+import {
+  type GuardrailResult,
+  isOverridden,
+  overridersOf,
+  type PlannedAction,
+} from "../../core/auth/guardrails.ts";
+import {
+  type Action,
+  type Authorization,
+  authorizeAction,
+  confirmersFor,
+  rules,
+} from "../../core/auth/rules.ts";
+import { type Actor, noUsers, type Role, type UsersRecord } from "../../core/model/access/users.ts";
 import type { Access } from "../../features/auth/handlers.ts";
-import type { Identified } from "../../features/auth/people.ts";
+import type { Identified } from "../../features/auth/users.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { problem, problemResponse, refusal } from "../../runtime/problem.ts";
-import { type Asked, actOf } from "./acts.ts";
+import { actionOf, type RequestedAction } from "./actions.ts";
 import { parseBody } from "./body.ts";
 import type { BodyOf, RouteName } from "./routes.ts";
 import { type Route, routes } from "./routes.ts";
@@ -33,7 +44,7 @@ export const openAccess: Access = {
 };
 
 /** Agents speak all the time. What was confirmed is written as what it is. */
-const isWritten = (act: Act) => !("reads" in rules[act]) && act !== "process" && act !== "confirm";
+const isWritten = (act: Action) => !("reads" in rules[act]) && act !== "process" && act !== "confirm";
 /** Refusals of one kind to one person: a script that repeats itself must not fill the chain. */
 const refusedEveryMs = 60_000;
 const refusalsMax = 1000;
@@ -43,7 +54,7 @@ const unlimited = { services: [], regions: [] };
 const shared: Actor = { name: "shared token", how: "shared-token", grant: { role: "admin", ...unlimited } };
 
 /** What a handler gets of a request behind the door. */
-export interface Asking<B> {
+export interface RequestContext<B> {
   /** By the schema of the route. Its `by` is the sender (DOOR-2). */
   readonly body: B;
   readonly actor: Actor;
@@ -52,46 +63,46 @@ export interface Asking<B> {
 }
 
 /** A request that a second person has confirmed. It comes from the API itself, and so with its actor. */
-export interface Confirmed {
+export interface ConfirmedRequest {
   readonly confirmed?: Actor;
 }
 
 /** Answers a route, behind the door. */
-export type Serve = <N extends RouteName>(
+export type ServeRoute = <N extends RouteName>(
   name: N,
-  answer: (c: Context, asking: Asking<BodyOf<N>>) => Response | Promise<Response>,
+  answer: (c: Context, asking: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
 ) => void;
 
-export interface Door {
+export interface AccessMiddleware {
   /** Whether the token of a request still counts: for answers that do not end. */
   knows(c: Context): boolean;
   /** Runs `answer` if the sender may. */
   pass<N extends RouteName>(
     c: Context,
     name: N,
-    answer: (asking: Asking<BodyOf<N>>) => Response | Promise<Response>,
+    answer: (asking: RequestContext<BodyOf<N>>) => Response | Promise<Response>,
   ): Promise<Response>;
 }
 
 export interface Guard {
   /** What a request does: its own act, or those of the steps of a plan. */
-  does(asked: Asked, body: unknown): readonly PlannedAct[];
+  does(asked: RequestedAction, body: unknown): readonly PlannedAction[];
   /** The first guardrail against them; null: none is. */
-  against(acts: readonly PlannedAct[]): Guarded | null;
+  against(acts: readonly PlannedAction[]): GuardrailResult | null;
 }
 
 const unguarded: Guard = { does: () => [], against: () => null };
 
-export function createDoor(
+export function createAccessMiddleware(
   clock: Clock,
   access: Access,
   isShared: (token: string) => boolean,
   guard: Guard = unguarded,
-): Door {
+): AccessMiddleware {
   const refusals = new Map<string, number>();
 
   const whoAsks = (c: Context): Identified => {
-    const { confirmed } = (c.env ?? {}) as Confirmed;
+    const { confirmed } = (c.env ?? {}) as ConfirmedRequest;
     if (confirmed) return { kind: "known", actor: confirmed, until: null };
     const token = bearerOf(c);
     if (token === undefined) {
@@ -103,10 +114,10 @@ export function createDoor(
     return isShared(token) ? { kind: "known", actor: shared, until: null } : access.identify(token);
   };
 
-  const judge = (actor: Actor, { act, on }: Pick<Asked, "act" | "on">): Judgement =>
-    judgeAct(actor, act, on, access.people.sharedToken, access.services);
+  const judge = (actor: Actor, { act, on }: Pick<RequestedAction, "act" | "on">): Authorization =>
+    authorizeAction(actor, act, on, access.people.sharedToken, access.services);
 
-  const note = async (actor: Actor, asked: Asked, body: unknown, more: Partial<AuditNote>) => {
+  const note = async (actor: Actor, asked: RequestedAction, body: unknown, more: Partial<AuditNote>) => {
     const { act, on, did } = asked;
     const { by, why = "" } = (body ?? {}) as { readonly by?: string; readonly why?: string };
     await access.note({
@@ -127,7 +138,7 @@ export function createDoor(
     });
   };
 
-  const refuse = async (actor: Actor, asked: Asked, body: unknown, because: string) => {
+  const refuse = async (actor: Actor, asked: RequestedAction, body: unknown, because: string) => {
     const key = `${actor.name} ${asked.act}`;
     const now = clock.now();
     if (refusedEveryMs <= now - (refusals.get(key) ?? Number.NEGATIVE_INFINITY)) {
@@ -141,7 +152,7 @@ export function createDoor(
   const propose = async (
     c: Context,
     actor: Actor,
-    asked: Asked,
+    asked: RequestedAction,
     body: unknown,
     because: string,
     needs?: readonly Role[],
@@ -163,7 +174,7 @@ export function createDoor(
       outcome: "asked",
       evidence: { proposal: made.id },
     });
-    const names = secondsFor(access.people, actor.name, needs);
+    const names = confirmersFor(access.people, actor.name, needs);
     const who =
       names.length > 0
         ? names.slice(0, 5).join(" or ")
@@ -175,7 +186,7 @@ export function createDoor(
   };
 
   /** DOOR-2 */
-  const askingOf = <B>(body: unknown, actor: Actor): Asking<B> => {
+  const askingOf = <B>(body: unknown, actor: Actor): RequestContext<B> => {
     const { by: said } = (body ?? {}) as { readonly by?: unknown };
     if (typeof said !== "string") return { body: body as B, actor, said: "" };
     return { body: { ...(body as object), by: nameFor(said, actor, access.people) } as B, actor, said };
@@ -210,7 +221,7 @@ export function createDoor(
       }
       const body = read.value;
       const id = c.req.param("id") ?? "";
-      const asked = actOf(name, needs, id, body, access.people);
+      const asked = actionOf(name, needs, id, body, access.people);
       const judgement = judge(actor, asked);
       if (judgement.kind === "refused") return await refuse(actor, asked, body, judgement.because);
       if (judgement.kind === "needs-second") return await propose(c, actor, asked, body, judgement.because);
@@ -225,8 +236,8 @@ export function createDoor(
       if (guarded && asked.isMaintenancePlan)
         return await refuse(actor, asked, body, `${guarded.because}. Its steps must be requested one by one`);
       // GUARD-3
-      if (guarded && !isLifted(guarded, actor)) {
-        const lifters = liftersOf(guarded.guardrail);
+      if (guarded && !isOverridden(guarded, actor)) {
+        const lifters = overridersOf(guarded.guardrail);
         const { because } = guarded;
         if (lifters.length === 0)
           return await refuse(actor, asked, body, `${because}. No role may override it`);
@@ -251,7 +262,7 @@ export function createDoor(
 }
 
 /** `said`: what the body says. */
-function nameFor(said: string, actor: Actor, people: PeopleRecord): string {
+function nameFor(said: string, actor: Actor, people: UsersRecord): string {
   if (actor.how === "shared-token") {
     // Without accounts, the name cannot be mistaken for that of an account.
     const isAlone = people.accounts.length === 0 && people.provider === null;

@@ -7,16 +7,16 @@ import { type Context, Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { compress } from "hono/compress";
 import { streamSSE } from "hono/streaming";
-import { whyNotOther } from "../../core/auth/rules.ts";
+import { approvalRefusal } from "../../core/auth/rules.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import type { RequestBody } from "../../core/model/status.ts";
 import type { Address } from "../../core/model/topology.ts";
-import type { Access, PeopleHandlers } from "../../features/auth/handlers.ts";
+import type { Access, AuthHandlers } from "../../features/auth/handlers.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
 import { localHost } from "../../host/network/nat.ts";
-import { serveBoth } from "../../host/trust/serve-both.ts";
+import { serveTlsAndPlain } from "../../host/trust/dual-protocol.ts";
 import type { Clock } from "../../ports/clock.ts";
 import {
   problem,
@@ -25,8 +25,8 @@ import {
   type RequestErrorCode,
   refusal,
 } from "../../runtime/problem.ts";
-import { bearerOf, createDoor, type Guard, openAccess, type Serve } from "./access.ts";
-import { servePeople } from "./auth-handlers.ts";
+import { bearerOf, createAccessMiddleware, type Guard, openAccess, type ServeRoute } from "./access.ts";
+import { serveAuthRoutes } from "./auth-handlers.ts";
 import type { ApiHandlers } from "./handlers.ts";
 import { guardProcesses, type ProcessTrust } from "./process-guard.ts";
 import { openApi, routes } from "./routes.ts";
@@ -38,7 +38,7 @@ export interface ApiOptions {
   readonly token: string | (() => readonly string[]);
   readonly logger: (text: string, details: Readonly<Record<string, unknown>>) => void;
   /** Who else may do what. Absent: the token may do everything. */
-  readonly access?: Access & PeopleHandlers;
+  readonly access?: Access & AuthHandlers;
   /** Brings topologies to all regions. Absent: those routes answer 503. */
   readonly rollout?: Pick<Rollout, "view" | "change">;
   /** Guardrails of the topology. Absent: there are none. */
@@ -86,8 +86,8 @@ export function createApi(options: ApiOptions): Api {
   const app = new Hono();
 
   const access = options.access ?? openAccess;
-  const door = createDoor(clock, access, (given) => isOneOf(tokens(), given), options.guard);
-  const serve: Serve = (name, answer) => {
+  const door = createAccessMiddleware(clock, access, (given) => isOneOf(tokens(), given), options.guard);
+  const serve: ServeRoute = (name, answer) => {
     const { method, path } = routes[name];
     app.on(method.toUpperCase(), path, (c) => door.pass(c, name, (asking) => answer(c, asking)));
   };
@@ -163,7 +163,7 @@ export function createApi(options: ApiOptions): Api {
     return reply(c, "view", await handlers.startRun(requestId(key), body, within(c)));
   });
   serve("answerRun", async (c, { body, actor }) => {
-    const whyNot = ({ by }: { readonly by: string }) => whyNotOther(actor, by, access.people);
+    const whyNot = ({ by }: { readonly by: string }) => approvalRefusal(actor, by, access.people);
     return reply(c, "view", await handlers.answerRun(id(c), body, whyNot, within(c)));
   });
   serve("tryNotifier", async (c, { body }) => {
@@ -208,7 +208,7 @@ export function createApi(options: ApiOptions): Api {
     return found(c, "copy of the WAL", piece && { ...piece, bytes: piece.bytes.toString("base64") });
   });
   if (options.access)
-    servePeople(serve, options.access, (request, confirmed) => app.fetch(request, { confirmed }));
+    serveAuthRoutes(serve, options.access, (request, confirmed) => app.fetch(request, { confirmed }));
   serve("events", (c) => {
     if (listenersMax <= listeners) {
       const detail = `${listeners} clients are already subscribed to the events of this agent`;
@@ -265,7 +265,7 @@ export function createApi(options: ApiOptions): Api {
       made.headersTimeout = 5_000;
       made.requestTimeout = 10_000;
       made.keepAliveTimeout = keptMs;
-      if (options.trust) serveBoth(made, options.trust.live);
+      if (options.trust) serveTlsAndPlain(made, options.trust.live);
       await bind(made, address);
       server = made;
       const { port } = made.address() as { port: number };

@@ -1,26 +1,33 @@
 /** Answers the routes for people. Who may ask is judged at the door (`access.ts`). */
 
-import { type Act, judgeAct, rules, whyNotSecond } from "../../core/auth/rules.ts";
+import { type Action, authorizeAction, confirmationRefusal, rules } from "../../core/auth/rules.ts";
 import type { Actor } from "../../core/model/access/users.ts";
-import type { Access, PeopleHandlers } from "../../features/auth/handlers.ts";
-import type { LoggedIn } from "../../features/auth/people.ts";
+import type { Access, AuthHandlers } from "../../features/auth/handlers.ts";
+import type { LoggedIn } from "../../features/auth/users.ts";
 import { problemResponse, refusal } from "../../runtime/problem.ts";
-import { bearerOf, type Confirmed, type Serve } from "./access.ts";
-import { consoleOf, endSession, giveSession, keepLogin, sessionOf, takeLogin } from "./session-cookie.ts";
+import { bearerOf, type ConfirmedRequest, type ServeRoute } from "./access.ts";
+import {
+  clearSessionCookie,
+  consoleOf,
+  consumeLoginCookie,
+  sessionOf,
+  setLoginCookie,
+  setSessionCookie,
+} from "./session-cookie.ts";
 
 const linesMax = 1000;
 
 /** `perform`: a request of the API to itself, in the name of `actor`. */
-export function servePeople(
-  serve: Serve,
-  access: Access & PeopleHandlers,
-  perform: (request: Request, actor: Confirmed["confirmed"]) => Response | Promise<Response>,
+export function serveAuthRoutes(
+  serve: ServeRoute,
+  access: Access & AuthHandlers,
+  perform: (request: Request, actor: ConfirmedRequest["confirmed"]) => Response | Promise<Response>,
 ): void {
   const mayAlone = (actor: Actor) =>
-    (Object.keys(rules) as Act[]).filter((act) => {
+    (Object.keys(rules) as Action[]).filter((act) => {
       const { sharedToken } = access.people;
       const all = { ...actor, grant: { ...actor.grant, services: [], regions: [] } };
-      return judgeAct(all, act, {}, sharedToken, []).kind !== "refused";
+      return authorizeAction(all, act, {}, sharedToken, []).kind !== "refused";
     });
 
   serve("me", (c, { actor }) => {
@@ -58,7 +65,7 @@ export function servePeople(
     const { beginLogin } = await import("../../features/auth/browser-login.ts");
     try {
       const { url, secrets } = await beginLogin({ ...provider, secret: access.clientSecret }, back);
-      keepLogin(c, secrets);
+      setLoginCookie(c, secrets);
       return c.json({ url });
     } catch (error) {
       return refusal("HOLDFAST_REQUEST_UNAVAILABLE", (error as Error).message);
@@ -68,7 +75,7 @@ export function servePeople(
     const { provider } = access.people;
     const back = consoleOf(c);
     if (provider === null || back === null) return noLogin(provider === null);
-    const secrets = takeLogin(c);
+    const secrets = consumeLoginCookie(c);
     if (secrets === null)
       return refusal(
         "HOLDFAST_REQUEST_UNAUTHENTICATED",
@@ -78,7 +85,7 @@ export function servePeople(
     try {
       const client = { ...provider, secret: access.clientSecret };
       const { token, session } = await access.login(await endLogin(client, back, body.answer, secrets));
-      giveSession(c, token, session.until - session.at);
+      setSessionCookie(c, token, session.until - session.at);
       const { name, grant, until } = session;
       return c.json({ name, ...grant, until });
     } catch (error) {
@@ -86,14 +93,14 @@ export function servePeople(
     }
   });
   serve("logout", (c) => {
-    endSession(c);
+    clearSessionCookie(c);
     return c.body(null, 204);
   });
   serve("confirm", async (c, { actor: second }) => {
     const id = c.req.param("id") ?? "";
     let because = "";
     const taken = await access.takeProposal(id, (proposal) => {
-      because = whyNotSecond(second, proposal, access.people, access.services);
+      because = confirmationRefusal(second, proposal, access.people, access.services);
       return because;
     });
     if ("code" in taken)

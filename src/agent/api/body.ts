@@ -2,7 +2,7 @@
 
 import type { Context } from "hono";
 import type { z } from "zod";
-import { tellIssue } from "../../host/files/schema-errors.ts";
+import { describeIssue } from "../../host/files/schema-errors.ts";
 import { refuse } from "../../runtime/problem.ts";
 import { explain } from "./schema.ts";
 
@@ -14,7 +14,7 @@ export async function parseBody(c: Context, schema: z.ZodType | null) {
   } catch (error) {
     return refuse("HOLDFAST_REQUEST_INVALID", `the body is not JSON: ${(error as Error).message}`);
   }
-  const result = schema?.safeParse(given, { error: tellIssue });
+  const result = schema?.safeParse(given, { error: describeIssue });
   if (result?.error) return refuse("HOLDFAST_REQUEST_INVALID", explain(result.error));
   return { kind: "value", value: result?.data ?? null } as const;
 }

@@ -1,6 +1,6 @@
 /** What a request does, as limits of people and guardrails see it: the act itself, or what the steps of a plan do. */
 
-import { judgeGuardrails, type PlannedAct } from "../../core/auth/guardrails.ts";
+import { checkGuardrails, type PlannedAction } from "../../core/auth/guardrails.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { AnswerBody, Run, RunBody } from "../../core/model/run.ts";
 import { regionOfScope } from "../../core/model/scope.ts";
@@ -11,7 +11,7 @@ import { type Expand, inCase } from "../../features/plans/decisions/expand.ts";
 import { caseOf } from "../../features/plans/decisions/view.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Guard } from "./access.ts";
-import type { Asked } from "./acts.ts";
+import type { RequestedAction } from "./actions.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -37,7 +37,7 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
     },
     against: (acts) =>
       topology.guardrails?.length
-        ? judgeGuardrails(acts, { topology, view: view(), now: new Date(clock.wall()).toISOString() })
+        ? checkGuardrails(acts, { topology, view: view(), now: new Date(clock.wall()).toISOString() })
         : null,
   };
 }
@@ -60,12 +60,12 @@ function begunBy(run: Run, { answer, step }: AnswerBody): readonly PlanStep[] {
 }
 
 /** GUARD-2 */
-function isEnd({ act }: Asked, body: unknown): boolean {
+function isEnd({ act }: RequestedAction, body: unknown): boolean {
   const { percent, level } = (body ?? {}) as { readonly percent?: number } & Partial<LevelBody>;
   return (act === "drain" && percent === 0) || (act === "degrade" && level === 0);
 }
 
-function plannedIn(act: StepAct): readonly PlannedAct[] {
+function plannedIn(act: StepAct): readonly PlannedAction[] {
   switch (act.kind) {
     case "drain":
     case "undrain": {

@@ -17,12 +17,12 @@ import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/m
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { RoutersView } from "../../core/model/traffic/plane.ts";
-import type { Notifying } from "../../features/alerts/controller.ts";
+import type { Alerting } from "../../features/alerts/controller.ts";
 import type { FaultOutcome } from "../../features/drills/live-drills.ts";
 import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
-import type { PeerAnswer, PeerQuestion, SealNotice, WalQuestion } from "../../ports/peers.ts";
+import type { PeerRequest, PeerResponse, SealNotice, WalRequest } from "../../ports/peers.ts";
 import type { WalPiece } from "../../ports/wal-tail.ts";
 import type { Refused } from "../../runtime/problem.ts";
 
@@ -87,16 +87,16 @@ export interface ApiHandlers {
   runs(): readonly RunView[];
   startRun: RunRequests["start"];
   answerRun: RunRequests["answer"];
-  acknowledge: Notifying["acknowledge"];
-  tryNotifier: Notifying["try"];
+  acknowledge: Alerting["acknowledge"];
+  tryNotifier: Alerting["try"];
   /** The newest first. */
   incidents(): readonly IncidentSummary[] | Promise<readonly IncidentSummary[]>;
   /** As the review wrote it; null: none with this id. */
   incident(id: string): Promise<unknown>;
-  peer(question: PeerQuestion): Promise<PeerAnswer>;
+  peer(question: PeerRequest): Promise<PeerResponse>;
   seal(notice: SealNotice): void;
   /** null: there is no such copy here. */
-  wal(question: WalQuestion, signal: AbortSignal): Promise<WalPiece | null>;
+  wal(question: WalRequest, signal: AbortSignal): Promise<WalPiece | null>;
   /** Looks at the data planes of this region now. */
   routers(): Promise<RoutersView>;
   /** Who is connected to the members of this region now. */

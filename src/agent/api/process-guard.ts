@@ -9,9 +9,9 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Context, Hono } from "hono";
+import { isLatePlainText, tlsPeerOf } from "../../host/trust/dual-protocol.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import { whyNot } from "../../host/trust/peer.ts";
-import { askerOf, isLatePlainText } from "../../host/trust/serve-both.ts";
+import { identityMismatch } from "../../host/trust/peer.ts";
 import { refusal } from "../../runtime/problem.ts";
 import { routes } from "./routes.ts";
 
@@ -41,7 +41,7 @@ export function guardProcesses(app: Hono, trust: ProcessTrust, isShared: (c: Con
     if (because === "") return next();
     // A browser on its way to the console.
     const isPage = c.req.method === "GET" && !c.req.path.startsWith("/v1/");
-    if (isPage && askerOf(incoming.socket) === null) {
+    if (isPage && tlsPeerOf(incoming.socket) === null) {
       // As it was sent: an identity provider answers in the query, and `c.req.path` is decoded.
       const { pathname, search } = new URL(c.req.url);
       return c.redirect(`https://${c.req.header("host")}${pathname}${search}`, 308);
@@ -57,14 +57,15 @@ async function whyRefused(
   socket: Socket,
   isShared: (c: Context) => boolean,
 ): Promise<string> {
-  const peer = askerOf(socket);
+  const peer = tlsPeerOf(socket);
   if (peer === null)
     return isLatePlainText(socket) ? "this request was sent in plain text, but TLS is required" : "";
   if (peer.kind === "refused") return peer.isMissing && !isShared(c) ? "" : peer.because;
-  if (!ofAgents.has(c.req.path)) return whyNot(peer.identity, { topology, roles: ["agent", "operator"] });
-  const other = whyNot(peer.identity, { topology, roles: ["agent"] });
+  if (!ofAgents.has(c.req.path))
+    return identityMismatch(peer.identity, { topology, roles: ["agent", "operator"] });
+  const other = identityMismatch(peer.identity, { topology, roles: ["agent"] });
   if (other !== "" || c.req.path !== routes.peer.path) return other;
   // Hono keeps the body for the handler, which finds what is wrong with it.
   const { from } = ((await c.req.json().catch(() => null)) ?? {}) as { readonly from?: unknown };
-  return typeof from === "string" ? whyNot(peer.identity, { topology, regions: [from] }) : "";
+  return typeof from === "string" ? identityMismatch(peer.identity, { topology, regions: [from] }) : "";
 }

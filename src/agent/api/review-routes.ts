@@ -2,16 +2,18 @@
 
 import { z } from "zod";
 import { drillRecord } from "../../features/drills/record.ts";
-import { acts, looks, millis, text, whole, word } from "../../runtime/routes.ts";
+import { millis, openEnum, readRoute, text, wholeNumber, writeRoute } from "../../runtime/routes.ts";
 import { reviewRecord } from "../history/reviews.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 
-const urgency = word("page", "look", "note");
+const urgency = openEnum("page", "look", "note");
 
 const recentAnswer = z.looseObject({
   since: millis.describe("when the agent began to record, as Unix time"),
   changes: z
-    .array(z.looseObject({ at: millis, kind: word("began", "ended", "happened"), key: text, urgency, text }))
+    .array(
+      z.looseObject({ at: millis, kind: openEnum("began", "ended", "happened"), key: text, urgency, text }),
+    )
     .describe("the oldest first"),
   samples: z.array(
     z.looseObject({
@@ -19,7 +21,7 @@ const recentAnswer = z.looseObject({
       stores: z.record(
         text,
         z.looseObject({
-          epoch: whole,
+          epoch: wholeNumber,
           primary: text.nullable(),
           behind: z
             .record(text, z.looseObject({ bytes: z.number().nullable(), replayMs: millis }))
@@ -33,11 +35,11 @@ const recentAnswer = z.looseObject({
 const checksAnswer = z.looseObject({
   checks: z.array(
     z.looseObject({
-      kind: word("journey", "dependency"),
+      kind: openEnum("journey", "dependency"),
       service: text,
       name: text,
       slots: z
-        .array(z.looseObject({ at: millis, runs: whole, failed: whole, slowestMs: millis }))
+        .array(z.looseObject({ at: millis, runs: wholeNumber, failed: wholeNumber, slowestMs: millis }))
         .describe("five-minute intervals, oldest first"),
     }),
   ),
@@ -47,7 +49,7 @@ const outlookAnswer = z.looseObject({
   regions: z.array(
     z.looseObject({
       region: text,
-      severity: word("fine", "pause", "worse", "down", "gone"),
+      severity: openEnum("fine", "pause", "worse", "down", "gone"),
       writesWithinMs: millis
         .nullable()
         .describe("worst-case write pause; null: writes continue, or do not resume without an operator"),
@@ -66,9 +68,16 @@ const reviewAnswer = z.looseObject({
   acknowledgedAfterMs: millis.nullable(),
   acknowledgedBy: text,
   withoutWritesMs: millis.nullable().describe("the longest write outage among all changes of primary"),
-  requests: z.looseObject({ answered: whole, failed: whole, held: whole, late: whole.optional() }).nullable(),
+  requests: z
+    .looseObject({
+      answered: wholeNumber,
+      failed: wholeNumber,
+      held: wholeNumber,
+      late: wholeNumber.optional(),
+    })
+    .nullable(),
   timeline: z.array(
-    z.looseObject({ at: millis, text, kind: word("began", "ended", "happened"), seenBy: z.array(text) }),
+    z.looseObject({ at: millis, text, kind: openEnum("began", "ended", "happened"), seenBy: z.array(text) }),
   ),
   silent: z.array(text).describe("regions that have filed no report"),
   notes: reviewRecord.shape.notes,
@@ -89,9 +98,9 @@ const lostVersionsAnswer = z.array(
   }),
 );
 
-const drillsAnswer = z.array(drillRecord.extend({ schema: whole }));
+const drillsAnswer = z.array(drillRecord.extend({ schema: wholeNumber }));
 
-const spread = z.looseObject({ of: whole, medianMs: millis, worstMs: millis }).nullable();
+const spread = z.looseObject({ of: wholeNumber, medianMs: millis, worstMs: millis }).nullable();
 
 const trendsAnswer = z.looseObject({
   availability: z
@@ -103,23 +112,28 @@ const trendsAnswer = z.looseObject({
       z.looseObject({
         month: text.describe("2026-12, in UTC"),
         incidents: z.looseObject({
-          count: whole,
+          count: wholeNumber,
           detected: spread,
           acknowledged: spread,
           recovered: spread,
-          failedRequests: whole,
+          failedRequests: wholeNumber,
           hurtMs: millis.describe("total duration of customer impact"),
           budget: z.number().nullable().describe("share of the error budget that was used, by time"),
         }),
-        drills: z.looseObject({ count: whole, missed: whole, detected: spread, recovered: spread }),
+        drills: z.looseObject({
+          count: wholeNumber,
+          missed: wholeNumber,
+          detected: spread,
+          recovered: spread,
+        }),
       }),
     )
     .describe("the newest first"),
 });
 
-const grade = word("proven", "unproven", "weak", "down");
+const grade = openEnum("proven", "unproven", "weak", "down");
 
-export const readinessAnswer = z.looseObject({
+export const readinessResponse = z.looseObject({
   at: millis.describe("time of the assessment, as Unix time"),
   grade: grade.describe("the lowest grade of all findings"),
   forecasts: z
@@ -129,7 +143,9 @@ export const readinessAnswer = z.looseObject({
         grade,
         text,
         pauseMs: span.describe("how long writes would pause; null: until an operator acts, or not known"),
-        measured: whole.describe("number of changes of primary behind this median; 0: the value is computed"),
+        measured: wholeNumber.describe(
+          "number of changes of primary behind this median; 0: the value is computed",
+        ),
         loadRps: z.number().nullable().describe("requests a second that the other regions would get"),
         load: z
           .number()
@@ -153,7 +169,7 @@ export const readinessAnswer = z.looseObject({
     .array(
       z.looseObject({
         region: text,
-        mode: word("active", "hot", "warm", "pilot-light", "archive", "witness"),
+        mode: openEnum("active", "hot", "warm", "pilot-light", "archive", "witness"),
         pricePerMonth: z.number().nullable(),
         servesAfterMs: span.describe(
           "time until this region serves after the loss of the primary's region; null: not measured",
@@ -176,35 +192,35 @@ export const readinessAnswer = z.looseObject({
 
 export const reviewRoutes = {
   recent: {
-    ...looks,
+    ...readRoute,
     path: "/v1/recent",
     gives: recentAnswer,
     summary: "Status history of the last hour, as recorded by this agent",
     answers: { 200: "a RecentView" },
   },
   outlook: {
-    ...looks,
+    ...readRoute,
     path: "/v1/outlook",
     gives: outlookAnswer,
     summary: "What would happen if a region died now, for each region",
     answers: { 200: "an OutlookView" },
   },
   checks: {
-    ...looks,
+    ...readRoute,
     path: "/v1/checks",
     gives: checksAnswer,
     summary: "Results of synthetic checks and dependency checks in this region over the last day",
     answers: { 200: "a ChecksView" },
   },
   review: {
-    ...looks,
+    ...readRoute,
     path: "/v1/reviews/:id",
     gives: reviewAnswer,
     summary: "An alert or a change of primary with the evidence of all regions, notes and actions",
     answers: { 200: "a ReviewView", 404: "no incident has this id" },
   },
   changeReview: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/reviews/:id",
     gives: null,
     summary: "Add a note or an action to a review, mark an action as done, or assign a role",
@@ -217,7 +233,7 @@ export const reviewRoutes = {
     },
   },
   lostVersions: {
-    ...looks,
+    ...readRoute,
     path: "/v1/lost-versions",
     gives: lostVersionsAnswer,
     summary: "Row versions that lost a replication conflict and are stored in this region",
@@ -226,7 +242,7 @@ export const reviewRoutes = {
     answers: { 200: "an array of LostVersions" },
   },
   settleVersion: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/lost-versions/:id",
     gives: null,
     summary: "Resolve a conflict: restore the losing row version, or keep the current row",
@@ -239,7 +255,7 @@ export const reviewRoutes = {
     },
   },
   settle: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/losses/:id",
     gives: null,
     summary: "Settle a loss of writes: status and notifications no longer report it",
@@ -252,14 +268,14 @@ export const reviewRoutes = {
     },
   },
   drills: {
-    ...looks,
+    ...readRoute,
     path: "/v1/drills",
     gives: drillsAnswer,
     summary: "Drills that were filed, the newest first",
     answers: { 200: "an array of DrillRecords" },
   },
   fileDrill: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/drills",
     gives: null,
     summary: "File a drill, so that all regions know when this failure was rehearsed",
@@ -272,14 +288,14 @@ export const reviewRoutes = {
     },
   },
   readiness: {
-    ...looks,
+    ...readRoute,
     path: "/v1/readiness",
-    gives: readinessAnswer,
+    gives: readinessResponse,
     summary: "The predicted impact of each failure in the topology, and the evidence for it",
     answers: { 200: "a ReadinessView" },
   },
   trends: {
-    ...looks,
+    ...readRoute,
     path: "/v1/trends",
     gives: trendsAnswer,
     summary: "Incidents and drills of each month: how many, how long, and how much of the error budget",

@@ -1,39 +1,39 @@
 /** The routes of the API: the one table that the server serves and `/v1/openapi.json` describes. */
 
 import { z } from "zod";
-import type { Act } from "../../core/auth/rules.ts";
+import type { Action } from "../../core/auth/rules.ts";
 import { alertRoutes } from "../../features/alerts/routes.ts";
-import { peopleRoutes } from "../../features/auth/routes.ts";
+import { authRoutes } from "../../features/auth/routes.ts";
 import { faultRoutes } from "../../features/drills/routes.ts";
 import { majorUpgradeRoutes } from "../../features/major-upgrade/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
-import { acts, idempotencyKey, looks } from "../../runtime/routes.ts";
+import { idempotencyKey, readRoute, writeRoute } from "../../runtime/routes.ts";
 import {
-  drainAnswer,
-  incidentAnswer,
-  incidentsAnswer,
-  levelAnswer,
-  liveAnswer,
-  peerAnswer,
-  problemAnswer,
-  readyAnswer,
-  requestAnswer,
-  routersAnswer,
-  sessionsAnswer,
-  walAnswer,
-} from "./answers.ts";
+  drainResponse,
+  incidentResponse,
+  incidentsResponse,
+  levelResponse,
+  liveResponse,
+  peerResponse,
+  problemDetails,
+  readyResponse,
+  requestResponse,
+  routersResponse,
+  sessionsResponse,
+  walResponse,
+} from "./responses.ts";
 import { reviewRoutes } from "./review-routes.ts";
 import {
   drainBodySchema,
   levelBodySchema,
-  peerQuestionSchema,
+  peerRequestSchema,
   requestBodySchema,
   sealNoticeSchema,
-  walQuestionSchema,
+  walRequestSchema,
 } from "./schema.ts";
-import { statusAnswer } from "./status-answer.ts";
+import { statusResponse } from "./status-response.ts";
 
 /** A field of the query or of the header that a route reads, besides what all of them do. */
 interface Parameter {
@@ -49,7 +49,7 @@ export interface Route {
   readonly path: string;
   readonly summary: string;
   /** Acts of `core/auth/rules.ts` that a request may be (DOOR-1); empty: open to everybody, without a token. */
-  readonly needs: readonly Act[];
+  readonly needs: readonly Action[];
   readonly takes: z.ZodType | null;
   readonly reads?: readonly Parameter[];
   readonly answers: Readonly<Record<number, string>>;
@@ -59,20 +59,20 @@ export interface Route {
 }
 
 const json = "application/json";
-const open = { ...looks, needs: [] } as const;
+const open = { ...readRoute, needs: [] } as const;
 
 export const routes = {
   live: {
     ...open,
     path: "/livez",
-    gives: liveAnswer,
+    gives: liveResponse,
     summary: "Whether the agent is alive",
     answers: { 200: "the agent is alive" },
   },
   ready: {
     ...open,
     path: "/readyz",
-    gives: readyAnswer,
+    gives: readyResponse,
     summary: "Whether the agent can take part in failover decisions",
     answers: { 200: "the agent is ready", 503: "the agent is not ready; the response gives the reason" },
   },
@@ -85,30 +85,30 @@ export const routes = {
     answers: { 200: "text format 0.0.4" },
   },
   status: {
-    ...looks,
+    ...readRoute,
     path: "/v1/status",
-    gives: statusAnswer,
+    gives: statusResponse,
     summary: "Status of the whole installation, as this agent sees it",
     answers: { 200: "a StatusView" },
   },
   routers: {
-    ...looks,
+    ...readRoute,
     path: "/v1/routers",
-    gives: routersAnswer,
+    gives: routersResponse,
     summary: "The data planes of this region: their routing tables and capabilities",
     answers: { 200: "a RoutersView" },
   },
   sessions: {
-    ...looks,
+    ...readRoute,
     path: "/v1/sessions",
-    gives: sessionsAnswer,
+    gives: sessionsResponse,
     summary: "PostgreSQL's clients in this region, with their own addresses",
     answers: { 200: "an array of MemberSessions" },
   },
   submit: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/requests",
-    gives: requestAnswer,
+    gives: requestResponse,
     summary: "Request a switchover, failback, approval, mode change, reseed or restore",
     needs: ["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"],
     takes: requestBodySchema,
@@ -122,16 +122,16 @@ export const routes = {
     },
   },
   request: {
-    ...looks,
+    ...readRoute,
     path: "/v1/requests/:id",
-    gives: requestAnswer,
+    gives: requestResponse,
     summary: "The outcome of a request",
     answers: { 200: "a RequestRecord", 404: "no record has this id" },
   },
   level: {
     method: "put",
     path: "/v1/levels/:id",
-    gives: levelAnswer,
+    gives: levelResponse,
     summary: "Order a degradation level for a service",
     needs: ["degrade"],
     takes: levelBodySchema,
@@ -146,7 +146,7 @@ export const routes = {
   drain: {
     method: "put",
     path: "/v1/drains/:id",
-    gives: drainAnswer,
+    gives: drainResponse,
     summary: "Drain a region, or stop draining it",
     needs: ["drain"],
     takes: drainBodySchema,
@@ -163,30 +163,30 @@ export const routes = {
   ...secretsRoutes,
   ...rolloutRoutes,
   incidents: {
-    ...looks,
+    ...readRoute,
     path: "/v1/incidents",
-    gives: incidentsAnswer,
+    gives: incidentsResponse,
     summary: "All incidents, the newest first",
     answers: { 200: "a list" },
   },
   incident: {
-    ...looks,
+    ...readRoute,
     path: "/v1/incidents/:id",
-    gives: incidentAnswer,
+    gives: incidentResponse,
     summary: "One incident with its evidence",
     answers: { 200: "the incident", 404: "no record has this id" },
   },
   peer: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/peer",
-    gives: peerAnswer,
+    gives: peerResponse,
     summary: "Another region's agent requests a promise not to vote on lease expiry (LEASE-6)",
     needs: ["process"],
-    takes: peerQuestionSchema,
+    takes: peerRequestSchema,
     answers: { 200: "a PeerAnswer", 422: "the body is not a valid promise request" },
   },
   seal: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/peer/seal",
     gives: null,
     summary: "Another region's agent reports that its member is sealed, or has stopped being primary",
@@ -195,12 +195,12 @@ export const routes = {
     answers: { 204: "accepted", 422: "the body is not a valid notification" },
   },
   wal: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/peer/wal",
-    gives: walAnswer,
+    gives: walResponse,
     summary: "Another region's agent reads the newest WAL from this region's WAL copy (PROOF-8)",
     needs: ["process"],
-    takes: walQuestionSchema,
+    takes: walRequestSchema,
     answers: {
       200: "a WalPiece",
       404: "no WAL copy has this name",
@@ -208,7 +208,7 @@ export const routes = {
     },
   },
   events: {
-    ...looks,
+    ...readRoute,
     path: "/v1/events",
     gives: null,
     summary: "The agent's events, as server-sent events",
@@ -227,7 +227,7 @@ export const routes = {
   ...faultRoutes,
   ...majorUpgradeRoutes,
   ...planRoutes,
-  ...peopleRoutes,
+  ...authRoutes,
   openapi: {
     ...open,
     path: "/v1/openapi.json",
@@ -246,7 +246,7 @@ export type BodyOf<N extends RouteName> = (typeof routes)[N]["takes"] extends in
 
 /** Answers may have more fields than are described. */
 const described = (answer: z.ZodType) => z.toJSONSchema(answer, { io: "output" });
-const problemSchema = described(problemAnswer);
+const problemSchema = described(problemDetails);
 
 export function openApi(): object {
   const paths: Record<string, Record<string, object>> = {};

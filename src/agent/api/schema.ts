@@ -220,7 +220,7 @@ export const drillBodySchema = z.strictObject({
 });
 
 /** Of other agents, which may be of a newer version: what is not known is passed over. People hear of each typing error. */
-export const peerQuestionSchema = z.object({
+export const peerRequestSchema = z.object({
   from: name,
   dataStore: name,
   epoch: z.int().min(1),
@@ -237,7 +237,7 @@ export const sealNoticeSchema = z.object({
   ended: z.object({ epoch: z.int().min(1), basis: z.int() }).optional(),
 });
 
-export const walQuestionSchema = z.object({
+export const walRequestSchema = z.object({
   copy: z.string().max(100),
   from: whole,
   length: z

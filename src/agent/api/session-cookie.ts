@@ -29,22 +29,22 @@ export function sessionOf(c: Context): string | undefined {
   return isSafe || consoleOf(c) !== null ? token : undefined;
 }
 
-export function giveSession(c: Context, token: string, forMs: number): void {
+export function setSessionCookie(c: Context, token: string, forMs: number): void {
   setCookie(c, nameOf(c, "session"), token, { ...rules(c), path: "/", maxAge: Math.floor(forMs / 1000) });
 }
 
-export function endSession(c: Context): void {
+export function clearSessionCookie(c: Context): void {
   deleteCookie(c, nameOf(c, "session"), { ...rules(c), path: "/" });
 }
 
 /** The browser that begins a login is the only one that can end it. */
-export function keepLogin(c: Context, secrets: LoginSecrets): void {
+export function setLoginCookie(c: Context, secrets: LoginSecrets): void {
   const value = Buffer.from(JSON.stringify(secrets)).toString("base64url");
   setCookie(c, nameOf(c, "login"), value, { ...rules(c), path: loginPath, maxAge: loginForS });
 }
 
 /** Once; null: this browser has not begun one, or too long ago. */
-export function takeLogin(c: Context): LoginSecrets | null {
+export function consumeLoginCookie(c: Context): LoginSecrets | null {
   const value = getCookie(c, nameOf(c, "login"));
   deleteCookie(c, nameOf(c, "login"), { ...rules(c), path: loginPath });
   try {

@@ -14,11 +14,11 @@ import type { Address } from "../../core/model/topology.ts";
 import {
   beaconEveryMs,
   distanceOf,
-  type Hearings,
-  hear,
-  hearingOf,
   judgeLinks,
+  type LinkMeasurements,
   linkName,
+  measureLink,
+  recordBeacon,
   type Trace,
 } from "../../core/observe/links.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -63,7 +63,7 @@ type Beacon = z.infer<typeof beacon>;
 export class Beacons {
   readonly #options: BeaconsOptions;
   readonly #traces = new Map<RegionName, Trace>();
-  readonly #rows = new Map<RegionName, { readonly hears: Hearings; readonly at: InstantMs }>();
+  readonly #rows = new Map<RegionName, { readonly hears: LinkMeasurements; readonly at: InstantMs }>();
   readonly #sentAt = new Map<number, InstantMs>();
   #socket: Socket | null = null;
   #stopSending = () => {};
@@ -94,7 +94,7 @@ export class Beacons {
   /** Every known link, from the latest report of each listener. */
   view(): readonly LinkView[] {
     const now = this.#options.clock.now();
-    const rows = new Map<RegionName, Hearings>([[this.#options.region, this.#hearings(now)]]);
+    const rows = new Map<RegionName, LinkMeasurements>([[this.#options.region, this.#hearings(now)]]);
     for (const [region, { hears, at }] of this.#rows) if (now - at < rowMaxAgeMs) rows.set(region, hears);
     const links = judgeLinks(rows, this.#bad);
     this.#bad = new Set(links.filter(({ isBad }) => isBad).map(linkName));
@@ -127,8 +127,8 @@ export class Beacons {
     await socket[Symbol.asyncDispose]();
   }
 
-  #hearings(now: InstantMs): Hearings {
-    return Object.fromEntries([...this.#traces].map(([region, trace]) => [region, hearingOf(trace, now)]));
+  #hearings(now: InstantMs): LinkMeasurements {
+    return Object.fromEntries([...this.#traces].map(([region, trace]) => [region, measureLink(trace, now)]));
   }
 
   /** Resolves when all are on their way. */
@@ -171,7 +171,7 @@ export class Beacons {
     const roundTripMs = own && sentAt !== undefined ? Math.max(0, now - sentAt - own.agoMs) : null;
     const { number } = told;
     const trace = this.#traces.get(told.from) ?? null;
-    this.#traces.set(told.from, hear(trace, { boot: told.boot, number, at: now, roundTripMs }));
+    this.#traces.set(told.from, recordBeacon(trace, { boot: told.boot, number, at: now, roundTripMs }));
     this.#rows.set(told.from, { hears: told.hears, at: now });
   }
 

@@ -2,7 +2,7 @@
 
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
-import { gateKey } from "../../core/model/remark.ts";
+import { gateKey } from "../../core/model/member-diagnostic.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Gate } from "../../ports/router.ts";
 
@@ -13,7 +13,7 @@ const missedAfter = 12;
 /** Where nobody listens, each counts so often, so 15 s: an edge that is restarted is back by then. */
 const refusedCounts = 3;
 
-export function withGateSight(
+export function withGateObservation(
   member: MemberName,
   gate: Pick<Gate, "sessions"> | null,
   clock: Clock,

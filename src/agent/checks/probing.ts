@@ -13,7 +13,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Endpoint, Service } from "../../core/model/topology.ts";
 import { agentTimeoutMs } from "../../core/model/traffic/health.ts";
 import { groupKey } from "../../core/model/traffic/instances.ts";
-import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
+import { emptyWindow, type Observation, observe, type Window } from "../../core/observe/window.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Prober } from "../../ports/prober.ts";
 
@@ -78,7 +78,7 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
   const scanEveryMs = places.length <= togetherMax ? 0 : stepMs;
   const underWay = new Set<Promise<void>>();
   let unseenLeft = places.length;
-  let news: Record<string, Sight> = {};
+  let news: Record<string, Observation> = {};
   let isNews = false;
   let scannedAt = Number.NEGATIVE_INFINITY;
   let cancel = () => {};
@@ -131,10 +131,10 @@ export async function startProbing(options: ProbingOptions): Promise<void> {
     const { sight } = place.window;
     const isSettled = sight === (ok ? "up" : "down");
     place.dueAt = isSettled ? turnAfter(place, beganAt + everyMs / 2) : beganAt + everyMs;
-    if (before === unseen) unseenLeft--;
+    if (before === emptyWindow) unseenLeft--;
     else if (settledMs > everyMs && isTurn(before, ok)) lookAround(place);
     if (sight !== before.sight) for (const target of place.targets) news[target] = sight;
-    isNews ||= sight !== before.sight || (before === unseen && unseenLeft === 0);
+    isNews ||= sight !== before.sight || (before === emptyWindow && unseenLeft === 0);
     if (isNews && scanEveryMs === 0) tellNews();
     scanAt(isNews ? scannedAt : place.dueAt);
   };
@@ -201,7 +201,7 @@ function placesOf({ services, isCautious = false }: ProbingOptions): Place[] {
   return [...found.values()].map((place, index) => ({
     ...place,
     phase: (Math.floor(index / togetherMax) + 1) / groups,
-    window: unseen,
+    window: emptyWindow,
     dueAt: 0,
     isUnderWay: false,
   }));

@@ -7,13 +7,13 @@ import type { MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../../core/model/record.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { type Speaks, version } from "../../core/model/version.ts";
+import { type VersionInfo, version } from "../../core/model/version.ts";
 import type { Loop, Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
-import { withGateSight } from "./gate-observation.ts";
+import { withGateObservation } from "./gate-observation.ts";
 
 /** How often the agent inspects a member. */
-export interface InspectionPace {
+export interface InspectionSchedule {
   readonly everyMs: number;
   /**
    * Pause while the member has not changed for `calmAfterMs`. Longer: an idle agent needs less CPU time, but notices a hung member, or a
@@ -28,11 +28,11 @@ export function inspectRound(
   parts: AgentParts,
   name: MemberName,
   unit: MemberParts,
-  { everyMs, calmEveryMs }: InspectionPace,
+  { everyMs, calmEveryMs }: InspectionSchedule,
   tell: (event: AgentEventBody) => void,
   runtime: Runtime,
 ): Loop {
-  const complete = withGateSight(name, unit.gate, parts.clock);
+  const complete = withGateObservation(name, unit.gate, parts.clock);
   let firedSeen = 0;
   let lastShape = "";
   let stirredAt = parts.clock.now();
@@ -80,7 +80,7 @@ function shapeOf(seen: MemberInspection): string {
 }
 
 /** Whether a change in the store may affect members: a request, or a lease that was not merely renewed. */
-export function createStirs(): (event: AgentEventBody) => boolean {
+export function createChangeFilter(): (event: AgentEventBody) => boolean {
   const epochs = new Map<string, number>();
   return (event) => {
     if (event.kind !== "record-changed") return false;
@@ -131,7 +131,7 @@ export function neighboursRound(
   runtime: Runtime,
   roundTrips: () => Readonly<Record<string, number>> | undefined = () => undefined,
 ): Loop {
-  const fencers: Record<string, Speaks> = {};
+  const fencers: Record<string, VersionInfo> = {};
   let told = JSON.stringify([{}, [], undefined]);
   let awaits: Readonly<Record<string, readonly string[]>> = {};
   let isReading = false;

@@ -15,7 +15,12 @@ import { onSchedule } from "./schedule.ts";
 /** Default of `every`. */
 const everyDefaultMs: SpanMs = 5000;
 
-export function startJourneys(runtime: Runtime, topology: Topology, region: RegionName, prober: Prober) {
+export function startSyntheticChecks(
+  runtime: Runtime,
+  topology: Topology,
+  region: RegionName,
+  prober: Prober,
+) {
   const entrance = httpEndpointOf(topology, region);
   const planned = topology.services.flatMap((service) =>
     service.journeys.filter(isScheduled).map((journey) => ({ ...journey, service: service.name })),

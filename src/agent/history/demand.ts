@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { RegionName, StoreName } from "../../core/model/id.ts";
-import { livenessOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/liveness.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -14,7 +14,7 @@ import { edgesManagedBy } from "../../core/model/voters.ts";
 import {
   type EdgeCounts,
   growthOf,
-  isNews,
+  isWorthRecording,
   loadOfCopies,
   ratesBetween,
   recorded,
@@ -140,7 +140,7 @@ export function createDemand(
       };
       counts = [...counts, newest].slice(-steadyCounts);
       const hour = steady(counts, newest);
-      if (written !== null && !isNews(hour, written)) return;
+      if (written !== null && !isWorthRecording(hour, written)) return;
       const bytes = await sizes();
       const outcome = await updateRecord(parts, recordKeys.demand(region), (found) =>
         recorded(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),

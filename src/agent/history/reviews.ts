@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import type { RegionName } from "../../core/model/id.ts";
-import type { AlarmRecord } from "../../core/model/notice.ts";
+import type { AlertRecord } from "../../core/model/notification.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import type {
   EvidenceRecord,
@@ -14,7 +14,7 @@ import type {
 import type { Run } from "../../core/model/run.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import { beginningOf } from "../../core/review/alarm.ts";
+import { beginningOf } from "../../core/review/alert.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
@@ -24,11 +24,11 @@ import type { StoredRecord } from "../../ports/store.ts";
 import { millis } from "../../runtime/routes.ts";
 import { failureOf, storeTimeoutMs, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
-import type { Trail } from "./trail.ts";
+import type { RecentHistory } from "./recent-history.ts";
 
 export interface Reviews {
   /** All that were reviewed or alarmed about, the newest first. */
-  alarms(): Promise<readonly AlarmRecord[]>;
+  alarms(): Promise<readonly AlertRecord[]>;
   /** What regions saw of alarms that are over, and of the open one what this one sees. */
   evidence(): Promise<readonly EvidenceRecord[]>;
   /** null: nothing is known under this id. */
@@ -48,9 +48,9 @@ interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log">;
-  readonly trail: Trail;
+  readonly trail: RecentHistory;
   /** The last alarm, open or over. */
-  readonly alarm: () => AlarmRecord | null;
+  readonly alarm: () => AlertRecord | null;
 }
 
 const changesMax = 100;
@@ -192,7 +192,7 @@ export function createReviews({ topology, region, parts, trail, alarm }: Options
   };
 }
 
-function changesOf(trail: Trail, alarm: AlarmRecord): EvidenceRecord["changes"] {
+function changesOf(trail: RecentHistory, alarm: AlertRecord): EvidenceRecord["changes"] {
   const from = Math.min(alarm.openedAt - beforeMs, beginningOf(alarm));
   const until = alarm.closedAt ?? Number.POSITIVE_INFINITY;
   return trail.recent().changes.filter(({ at }) => from <= at && at <= until);

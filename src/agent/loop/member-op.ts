@@ -28,7 +28,7 @@ interface Limits {
  * Runs an operation within its time limit. Later the outcome is `unknown`, and the next inspection shows it: an
  * operation without an end would block all further ones on the member for ever.
  */
-export function inTime(
+export function withDeadline(
   clock: Clock,
   op: MemberOp,
   { timeoutMs, overtaken, stopping, checkpoints }: Limits,

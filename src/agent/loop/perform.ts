@@ -8,7 +8,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import type { Supervisor } from "../../features/singletons/supervisor.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 import type { Readers } from "../readers.ts";
-import { inTime, runOp } from "./member-op.ts";
+import { runOp, withDeadline } from "./member-op.ts";
 import { createStoreWrites } from "./store-writes.ts";
 
 export interface Performer {
@@ -118,7 +118,7 @@ export function createPerformer(options: PerformerOptions): Performer {
             because: `the fencer of ${name} has not been disarmed and would kill the member; check that the fencer runs`,
           };
         else
-          outcome = await inTime(
+          outcome = await withDeadline(
             parts.clock,
             op,
             {

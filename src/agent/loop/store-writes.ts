@@ -6,7 +6,7 @@ import { recordKeys } from "../../core/model/record.ts";
 import type { CasOutcome } from "../../ports/store.ts";
 import type { AgentParts } from "../parts.ts";
 import { decodeRecord } from "../store/decode.ts";
-import { encodeTable, whyNotPublishable } from "../store/table-text.ts";
+import { encodeTable, tableSizeProblem } from "../store/table-text.ts";
 
 type StoreWrite = Extract<Command, { kind: "write" | "publish" }>;
 
@@ -79,7 +79,7 @@ export function createStoreWrites(
 
   const publish = async (command: Extract<Command, { kind: "publish" }>) => {
     const text = encodeTable(parts.sign(command.table));
-    const tooLarge = whyNotPublishable(text);
+    const tooLarge = tableSizeProblem(text);
     const outcome: CasOutcome =
       tooLarge === ""
         ? await swap(command, recordKeys.routing, text)

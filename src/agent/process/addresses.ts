@@ -14,17 +14,17 @@ export function ownAddresses(): readonly string[] {
   return outside.sort((a, b) => a.family.localeCompare(b.family)).map(({ address }) => address);
 }
 
-export interface HiddenName {
+export interface UnreachableName {
   readonly host: string;
   /** What the name means here, such as 127.0.1.1. */
   readonly address: string;
 }
 
 /** Names of hosts that mean the loopback interface here. Debian writes a host's own name with 127.0.1.1 into /etc/hosts. */
-export async function hiddenNames(
+export async function unreachableNames(
   hosts: Iterable<string>,
   resolve: typeof addressesOf = addressesOf,
-): Promise<readonly HiddenName[]> {
+): Promise<readonly UnreachableName[]> {
   const names = [...new Set(hosts)].filter((host) => !isLocal(host) && localHost(host) === host);
   const found = await Promise.all(
     names.map(async (host) => (await resolve(host)).filter(isLocal).map((address) => ({ host, address }))),
@@ -33,7 +33,7 @@ export async function hiddenNames(
 }
 
 /** Hosts at which agents and databases wait for those of other regions. */
-export function meetingHosts({ regions, dataStores }: Topology): readonly string[] {
+export function peerFacingHosts({ regions, dataStores }: Topology): readonly string[] {
   const members = dataStores.flatMap((store) => store.members);
   return [
     ...hostsOf({ regions }).map(({ agent }) => agent.host),
@@ -46,6 +46,6 @@ export async function addressesOf(host: string): Promise<readonly string[]> {
   return found.map(({ address }) => address);
 }
 
-export function describeHidden({ host, address }: HiddenName): string {
+export function describeUnreachable({ host, address }: UnreachableName): string {
   return `${host} resolves to ${address} on this host, where the others cannot reach it: use its address instead, or correct /etc/hosts`;
 }

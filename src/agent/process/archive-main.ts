@@ -5,18 +5,18 @@ import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import {
   dropRestored,
-  longJob,
-  openPlace,
+  longJobOutagePolicy,
+  openDestination,
   planRestore,
-  proveArchive,
   pruneArchive,
   readOwnPasswords,
   readReplicatorPassword,
-  restoreBeside,
+  stageRestore,
   systemClock,
   takeArchivedBase,
+  testArchiveRestore,
 } from "../../adapters/adapters.ts";
-import { describeProgress, ratesOf, usualRates } from "../../core/archive/estimate.ts";
+import { defaultRates, describeProgress, ratesOf } from "../../core/archive/estimate.ts";
 import type { ArchivedBackup } from "../../core/model/archive.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
@@ -24,8 +24,13 @@ import type { RegionName } from "../../core/model/id.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { connectLocally } from "../../host/network/nat.ts";
-import type { ArchiveOutcome, BackUpOrder, ProveOrder, RestoreOrder } from "../../ports/archive-tasks.ts";
-import type { TaskAnswer, TaskInput } from "./archive-task.ts";
+import type {
+  ArchiveOutcome,
+  BackUpOrder,
+  RestoreOrder,
+  RestoreTestOrder,
+} from "../../ports/archive-tasks.ts";
+import type { TaskInput, TaskOutput } from "./archive-task.ts";
 import { backupTls } from "./backup-tls.ts";
 
 /** Behind everything that serves somebody. */
@@ -36,7 +41,7 @@ const ending = new AbortController();
 async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOutcome> {
   const { signal } = ending;
   const { topology, region, store, dueAfter, walFrom } = order;
-  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
+  const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   const take = async () =>
     takeArchivedBase(
       {
@@ -66,9 +71,9 @@ function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {
   return { name, takenAt, endedAt, bytes, end };
 }
 
-async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {
+async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {
   const { store, to, xids, folder, since } = order;
-  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
+  const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   if (await place.isWriteOnly?.(ending.signal))
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_KEY",
@@ -79,10 +84,10 @@ async function prove(order: ProveOrder, { pgBin, pgUser }: TaskInput): Promise<A
       "HOLDFAST_ARCHIVE_KEY",
       'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
     );
-  const known = { to, copyRate: usualRates.copy, replayRate: usualRates.replay, tables: 0, rows: 0 };
+  const known = { to, copyRate: defaultRates.copy, replayRate: defaultRates.replay, tables: 0, rows: 0 };
   const request = { place, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
   try {
-    const { damages, tables, rows, ...took } = await proveArchive(request, ending.signal);
+    const { damages, tables, rows, ...took } = await testArchiveRestore(request, ending.signal);
     const [first] = damages;
     const problem = first ? `${first.file && `${first.file}: `}${first.because}` : "";
     const { copy: copyRate, replay: replayRate } = ratesOf(took);
@@ -102,8 +107,8 @@ async function restore(
 ): Promise<ArchiveOutcome> {
   const { store, region, request, to } = order;
   const { signal } = ending;
-  const place = openPlace(order.place, store.name, order.keyFile, { outage: longJob });
-  await restoreBeside(
+  const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
+  await stageRestore(
     {
       ...{ member: memberIn(store, region), request, binDir: pgBin, runAs: pgUser, clock: systemClock },
       ...{ rates: order.rates, restoredAt: order.restoredAt },
@@ -123,7 +128,7 @@ function memberIn({ name, members }: DataStore, region: RegionName): Member {
   return member;
 }
 
-const tell = (answer: TaskAnswer, then?: () => void) =>
+const tell = (answer: TaskOutput, then?: () => void) =>
   process.stdout.write(`${JSON.stringify(answer)}\n`, then);
 
 async function main(): Promise<void> {
@@ -136,8 +141,8 @@ async function main(): Promise<void> {
   const input = JSON.parse(line) as TaskInput;
   const { order } = input;
   const answer = await perform(order, input).then(
-    (outcome): TaskAnswer => ({ outcome }),
-    (error: unknown): TaskAnswer => ({
+    (outcome): TaskOutput => ({ outcome }),
+    (error: unknown): TaskOutput => ({
       because: messageOf(error),
       isKeyFault: error instanceof HoldfastError && error.code === "HOLDFAST_ARCHIVE_KEY",
     }),

@@ -8,7 +8,7 @@ import { programFile } from "../../host/program-file.ts";
 import type { ArchiveOutcome, RunArchiveTask } from "../../ports/archive-tasks.ts";
 
 /** What the process prints, a line each: how far it is, and at the end what came of it. */
-export type TaskAnswer =
+export type TaskOutput =
   | { readonly progress: string }
   | { readonly outcome: ArchiveOutcome }
   | { readonly because: string; readonly isKeyFault: boolean };
@@ -33,9 +33,9 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
     // Its end is the end of the process, whatever has ended this one.
     child.stdin.on("error", () => undefined);
     child.stdin.write(`${JSON.stringify(input)}\n`);
-    let last: TaskAnswer | null = null;
+    let last: TaskOutput | null = null;
     createInterface({ input: child.stdout }).on("line", (line) => {
-      last = jsonIfAny(line) as TaskAnswer | null;
+      last = jsonIfAny(line) as TaskOutput | null;
       if (last && "progress" in last) say?.(last.progress);
     });
     const how = await new Promise<string>((resolve) => {
@@ -43,7 +43,7 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
       child.once("close", (code, by) => resolve(by ?? `exit ${code}`));
     });
     signal.throwIfAborted();
-    const answer = last as TaskAnswer | null;
+    const answer = last as TaskOutput | null;
     if (answer && "outcome" in answer) return answer.outcome;
     const failure = answer && "because" in answer ? answer : null;
     throw new HoldfastError(

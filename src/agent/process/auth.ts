@@ -1,17 +1,17 @@
 /** Assembles what an agent knows of people and of the audit, from the files of its host. */
 
 import { join } from "node:path";
-import { AgentClient, FileAuditCopy, sealOf, systemClock } from "../../adapters/adapters.ts";
+import { AgentClient, FileAuditCopy, recordSignerOf, systemClock } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import type { PeopleRecord } from "../../core/model/access/users.ts";
+import type { UsersRecord } from "../../core/model/access/users.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
-import { createAccess, toldOfAccess } from "../../features/auth/access.ts";
+import { accessStatusOf, createAccess } from "../../features/auth/access.ts";
 import { Audit, type AuditParts } from "../../features/auth/audit.ts";
-import { automaticActs } from "../../features/auth/automatic.ts";
+import { automaticActions } from "../../features/auth/automatic.ts";
 import { createEvidence } from "../../features/auth/evidence.ts";
-import type { ToldOfAccess } from "../../features/auth/handlers.ts";
-import { People } from "../../features/auth/people.ts";
-import { readFileIfAny, replaceFileLater } from "../../host/files/atomic-file.ts";
+import type { AccessStatus } from "../../features/auth/handlers.ts";
+import { Users } from "../../features/auth/users.ts";
+import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import type { AgentOptions } from "../agent.ts";
@@ -19,10 +19,10 @@ import type { ApiOptions } from "../api/api.ts";
 import type { AgentParts } from "../parts.ts";
 import type { AgentSetup } from "./setup.ts";
 
-export interface RunningPeople {
-  readonly record: () => PeopleRecord;
+export interface RunningAuth {
+  readonly record: () => UsersRecord;
   readonly access: NonNullable<ApiOptions["access"]>;
-  readonly told: () => ToldOfAccess;
+  readonly told: () => AccessStatus;
   /** A record of the control store has changed. */
   readonly hear: NonNullable<AgentOptions["onOther"]>;
   /** Called after each event of the agent. */
@@ -34,7 +34,7 @@ const lookEveryMs = 3000;
 /** Of a region that is asked for entries that this one missed. */
 const askMs = 2000;
 
-export async function runPeople(setup: AgentSetup, store: AgentParts["store"]): Promise<RunningPeople> {
+export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): Promise<RunningAuth> {
   const { topology, region, stateDir, secrets, log } = setup;
   const connector = setup.trust.toAgents;
   const clock = systemClock;
@@ -56,12 +56,12 @@ export async function runPeople(setup: AgentSetup, store: AgentParts["store"]): 
   const audit = new Audit({ region, store, clock, copy, log, askOthers });
   await audit.open();
   const file = join(stateDir, "people.json");
-  const people = new People({
+  const people = new Users({
     store,
     clock,
     log,
-    seal: sealOf(secrets),
-    disk: { load: () => loadCopy(file, log), save: (text) => replaceFileLater(file, text) },
+    seal: recordSignerOf(secrets),
+    disk: { load: () => loadCopy(file, log), save: (text) => replaceFileAsync(file, text) },
     glass: {
       isEnded: (id) => audit.isGlassEnded(id),
       saw: ({ id, name, why, until }) => {
@@ -89,14 +89,14 @@ export async function runPeople(setup: AgentSetup, store: AgentParts["store"]): 
       clientSecret: () => readFileIfAny(join(secrets.folder, "login-client-secret"))?.trim() || null,
     }),
     record: () => people.record,
-    told: () => toldOfAccess({ people, audit, clock }),
+    told: () => accessStatusOf({ people, audit, clock }),
     hear(record) {
       people.hear(record);
       audit.hear(record);
       keep(record);
     },
     follow(next) {
-      for (const act of automaticActs(state, next)) void audit.note(act);
+      for (const act of automaticActions(state, next)) void audit.note(act);
       if (next.storeLoaded && !state?.storeLoaded) audit.loaded();
       state = next;
     },

@@ -1,11 +1,11 @@
 /** With which certificate a process copies from members. */
 import { hostname } from "node:os";
-import { isTlsRequired, openCredentials, trustFolderOf } from "../../adapters/adapters.ts";
+import { isTlsRequired, openCredentials, trustDirectoryOf } from "../../adapters/adapters.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 
 /** undefined: this host has no certificates. */
 export async function backupTls(topology: string, store: DataStore, region = "any", secretsDir: string) {
-  const folder = trustFolderOf(secretsDir);
+  const folder = trustDirectoryOf(secretsDir);
   const identity = { topology, region, role: "member", name: `backup-${hostname()}` } as const;
   const credentials = await openCredentials(folder, { identity, hosts: [] });
   const isTheirs = store.settings?.ssl !== undefined;

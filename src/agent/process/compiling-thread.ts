@@ -1,6 +1,6 @@
-/** Compiles one large topology, in a thread that then ends (`compileAside`). */
+/** Compiles one large topology, in a thread that then ends (`compileInThread`). */
 import { parentPort, workerData } from "node:worker_threads";
-import { compileFor } from "./kept-topology.ts";
+import { compileFor } from "./stored-topology.ts";
 
 const { file, text } = workerData as { readonly file: string; readonly text: string };
 parentPort?.postMessage(compileFor(file, text));

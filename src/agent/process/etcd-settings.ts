@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LeaseProfile } from "../../core/model/profile.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import type { OwnMember } from "./own-member.ts";
+import type { LocalEtcdMember } from "./local-etcd-member.ts";
 
 export const stateSetting = "ETCD_INITIAL_CLUSTER_STATE=";
 
@@ -20,7 +20,7 @@ export const hasData = (stateDir: string) => existsSync(join(stateDir, "etcd", "
  * Once it has data, etcd must never start without: the first member would be an empty control store of its own, any other one a voter that
  * has forgotten its votes. With these settings it refuses, until the host joins again. `file`: its settings. False: it has no data yet.
  */
-export function bindToData(file: string, stateDir: string, own: OwnMember): boolean {
+export function bindToData(file: string, stateDir: string, own: LocalEtcdMember): boolean {
   if (!existsSync(file) || !hasData(stateDir)) return false;
   const text = readFileSync(file, "utf8");
   const bound = text.replace(ofFirstStart, () => firstStart([own], "existing"));
@@ -28,7 +28,7 @@ export function bindToData(file: string, stateDir: string, own: OwnMember): bool
   return true;
 }
 
-export type InitialMembers = readonly Pick<OwnMember, "name" | "peer">[];
+export type InitialMembers = readonly Pick<LocalEtcdMember, "name" | "peer">[];
 export type InitialState = "new" | "existing";
 
 export function firstStart(all: InitialMembers, state: InitialState): string {

@@ -1,11 +1,11 @@
 /** Secrets as they lie in the folder now, whenever an adapter asks for them: they change while everything runs. */
-import { passwordsDigest, type SecretsFolder } from "../../adapters/adapters.ts";
+import { passwordsDigest, type SecretsDirectory } from "../../adapters/adapters.ts";
 
 export type LivePasswords = ReturnType<typeof livePasswords>;
 
-export function livePasswords(secrets: SecretsFolder) {
+export function livePasswords(secrets: SecretsDirectory) {
   /** Every inspection asks for the digest. */
-  let last: (Pick<SecretsFolder, "token" | "postgres"> & { readonly digest: string }) | undefined;
+  let last: (Pick<SecretsDirectory, "token" | "postgres"> & { readonly digest: string }) | undefined;
   return {
     get admin() {
       return secrets.postgres.admin;
@@ -31,7 +31,7 @@ export function livePasswords(secrets: SecretsFolder) {
 }
 
 export function withToken<T extends object>(
-  secrets: SecretsFolder,
+  secrets: SecretsDirectory,
   options: T,
 ): T & { readonly token: string } {
   return Object.defineProperty(options as T & { readonly token: string }, "token", {

@@ -8,8 +8,8 @@ import {
   createLogger,
   FileJournal,
   findRefusedSettings,
-  SecretsFolder,
-  sealOf,
+  recordSignerOf,
+  SecretsDirectory,
   systemClock,
 } from "../../adapters/adapters.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
@@ -20,21 +20,21 @@ import { version } from "../../core/model/version.ts";
 import { startRollout } from "../../features/rollout/controller.ts";
 import type { TopologyInForce } from "../../features/rollout/record.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
-import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
-import { comeFirst } from "../../host/priority.ts";
+import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
+import { raiseOwnPriority } from "../../host/priority.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { membersIn, reachedHosts, renewEdgeConfigs, walCopiesIn } from "../units.ts";
-import { describeHidden, hiddenNames, meetingHosts } from "./addresses.ts";
+import { describeUnreachable, peerFacingHosts, unreachableNames } from "./addresses.ts";
 import { renewEtcdCertificates } from "./etcd-renewal.ts";
-import { findUnmet, withLocalData } from "./host-checks/requirements.ts";
-import { welcomeGuests } from "./join/welcome.ts";
-import { KeptMembers } from "./kept-members.ts";
-import { compileAside, keepApplied } from "./kept-topology.ts";
+import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
+import { startJoinServer } from "./join/join-server.ts";
+import { MemberCache } from "./member-cache.ts";
 import { type RunAgentOptions, type RunningAgent, runAgent } from "./run-agent.ts";
-import { releaseMembers, whyNoStore } from "./store-change.ts";
+import { releaseMembers, unusableStoreReason } from "./store-change.ts";
+import { compileInThread, storeAppliedTopology } from "./stored-topology.ts";
 import { AgentTrust } from "./trust.ts";
 
 export interface AgentProcessOptions
@@ -50,7 +50,7 @@ export interface AgentProcessOptions
 /** Runs until SIGTERM or SIGINT, and then ends the process. Rejects if the agent cannot start. */
 export async function runAgentProcess(options: AgentProcessOptions): Promise<void> {
   const { region, stateDir, file } = options;
-  comeFirst();
+  raiseOwnPriority();
   leaveParserUnoptimized();
   // The young generation has 2 MB: waking four threads costs more than collecting it.
   setFlagsFromString("--no-parallel-scavenge");
@@ -63,11 +63,11 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const log: Log = (level, text, fields = {}) =>
     logger.log(level === "alarm" ? "error" : level === "warning" ? "warn" : "info", text, fields);
   let { inForce } = options;
-  keepNames(join(stateDir, namesFile), reachedHosts(inForce.topology));
-  void hiddenNames(meetingHosts(inForce.topology)).then((all) => {
-    for (const hidden of all) log("warning", describeHidden(hidden));
+  installDnsCache(join(stateDir, dnsCacheFile), reachedHosts(inForce.topology));
+  void unreachableNames(peerFacingHosts(inForce.topology)).then((all) => {
+    for (const hidden of all) log("warning", describeUnreachable(hidden));
   });
-  const secrets = new SecretsFolder(options.secretsDir);
+  const secrets = new SecretsDirectory(options.secretsDir);
   secrets.isWitness = () => isWitness(inForce.topology, region);
   const lackingPasswords = (topology: Topology) =>
     secrets.hasPasswords || membersIn(topology, region).length === 0
@@ -81,7 +81,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   if (unfit !== undefined) throw new HoldfastError("HOLDFAST_SECRET_INVALID", unfit);
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
   const journal = new FileJournal({ path: join(stateDir, "journal.jsonl"), packed: true, gatherMs: 200 });
-  const kept = new KeptMembers();
+  const kept = new MemberCache();
   const seenOrders: OrderTimes = new Map();
   let life: RunningAgent;
 
@@ -98,11 +98,11 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     region,
     state: () => life.agent.state(),
     inForce: () => inForce,
-    compile: (text) => compileAside(file, text),
+    compile: (text) => compileInThread(file, text),
     change,
-    seal: sealOf(secrets),
-    keep: () => keepApplied(stateDir, file, inForce),
-    whyNoStore: (next) => whyNoStore(inForce.topology, next, options.secretsDir),
+    seal: recordSignerOf(secrets),
+    keep: () => storeAppliedTopology(stateDir, file, inForce),
+    whyNoStore: (next) => unusableStoreReason(inForce.topology, next, options.secretsDir),
     lacks: async (next) => {
       const refused = await findRefusedSettings(next, region, {
         binDir: options.pgBin,
@@ -115,7 +115,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         pgBin: options.pgBin,
         runsEtcd: false,
       };
-      const unmet = await findUnmet(next, requirements(next), host);
+      const unmet = await findUnmetRequirements(next, requirements(next), host);
       return { refused: [...refused, ...lackingPasswords(next)], missing: unmet.map(withAdvice) };
     },
     healthProblems: () => life.agent.healthProblems,
@@ -151,7 +151,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   /** A full disk must not end an agent. */
   function remember(): void {
     try {
-      keepApplied(stateDir, file, inForce);
+      storeAppliedTopology(stateDir, file, inForce);
     } catch (error) {
       log("warning", "could not save the running topology on this host", {
         error: (error as Error).message,
@@ -221,7 +221,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
 
   // A runtime of their own: the process does not wait for these loops when it stops.
   const background = createRuntime(ports, stopping.signal);
-  welcomeGuests(background, {
+  startJoinServer(background, {
     ...options,
     log,
     get topology() {

@@ -1,11 +1,11 @@
 /** Opens a member of this host with its fencer and its gate, or keeps it as the agent with the topology before had it. */
 import {
-  askPrograms,
   EdgeGate,
   FencerClient,
+  inspectPrograms,
   memoryFor,
+  openDestination,
   openMember,
-  openPlace,
   type Programs,
   readRolePasswords,
   systemClock,
@@ -34,7 +34,7 @@ export async function openerOf(
     JSON.stringify([topology.name, installed(options, member).store, member, gateEdge?.admin]);
   const asked = new Map<Member, Programs>();
   if (members.some((member) => kept.isOutdated(member.name, keyOf(member))))
-    for (const member of members) asked.set(member, await askPrograms(installed(options, member)));
+    for (const member of members) asked.set(member, await inspectPrograms(installed(options, member)));
   return (member) => {
     const programs = asked.get(member);
     // A later try, perhaps after hours, needs a fresh answer.
@@ -60,7 +60,7 @@ async function open(options: Options, member: Member, programs: Programs | undef
     memoryBytes: memoryFor(topology, member),
     trust: await trust.ofMember(member),
     rolePasswords: () => readRolePasswords(options.secretsDir),
-    openPlace: (place) => openPlace(place, store.name, store.archive?.keyFile),
+    openPlace: (place) => openDestination(place, store.name, store.archive?.keyFile),
     note: (text) => log("warning", text, { member: member.name }),
   };
   const database = await openMember(request, programs);

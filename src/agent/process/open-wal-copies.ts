@@ -33,7 +33,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
     const note = (text: string) => log("warning", text, { member: name });
     const open = async () => {
       const live = await trust.ofMember({ name, address: { host, port: 0 } });
-      const neededFrom = () => leastOf(store.name, state());
+      const neededFrom = () => lowestWalEnd(store.name, state());
       const database = await openWalCopy({
         walCopy,
         dataStore: store.name,
@@ -56,7 +56,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
 }
 
 /** Where the WAL ends of the member that has the least; null: one has not said it. */
-export function leastOf(
+export function lowestWalEnd(
   dataStore: string,
   state: Pick<AgentState, "topology" | "agents"> | null,
 ): number | null {

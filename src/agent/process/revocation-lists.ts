@@ -11,13 +11,13 @@ import { lateMs } from "../../host/trust/credentials.ts";
 import { readLists } from "../../host/trust/revocations.ts";
 
 /** Region -> the lists of its host, as its agent said last. */
-export type ListsElsewhere = Map<string, readonly RevocationListView[]>;
+export type RemoteRevocationLists = Map<string, readonly RevocationListView[]>;
 
 const answersWithinMs = 3000;
 
 /** Keeps what was known of a region that does not answer. */
-export async function askForLists(
-  known: ListsElsewhere,
+export async function fetchRemoteLists(
+  known: RemoteRevocationLists,
   regions: readonly { readonly name: string; readonly agent: Address }[],
   token: string,
   connector: Connector,
@@ -36,7 +36,7 @@ export async function askForLists(
 }
 
 /** Those that are late, or have ended since. */
-export function lateElsewhere(known: ListsElsewhere, now: WallMs): readonly RevocationListView[] {
+export function overdueRemoteLists(known: RemoteRevocationLists, now: WallMs): readonly RevocationListView[] {
   return [...known].flatMap(([region, lists]) =>
     lists.flatMap(({ authority, endsAt, lateMs }) =>
       lateMs === undefined && now < endsAt ? [] : [{ authority, region, endsAt, lateMs: endsAt - now }],

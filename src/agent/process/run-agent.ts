@@ -8,12 +8,12 @@ import {
   isSignedBy,
   makeId,
   openChannel,
+  openDestination,
   openHostCommands,
-  openPlace,
   openSingletons,
   openStore,
   PeersClient,
-  sealOf,
+  recordSignerOf,
   signerOf,
   systemClock,
 } from "../../adapters/adapters.ts";
@@ -23,8 +23,8 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf, hostsOf, regionOfHost } from "../../core/model/hosts.ts";
 import { version } from "../../core/model/version.ts";
 import { edgesManagedBy } from "../../core/model/voters.ts";
-import { createAlarmLinks } from "../../features/alerts/links.ts";
-import { createAlarmPage } from "../../features/alerts/page.ts";
+import { createAlertLinks } from "../../features/alerts/links.ts";
+import { createAlertPage } from "../../features/alerts/page.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
@@ -36,20 +36,20 @@ import { type Api, createApi } from "../api/api.ts";
 import { createConsole } from "../api/console.ts";
 import { Beacons } from "../checks/beacons.ts";
 import { createHandlers } from "../handlers.ts";
-import { delaysOf, keepDelays, readDelays } from "../history/kept-delays.ts";
+import { delaysOf, persistDelays, readDelays } from "../history/stored-delays.ts";
 import { createRecorder } from "../loop/journal.ts";
 import type { AgentParts } from "../parts.ts";
 import { awaitedByEdges, membersIn } from "../units.ts";
 import { archiveTasks } from "./archive-task.ts";
-import { runPeople } from "./auth.ts";
+import { startAuth } from "./auth.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
 import { createHostCheck } from "./host-checks/host-checks.ts";
-import { keepPlans, openRunMarks } from "./kept-plans.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
 import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
 import { openWalCopies } from "./open-wal-copies.ts";
 import type { AgentSetup } from "./setup.ts";
+import { openRunMarks, storePlans } from "./stored-plans.ts";
 
 export interface RunAgentOptions extends AgentSetup {
   /** Commands that plans, hooks and singletons may run here. */
@@ -99,7 +99,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   const store = await openStore(topology, options.secretsDir, storeTimeoutMs, region);
   // Both write the same files.
   await former?.releasePeople();
-  const people = await runPeople(options, store);
+  const people = await startAuth(options, store);
   // Last, since the former agent may have to stop for it, and its lease runs on.
   const { members, openLate } = await openMembers(wanted, open, log).catch(async (error: unknown) => {
     await people.close();
@@ -122,7 +122,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
         resource: { "service.name": "holdfast-agent", "service.version": version, "holdfast.region": region },
       })
     : null;
-  const alarmLinks = createAlarmLinks(topology.name, () => secrets.tokens);
+  const alarmLinks = createAlertLinks(topology.name, () => secrets.tokens);
   const channels = new Map((topology.notifiers ?? []).map(({ name, to }) => [name, openChannel(to)]));
   const commands = openHostCommands(options.commandsFile);
   const parts: AgentParts = {
@@ -148,9 +148,9 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     inForce: rollout.inForce,
     awaiting: () => awaitedByEdges({ topology, region, stateDir: options.stateDir }),
     plans: {
-      keep: (view, pages) => keepPlans(options.stateDir, view, pages),
+      keep: (view, pages) => storePlans(options.stateDir, view, pages),
       commands,
-      seal: sealOf(secrets),
+      seal: recordSignerOf(secrets),
       note: people.access.note,
       marks: openRunMarks(options.stateDir),
     },
@@ -169,7 +169,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     sign: (table) => signerOf(secrets.signingKey)(table),
     isSigned: (signed) => isSignedBy(secrets.verifyingKeys, signed),
     certificates: trust,
-    openPlace,
+    openPlace: openDestination,
     checkHost: createHostCheck(options, options.commandsFile),
     runArchiveTask: archiveTasks(options),
     log,
@@ -183,7 +183,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   };
   const onceStarted = new Proxy({} as Agent, { get: (_, key: keyof Agent) => running()[key] });
   const handlers = createHandlers(onceStarted, parts);
-  const alarmPage = createAlarmPage({
+  const alarmPage = createAlertPage({
     clock: systemClock,
     links: alarmLinks,
     topology: topology.name,
@@ -246,7 +246,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   void openLate(agent.addMember, stopping.signal);
   // Without the file, a lease is longer than it need be after the next start.
   const keep = () =>
-    keepDelays(options.stateDir, running().state(), systemClock.now()).catch(() => undefined);
+    persistDelays(options.stateDir, running().state(), systemClock.now()).catch(() => undefined);
   const runtime = createRuntime(parts, stopping.signal);
   runtime.every("saving the measured delays of this host", delaysEveryMs, keep);
   let resting: Promise<void> | null = null;

@@ -1,8 +1,8 @@
 /** What the parts of an agent are opened with. */
-import type { SecretsFolder } from "../../adapters/adapters.ts";
+import type { SecretsDirectory } from "../../adapters/adapters.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Log } from "../../runtime/log.ts";
-import type { KeptMembers } from "./kept-members.ts";
+import type { MemberCache } from "./member-cache.ts";
 import type { AgentTrust } from "./trust.ts";
 
 export interface AgentSetup {
@@ -14,7 +14,7 @@ export interface AgentSetup {
   readonly pgUser: string | undefined;
   readonly pgSettings: Readonly<Record<string, string>>;
   readonly log: Log;
-  readonly secrets: SecretsFolder;
+  readonly secrets: SecretsDirectory;
   readonly trust: AgentTrust;
-  readonly kept: KeptMembers;
+  readonly kept: MemberCache;
 }

@@ -1,8 +1,8 @@
 /** What a new topology means for etcd: whether agents can use the endpoints that it names, and which members leave. */
 import {
-  askEtcd,
   EtcdCluster,
   openMarkedStore,
+  queryEtcdEndpoints,
   readEtcdSecrets,
   systemClock,
 } from "../../adapters/adapters.ts";
@@ -12,18 +12,22 @@ import type { Topology } from "../../core/model/topology.ts";
 import { decodeRollout } from "../../features/rollout/record.ts";
 import type { Log } from "../../runtime/log.ts";
 import { sleep } from "../../runtime/waiting.ts";
-import { hasOwnEtcd, membersOnlyIn, type OwnMember, ownMember } from "./own-member.ts";
+import { hasManagedEtcd, type LocalEtcdMember, localEtcdMember, membersOnlyIn } from "./local-etcd-member.ts";
 
 const answerWithinMs = 2000;
 
 /** Empty: agents can use it, as far as it can be seen from this host. The member of a host that has yet to join does not answer. */
-export async function whyNoStore(before: Topology, next: Topology, secretsDir: string): Promise<string> {
+export async function unusableStoreReason(
+  before: Topology,
+  next: Topology,
+  secretsDir: string,
+): Promise<string> {
   if (before.store.kind === "embedded" || next.store.kind === "embedded") return "";
   const known = new Set(before.store.endpoints);
   const { endpoints } = next.store;
   if (endpoints.every((endpoint) => known.has(endpoint))) return "";
   const all = [...new Set([...known, ...endpoints])];
-  const answers = await askEtcd(all, secretsDir, answerWithinMs);
+  const answers = await queryEtcdEndpoints(all, secretsDir, answerWithinMs);
   const clusterOf = (endpoint: string) => {
     const answer = answers[all.indexOf(endpoint)];
     return answer === "refused" ? "" : answer?.cluster;
@@ -44,7 +48,7 @@ const releaseEveryMs = { first: 500, longest: 10_000 };
 const triesBeforeAlarm = 4;
 
 /** Address for other members -> a member that is still to be let go of. A later change must not make this agent forget one. */
-const owed = new Map<string, OwnMember>();
+const owed = new Map<string, LocalEtcdMember>();
 
 /**
  * Lets go of the members that "holdfast join" added and that the topology no longer has. Each of them would count as one
@@ -58,10 +62,10 @@ export async function releaseMembers(
   log: Log,
   isInForce: () => boolean,
 ): Promise<void> {
-  if (now.store.kind === "embedded" || !hasOwnEtcd(secretsDir)) return;
+  if (now.store.kind === "embedded" || !hasManagedEtcd(secretsDir)) return;
   const { endpoints } = now.store;
   for (const region of hostChanges(before, now).leaving) {
-    const member = ownMember(before, region);
+    const member = localEtcdMember(before, region);
     if (member !== null) owed.set(member.peer, member);
   }
   for (const member of membersOnlyIn(before, now)) owed.set(member.peer, member);
@@ -115,7 +119,7 @@ async function release(
 
 /** Ids of the members that answer there, hexadecimal. */
 async function membersAt(endpoints: readonly string[], secretsDir: string): Promise<ReadonlySet<string>> {
-  const answers = await askEtcd(endpoints, secretsDir, answerWithinMs);
+  const answers = await queryEtcdEndpoints(endpoints, secretsDir, answerWithinMs);
   return new Set(
     answers.flatMap((answer) => (answer === null || answer === "refused" ? [] : [answer.member])),
   );

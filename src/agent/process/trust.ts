@@ -10,8 +10,8 @@ import {
   issueLeaf,
   readAuthority,
   readTrust,
-  type SecretsFolder,
-  trustFolderOf,
+  type SecretsDirectory,
+  trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import type { Readers } from "../../core/model/formats.ts";
 import { isTlsRequired } from "../../core/model/formats.ts";
@@ -29,7 +29,12 @@ import { overlapOf } from "../../host/trust/overlap.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Certificates } from "../parts.ts";
-import { askForLists, type ListsElsewhere, lateElsewhere, revocationListsIn } from "./revocation-lists.ts";
+import {
+  fetchRemoteLists,
+  overdueRemoteLists,
+  type RemoteRevocationLists,
+  revocationListsIn,
+} from "./revocation-lists.ts";
 
 const connectWithinMs = 2000;
 const toEdgeWithinMs = 1000;
@@ -58,7 +63,7 @@ interface TendedEdge {
 export class AgentTrust implements Certificates {
   readonly #host: HostTrust;
   readonly #region: string;
-  readonly #secrets: SecretsFolder;
+  readonly #secrets: SecretsDirectory;
   readonly #log: Log;
   readonly #members = new Map<string, HostTrust>();
   /** A revoked edge gets its next certificate, and until then its orders, over connections that still believe the old one. */
@@ -70,10 +75,16 @@ export class AgentTrust implements Certificates {
   /** The same, of those that were told to have ended. */
   readonly #endedAt = new Map<string, WallMs>();
   #othersAt = Number.NEGATIVE_INFINITY;
-  readonly #lists: ListsElsewhere = new Map();
+  readonly #lists: RemoteRevocationLists = new Map();
   #listsAt = Number.NEGATIVE_INFINITY;
 
-  private constructor(host: HostTrust, topology: Topology, region: string, secrets: SecretsFolder, log: Log) {
+  private constructor(
+    host: HostTrust,
+    topology: Topology,
+    region: string,
+    secrets: SecretsDirectory,
+    log: Log,
+  ) {
     this.#host = host;
     this.#region = region;
     this.#secrets = secrets;
@@ -86,12 +97,12 @@ export class AgentTrust implements Certificates {
   static async open(
     topology: Topology,
     region: string,
-    secrets: SecretsFolder,
+    secrets: SecretsDirectory,
     log: Log,
   ): Promise<AgentTrust> {
     const own = hostsOf(topology).find(({ name }) => name === region)?.agent;
     const wish = { identity: agentOf(topology.name, region), hosts: own ? [own.host] : [] };
-    const folder = trustFolderOf(secrets.folder);
+    const folder = trustDirectoryOf(secrets.folder);
     const host = await HostTrust.open(folder, wish, (text) => log("warning", text));
     return new AgentTrust(host, topology, region, secrets, log);
   }
@@ -166,7 +177,7 @@ export class AgentTrust implements Certificates {
   revocationLists(): readonly RevocationListView[] {
     const now = Date.now();
     const own = revocationListsIn(this.live.credentials?.texts.revoked ?? "", now);
-    return [...own, ...lateElsewhere(this.#lists, now)];
+    return [...own, ...overdueRemoteLists(this.#lists, now)];
   }
 
   lag(): readonly string[] {
@@ -212,7 +223,7 @@ export class AgentTrust implements Certificates {
     const isOurs = readAuthority(this.#host.folder) !== null;
     if (!isOurs && this.#listsAt + askForListsEveryMs < performance.now()) {
       this.#listsAt = performance.now();
-      await askForLists(this.#lists, others, this.#secrets.token, this.toAgents);
+      await fetchRemoteLists(this.#lists, others, this.#secrets.token, this.toAgents);
     }
     const places = others.map(({ name, agent }) => ({ name: `agent ${name}`, address: agent }));
     for (const { name, shows } of await checkCertificates(places)) {

@@ -8,7 +8,7 @@ import { describeNames, describeSpan } from "../../core/model/primitives/describ
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
 import type { DataStoreView } from "../../core/model/status.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
-import { wasHeard } from "./served-by.ts";
+import { wasSeenAlive } from "./served-by.ts";
 
 /** Without those that nobody was told were done: commits waited for standbys, and the next primary provably had all that were acknowledged. */
 export function lossesOf(
@@ -25,7 +25,8 @@ export function lossesOf(
   // What lives and follows has no history of its own, and a claim may still be given up.
   const gone = members.filter(
     ({ name, ...place }) =>
-      name !== lease?.holder && !(reports.get(name)?.state === "standby" && wasHeard(state, hostOf(place))),
+      name !== lease?.holder &&
+      !(reports.get(name)?.state === "standby" && wasSeenAlive(state, hostOf(place))),
   );
   const isBegun = lease?.lossAt !== undefined && (lease.phase !== "claimed" || lease.lossAt < lease.epoch);
   const away = isBegun ? lossesAway(dataStore, gone, reports, lease) : [];
@@ -59,7 +60,9 @@ function lossText(dataStore: StoreName, member: MemberName, aside: DivergedWrite
   return `${many}${where} lost by a failover: ${dataStore} continued without what ${member} committed from ${from} to ${to}; the data is saved in ${folder} on the host of ${member}`;
 }
 
-export function earlyText({ early = [] }: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {
+export function asyncCommitsText({
+  early = [],
+}: Pick<MemberReport, "early"> = {}): Pick<DataStoreView, "early"> {
   if (early.length === 0) return {};
   const mends = early.map(({ mend }) => mend).join("; ");
   const causes = [...new Set(early.map(({ cause = "synchronous_commit" }) => cause))].join("; ");

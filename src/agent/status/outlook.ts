@@ -3,7 +3,7 @@
 import { assumptionsFor, type Fault, recoveryFrom } from "../../core/config/analysis/recovery.ts";
 import { hostIn } from "../../core/model/address.ts";
 import type { RegionName } from "../../core/model/id.ts";
-import { livenessOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/liveness.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import { fittedTo } from "../../core/model/profile.ts";
 import { copiesNeeded } from "../../core/model/promotion.ts";
@@ -20,8 +20,8 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { shortage } from "../../core/model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
-import { accountOf } from "../../core/review/account.ts";
 import type { Computed } from "../../core/review/assumptions.ts";
+import { summarizeSituation } from "../../core/review/situation.ts";
 
 type Effect = { readonly severity: (typeof severities)[number] } & {
   readonly text: string;
@@ -33,7 +33,7 @@ type Effect = { readonly severity: (typeof severities)[number] } & {
 const severities = ["fine", "pause", "worse", "down"] as const satisfies readonly RegionOutlook["severity"][];
 
 export function withAccount(topology: Topology, view: StatusView): StatusView {
-  return { ...view, account: accountOf(view, () => outlookOf(topology, view)) };
+  return { ...view, account: summarizeSituation(view, () => outlookOf(topology, view)) };
 }
 
 export function outlookOf(topology: Topology, view: StatusView): OutlookView {

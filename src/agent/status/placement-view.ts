@@ -4,7 +4,7 @@ import type { PlacementView, ServiceView } from "../../core/model/status.ts";
 import type { Service } from "../../core/model/topology.ts";
 import { type LocalReason, placeService } from "../../core/traffic/distance/placement.ts";
 import { roundTripsIn } from "../../core/traffic/distance/round-trips.ts";
-import { placesOf } from "../../core/traffic/share.ts";
+import { sharedCapacitiesOf } from "../../core/traffic/share.ts";
 
 const localReasons: Readonly<Record<LocalReason, string>> = {
   configured: "set by balance.regions",
@@ -20,7 +20,7 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
   if (!routing.signed) return () => undefined;
   const { regions, stores, services } = routing.signed.table;
   const roundTripOf = roundTripsIn(topology, agents);
-  const facts = { topology, regions, stores, roundTripOf, places: placesOf(topology) };
+  const facts = { topology, regions, stores, roundTripOf, places: sharedCapacitiesOf(topology) };
   return (service) => {
     const route = services[service.name];
     const placement = route && placeService(service, route.targets, facts);

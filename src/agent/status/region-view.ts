@@ -5,14 +5,14 @@ import type { AgentState } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
-import { livenessOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/liveness.ts";
 import { scopeOf } from "../../core/model/scope.ts";
 import type { HostView, RegionView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Region } from "../../core/model/topology.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import { viewDrains } from "./drains-view.ts";
-import { isKnownAlive, lastHeard, silentAfterMs, storeLostFor, wasHeard } from "./served-by.ts";
+import { isKnownAlive, lastSeen, silentAfterMs, storeLostFor, wasSeenAlive } from "./served-by.ts";
 
 function besideOf({ neighbours = {} }: AgentState): Readonly<Record<string, string>> {
   return versionsOf(neighbours);
@@ -82,8 +82,8 @@ function viewHost(
     agentAlive,
     ...(region.role === "witness" && { isWitness: true }),
     ...(agent ? { agent: urlOf(agent) } : { hasAgent: false }),
-    ...(agentAlive && lastHeard(state, name, now) && { isLate: true }),
-    ...(!agentAlive && storeLostFor(state, now) !== null && wasHeard(state, name) && { isHidden: true }),
+    ...(agentAlive && lastSeen(state, name, now) && { isLate: true }),
+    ...(!agentAlive && storeLostFor(state, now) !== null && wasSeenAlive(state, name) && { isHidden: true }),
     ...(agentAlive && seen && now - seen.aliveSince < justBackMs && { isJustBack: true }),
     ...(!agentAlive && seen && !isKnownAlive(seen) && { isAgeUnknown: true }),
     version: versionOf(name === state.self ? state.speaks : seen?.record),

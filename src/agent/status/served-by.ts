@@ -6,6 +6,7 @@ import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
 import { hostOf, hostOfCopy } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
+import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/member-diagnostic.ts";
 import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   compareCandidates,
@@ -14,7 +15,6 @@ import {
   isAvoided,
   placeRank,
 } from "../../core/model/promotion.ts";
-import { lacksGate, lacksGateText, unloggedKey } from "../../core/model/remark.ts";
 import {
   copiesOf,
   type DataStoreView,
@@ -97,7 +97,7 @@ export function takeoverOf(
   const ofStandby = 1 < store.members.length ? standbyTakeoverOf(state, store, now, gone, lost) : null;
   if (ofStandby?.needs === "nothing") return ofStandby;
   const regions = writersOf(shared.members)
-    .filter((one) => wasHeard(state, hostOf(one)) && !gone.includes(hostOf(one)))
+    .filter((one) => wasSeenAlive(state, hostOf(one)) && !gone.includes(hostOf(one)))
     .map(({ region }) => region)
     .filter((region) => region !== store.members[0]?.region && region !== store.primary?.region);
   if (regions[0] === undefined) return ofStandby ?? none(`no other region accepts writes to ${shared.of}`);
@@ -122,7 +122,8 @@ function standbyTakeoverOf(
   const { mode, regions } = state.topology;
   const { dataStore, lease } = state.dataStores[store.name] as DataStoreState;
   const voters = votersOn(lease?.record ?? {}, state.topology);
-  const isHeard = (name: HostName) => name === state.self || (wasHeard(state, name) && !gone.includes(name));
+  const isHeard = (name: HostName) =>
+    name === state.self || (wasSeenAlive(state, name) && !gone.includes(name));
   const votes = countVotes(voters, (name) => !lost.includes(name) && isHeard(name));
   const quorum = majorityOf(voters);
   const awaited = voters
@@ -276,7 +277,7 @@ const lateMinMs: SpanMs = 1000;
  * When another host's agent was last heard, if it should have been since: a sentence. Empty: what it said is of now. `isFollowed`: copies
  * still hear its primary.
  */
-export function lastHeard(
+export function lastSeen(
   { agents, self, timing: { beatMs } }: AgentState,
   host: HostName,
   now: InstantMs,
@@ -294,7 +295,7 @@ function atLeast(seen: SeenAgent | undefined): string {
 }
 
 /** Whether the host's agent was alive when the control store last answered. */
-export function wasHeard({ agents, storeSeenAt, timing }: AgentState, host: HostName): boolean {
+export function wasSeenAlive({ agents, storeSeenAt, timing }: AgentState, host: HostName): boolean {
   const seen = agents[host];
   return seen !== undefined && storeSeenAt - seen.seenAt <= silentAfterMs(seen, timing);
 }

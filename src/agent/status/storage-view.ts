@@ -5,9 +5,9 @@ import { stallIn } from "../../core/machine/storage.ts";
 import type { CommitWait } from "../../core/model/database/storage.ts";
 import { hostOfCopy } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
-import type { Remark } from "../../core/model/remark.ts";
 import type { DataStoreView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { DataStore } from "../../core/model/topology.ts";
@@ -54,11 +54,11 @@ export function storageHolding(
   return { holding, ...(asks && { asks }) };
 }
 
-export function storageRemarks(
+export function storageDiagnostics(
   member: MemberName,
   reports: Reports,
   lease: LeaseRecord | undefined,
-): readonly Remark[] {
+): readonly MemberDiagnostic[] {
   const storage = reports.get(member)?.storage;
   if (storage?.condition !== "stalled" && storage?.condition !== "slow") return [];
   const found =

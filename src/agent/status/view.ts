@@ -7,9 +7,14 @@ import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
 import { hostOf, hostOfCopy, placeOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
+import {
+  fieldsOf,
+  lacksGate,
+  lacksGateText,
+  type MemberDiagnostic,
+} from "../../core/model/member-diagnostic.ts";
 import { needsFor } from "../../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
-import { fieldsOf, lacksGate, lacksGateText, type Remark } from "../../core/model/remark.ts";
 import {
   type DataStoreView,
   hostViews,
@@ -24,12 +29,12 @@ import { votersOf } from "../../core/model/voters.ts";
 import { failsEverywhere } from "../../core/review/conditions/services.ts";
 import type { AgentParts } from "../parts.ts";
 import { waitsFor } from "./drains-view.ts";
-import { earlyText, lossesOf } from "./loss-view.ts";
+import { asyncCommitsText, lossesOf } from "./loss-view.ts";
+import { diagnoseMember } from "./member-diagnostics.ts";
 import { viewRegion } from "./region-view.ts";
-import { remarksOn } from "./remarks.ts";
-import { isKnownAlive, lastHeard, servedBy, storeLostFor, wasHeard } from "./served-by.ts";
+import { isKnownAlive, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
-import { storageHolding, storageRemarks, waitingCommits } from "./storage-view.ts";
+import { storageDiagnostics, storageHolding, waitingCommits } from "./storage-view.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 import { viewSurvival } from "./survival-view.ts";
 
@@ -213,12 +218,12 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     members: dataStore.members.map((member): MemberView => {
       const report = reports.get(member.name);
       const isHeard = state.agents[hostOf(member)] !== undefined;
-      const isSilent = hostOf(member) !== state.self && !wasHeard(state, hostOf(member));
+      const isSilent = hostOf(member) !== state.self && !wasSeenAlive(state, hostOf(member));
       const facts = { dataStore, member, report, isHeard, isSilent, reports, leader, head, lease: record };
       const remarks = [
         ...unheardRemark(state, hostOf(member), now),
-        ...storageRemarks(member.name, reports, record),
-        ...remarksOn(facts),
+        ...storageDiagnostics(member.name, reports, record),
+        ...diagnoseMember(facts),
       ];
       return {
         name: member.name,
@@ -253,15 +258,15 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
       walCopy: viewWalCopy(state, dataStore, dataStore.walCopy, record?.holder, head, now),
     }),
     ...lossesOf(state, dataStore, reports, record),
-    ...(dataStore.replication === "synchronous" && earlyText(leader)),
+    ...(dataStore.replication === "synchronous" && asyncCommitsText(leader)),
     ...passwordsText(state, dataStore, reports),
     ...heldBy(state, known, leads !== null),
     ...(leads !== null && storageHolding(state, dataStore, leads, reports)),
   };
 }
 
-function unheardRemark(state: AgentState, host: HostName, now: InstantMs): readonly Remark[] {
-  const text = lastHeard(state, host, now);
+function unheardRemark(state: AgentState, host: HostName, now: InstantMs): readonly MemberDiagnostic[] {
+  const text = lastSeen(state, host, now);
   return text === "" ? [] : [{ key: "unheard", urgency: null, text }];
 }
 
@@ -284,7 +289,7 @@ function viewWalCopy(
     remarks: unheardRemark(state, host, now),
     ...{ position: report?.position ?? 0, epoch: report?.epoch ?? 0, sealed: report?.seal != null },
     lagBytes: report ? Math.max(0, head - Math.max(report.position, flushed)) : null,
-    streaming: isStreaming(state, dataStore, holder, name) && wasHeard(state, host),
+    streaming: isStreaming(state, dataStore, holder, name) && wasSeenAlive(state, host),
     freePercent: report?.freePercent ?? null,
     ...(report?.because && { because: report.because }),
     ...(report?.isFailing && { isFailing: true }),
@@ -315,7 +320,7 @@ function stalledText(
   const isFollowed = members.some(
     (member) => member !== leader && reportOf(state, dataStore, member.name)?.streaming,
   );
-  const heard = leader && !isStoreLost ? lastHeard(state, hostOf(leader), now, isFollowed) : "";
+  const heard = leader && !isStoreLost ? lastSeen(state, hostOf(leader), now, isFollowed) : "";
   if (heard) return { stalled: `${holder} was ${heard}` };
   // Without the store the last report of another region may be long outdated.
   const measured =
@@ -323,7 +328,7 @@ function stalledText(
   if (measured && measured.commitWait.on !== "standbys") return measured;
   if (replication === "asynchronous") return {};
   const isThere = (host: HostName) =>
-    host === state.self || (wasHeard(state, host) && (isStoreLost || !lastHeard(state, host, now)));
+    host === state.self || (wasSeenAlive(state, host) && (isStoreLost || !lastSeen(state, host, now)));
   const names = standbys.map(({ member }) => member);
   const there = copiesIn(dataStore).filter(
     ({ name, ...place }) =>
@@ -350,7 +355,7 @@ function heldBy(
   const mine = { holding: own, ...(asked && asked.because === own && { asks: asked.ask }) };
   if (isLed || claim !== "" || mine.asks || (hasMember && local.sight?.state === "standby")) return mine;
   const others = dataStore.members.map(hostOf).flatMap((host) => {
-    const record = host !== state.self && wasHeard(state, host) ? state.agents[host]?.record : undefined;
+    const record = host !== state.self && wasSeenAlive(state, host) ? state.agents[host]?.record : undefined;
     const why = record?.holding[dataStore.name];
     const asks = record?.asks?.[dataStore.name];
     return why ? [{ holding: why, ...(asks && { asks }) }] : [];
@@ -374,7 +379,7 @@ function passwordsText(
   reports: ReadonlyMap<MemberName, MemberReport | undefined>,
 ): Pick<DataStoreView, "passwords"> {
   const groups = new Map<string, HostName[]>();
-  for (const { name, ...place } of walCopy && wasHeard(state, hostOf(walCopy))
+  for (const { name, ...place } of walCopy && wasSeenAlive(state, hostOf(walCopy))
     ? [...members, walCopy]
     : members) {
     const host = hostOf(place);

@@ -36,7 +36,7 @@ export function unpackTable(record: SignedTable & { readonly packed?: unknown })
 }
 
 /** Why the control store refuses a table of this size, and what helps; empty: it accepts it. */
-export function whyNotPublishable(text: string): string {
+export function tableSizeProblem(text: string): string {
   const bytes = Buffer.byteLength(text);
   if (bytes <= tableBytesMax) return "";
   return `the routing table is ${kib(bytes)} KiB compressed, but the control store accepts at most ${kib(tableBytesMax)} KiB: shorten the pages of services (levels.page.body), or split the topology`;

@@ -10,7 +10,7 @@ import { version } from "../../core/model/version.ts";
 import type { Certificates } from "../parts.ts";
 import { viewStatus } from "../status/view.ts";
 
-export interface Counted {
+export interface AgentCounters {
   readonly transitions: number;
   readonly commands: number;
   /** Notifiers that messages do not reach. */
@@ -31,7 +31,7 @@ interface Family {
 export function agentMetrics(
   state: AgentState,
   now: InstantMs,
-  counted: Counted,
+  counted: AgentCounters,
   trust?: Pick<Certificates, "sights" | "revocationLists">,
 ): string {
   const view = viewStatus(state, now);

@@ -4,29 +4,29 @@ import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   addressesOf,
+  cancelHandoverOrder,
   findHandoverNotes,
   findHandoverObstacles,
   type Handover,
   handoverOf,
-  lookAtOld,
+  inspectOldPrimary,
   type Obstacle,
   orderHandover,
   reportStopFailure,
-  takeOrderBack,
 } from "../../adapters/adapters.ts";
 import { poll } from "../../host/poll.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson, printResult } from "../output/print.ts";
-import { statusOf } from "../status-of.ts";
-import { entranceOf, type FromOptions, type Place } from "./options.ts";
+import { type AdoptTarget, clientAddressOf, type FromOptions } from "./options.ts";
 import { obstacleLines } from "./report.ts";
 
-export async function finish(place: Place, options: FromOptions): Promise<void> {
+export async function finish(place: AdoptTarget, options: FromOptions): Promise<void> {
   const { store, member } = place;
   const handover = handoverOf(member);
   if (handover === null || handover.phase === "cancelled")
-    return complain(
+    return reportError(
       `${member.name} does not replicate from an external primary: begin with "holdfast adopt ${store.name} --from postgres://..."`,
       exit.refused,
     );
@@ -66,7 +66,7 @@ function howStopped(where: string, options: FromOptions): string {
 }
 
 async function findObstacles(
-  { topology, store, member }: Place,
+  { topology, store, member }: AdoptTarget,
   handover: Handover,
   options: FromOptions,
 ): Promise<readonly Obstacle[]> {
@@ -100,7 +100,7 @@ const phaseEveryMs = 20;
 
 /** `notes`: what the old primary's consumers need from then on. */
 async function awaitWrites(
-  place: Place,
+  place: AdoptTarget,
   before: Handover,
   options: FromOptions,
   notes: readonly string[],
@@ -113,9 +113,9 @@ async function awaitWrites(
     const handover = handoverOf(member);
     if (handover?.phase === "adopted") break;
     if (handover?.phase === "following" && handover.problem !== "")
-      return complain(handover.problem, exit.failed);
+      return reportError(handover.problem, exit.failed);
     if (handover === null || handover.phase === "following" || handover.phase === "cancelled")
-      return complain(
+      return reportError(
         `the order was cancelled by another command, and ${where} is still the primary`,
         exit.refused,
       );
@@ -126,16 +126,16 @@ async function awaitWrites(
       );
     }
     if (until < performance.now()) {
-      const isBack = await takeOrderBack(member);
+      const isBack = await cancelHandoverOrder(member);
       const because = isBack
         ? `no agent has started the handover, and ${where} is still the primary`
         : `the handover has begun, and the agent of ${member.name} continues it`;
-      return complain(`${because}: see "holdfast status"`, exit.unreachable);
+      return reportError(`${because}: see "holdfast status"`, exit.unreachable);
     }
     await sleep(phaseEveryMs);
   }
   const relapse = await watchOld(before);
-  if (relapse !== "") return complain(relapse, exit.failed);
+  if (relapse !== "") return reportError(relapse, exit.failed);
   const others = store.members.filter(({ name }) => name !== member.name).map(({ name }) => name);
   const rest =
     others.length === 0 ? "" : `; "holdfast status" shows when ${others.join(" and ")} can take over from it`;
@@ -143,7 +143,7 @@ async function awaitWrites(
     options,
     { phase: "adopted", member: member.name },
     [
-      `${member.name} is the primary of ${store.name}: connect clients to ${entranceOf(place)}; ${where} accepts no writes any more${rest}`,
+      `${member.name} is the primary of ${store.name}: connect clients to ${clientAddressOf(place)}; ${where} accepts no writes any more${rest}`,
       ...keepEnded(before, options),
       ...notes,
     ].join("\n"),
@@ -178,7 +178,7 @@ const watchedForMs = 3000;
 
 /** Resolves with a problem if the old primary accepts writes again. */
 async function watchOld({ from }: Handover): Promise<string> {
-  if (!(await poll(200, watchedForMs, async () => (await lookAtOld(from, 1000)).kind === "writes")))
+  if (!(await poll(200, watchedForMs, async () => (await inspectOldPrimary(from, 1000)).kind === "writes")))
     return "";
   return `the old primary ${addressesOf(from)} accepts writes again, which Holdfast does not replicate: stop it now, and whatever has started it`;
 }

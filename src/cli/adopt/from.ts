@@ -7,18 +7,18 @@ import {
   beginCopy,
   cancelCopy,
   handoverOf,
-  lookFrom,
+  inspectRemotePrimary,
   type Obstacle,
   parseOldPrimary,
   watchRoleOf,
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson, printResult, progress } from "../output/print.ts";
-import { statusOf } from "../status-of.ts";
 import { finish } from "./finish.ts";
-import type { FromOptions, Place } from "./options.ts";
+import type { AdoptTarget, FromOptions } from "./options.ts";
 import { copyReportLines } from "./report.ts";
 
 /** For the command line. */
@@ -33,7 +33,7 @@ export function readFrom(url: string): string {
 
 /** `others`: obstacles that the topology or the data store has, whatever is adopted. */
 export async function adoptFrom(
-  place: Place,
+  place: AdoptTarget,
   options: FromOptions,
   others: () => Promise<readonly Obstacle[]>,
 ): Promise<void> {
@@ -42,13 +42,13 @@ export async function adoptFrom(
   await begin(place, options, await others());
 }
 
-async function begin(place: Place, options: FromOptions, others: readonly Obstacle[]): Promise<void> {
+async function begin(place: AdoptTarget, options: FromOptions, others: readonly Obstacle[]): Promise<void> {
   const { store, member } = place;
   const from = parseOldPrimary(options.from ?? "");
   const phase = handoverOf(member)?.phase;
   if (phase === "adopted" || phase === "taken" || phase === "fenced")
-    return complain(`${member.name} belongs to ${store.name} already`, exit.refused);
-  const found = await lookFrom({ member, from, runAs: options.pgUser });
+    return reportError(`${member.name} belongs to ${store.name} already`, exit.refused);
+  const found = await inspectRemotePrimary({ member, from, runAs: options.pgUser });
   const obstacles = [...others, ...found.survey.obstacles];
   const looked = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
@@ -78,7 +78,7 @@ async function begin(place: Place, options: FromOptions, others: readonly Obstac
 const lookEveryMs = 500;
 const sayEveryMs = 5000;
 
-async function awaitCopy({ topology, store, member }: Place, where: string, options: FromOptions) {
+async function awaitCopy({ topology, store, member }: AdoptTarget, where: string, options: FromOptions) {
   const until = performance.now() + options.within;
   const tell = progress();
   let sayAt = performance.now() + 1000;
@@ -91,7 +91,7 @@ async function awaitCopy({ topology, store, member }: Place, where: string, opti
         `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" hands its writes over`,
       );
     if (until < performance.now())
-      return complain(
+      return reportError(
         `${member.name} does not follow ${where} yet; its agent keeps trying, and "holdfast status" shows the progress`,
         exit.unreachable,
       );
@@ -113,10 +113,10 @@ async function viewOf(
   return view?.dataStores.find((one) => one.name === store.name)?.members.find((one) => one.name === name);
 }
 
-async function cancel({ store, member }: Place, options: FromOptions): Promise<void> {
+async function cancel({ store, member }: AdoptTarget, options: FromOptions): Promise<void> {
   const handover = handoverOf(member);
   if (handover === null)
-    return complain(`${member.name} does not replicate from an external primary`, exit.refused);
+    return reportError(`${member.name} does not replicate from an external primary`, exit.refused);
   const where = addressesOf(handover.from);
   const left = await cancelCopy(member);
   if (handover.phase === "adopted")

@@ -17,14 +17,14 @@ export interface FromOptions {
   readonly json?: boolean;
 }
 
-export interface Place {
+export interface AdoptTarget {
   readonly topology: Topology;
   readonly store: DataStore;
   readonly member: Member;
 }
 
 /** Where clients connect when Holdfast runs the member: the edge of its region, if it has one for them. */
-export function entranceOf({ topology, store, member }: Place): string {
+export function clientAddressOf({ topology, store, member }: AdoptTarget): string {
   const edges = topology.edges.filter(({ tcp }) => store.name in tcp);
   const edge = edges.find(({ region }) => region === member.region) ?? edges[0];
   const address = edge?.tcp[store.name];

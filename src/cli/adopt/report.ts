@@ -1,21 +1,25 @@
 /** The report of `holdfast adopt` on a cluster, as text for people. */
 
 import { hostname } from "node:os";
-import type { LookedAt, LookedFrom, Obstacle, Survey } from "../../adapters/adapters.ts";
+import type { ClusterInspection, Obstacle, RemoteInspection, Survey } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { Member } from "../../core/model/topology.ts";
 import type { Paint } from "../output/paint.ts";
-import { entranceOf, type Place } from "./options.ts";
+import { type AdoptTarget, clientAddressOf } from "./options.ts";
 
 const row = (what: string, text: string) => `  ${what.padEnd(12)} ${text}`;
 
-export function reportLines(place: Place, { adoption, survey }: LookedAt, paint: Paint): readonly string[] {
+export function reportLines(
+  place: AdoptTarget,
+  { adoption, survey }: ClusterInspection,
+  paint: Paint,
+): readonly string[] {
   const { store, member } = place;
   const { former } = adoption;
   const service = former.unit || (former.kind === "debian" ? `${former.major} ${former.name}` : "");
   return [
     `PostgreSQL ${survey.version} in ${former.dataDir} becomes ${member.name}, the first primary of ${store.name}`,
-    ...surveyLines(survey, paint, entranceOf(place), [
+    ...surveyLines(survey, paint, clientAddressOf(place), [
       row(
         "service",
         service === "" ? "the agent starts the cluster from now on" : `${service} is stopped and disabled`,
@@ -33,7 +37,7 @@ export function reportLines(place: Place, { adoption, survey }: LookedAt, paint:
 
 /** Jobs of this host fail without a word where they use the old one. */
 function socketLine(
-  { socketDir, port }: LookedAt["adoption"]["former"],
+  { socketDir, port }: ClusterInspection["adoption"]["former"],
   { address, dataDir }: Member,
 ): string {
   return `${socketDir}, port ${port} -> ${dataDir}.holdfast/socket, port ${address.port}, for the user of the data only: change jobs that use it, such as pg_dump by cron`;
@@ -41,15 +45,15 @@ function socketLine(
 
 /** The same for a primary on another host, which the member copies first. */
 export function copyReportLines(
-  place: Place,
-  { address, survey, later }: LookedFrom,
+  place: AdoptTarget,
+  { address, survey, later }: RemoteInspection,
   paint: Paint,
 ): readonly string[] {
   const { store, member } = place;
   const where = `${address.host}:${address.port}`;
   return [
     `${member.name} copies the PostgreSQL ${survey.version} of ${where}, and takes over its writes when you run --finish`,
-    ...surveyLines(survey, paint, entranceOf(place), [
+    ...surveyLines(survey, paint, clientAddressOf(place), [
       row(
         "now",
         `on ${where}: role holdfast, without a password; a replication slot for each standby, and an unprivileged role of the same name`,

@@ -6,22 +6,22 @@ import {
   addressesOf,
   adoptionOf,
   handoverOf,
-  lookAtCluster,
+  inspectCluster,
   markForAdoption,
   maskUnit,
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { adoptFrom, readFrom } from "../adopt/from.ts";
-import { entranceOf, type FromOptions, type Place } from "../adopt/options.ts";
+import { type AdoptTarget, clientAddressOf, type FromOptions } from "../adopt/options.ts";
 import { reportLines } from "../adopt/report.ts";
-import { complain, exit, exitWith, fail } from "../exit.ts";
+import { exit, exitWith, fail, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { absolutePath, requireStore } from "../host-options.ts";
 import { spanOption } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson, printResult, progress } from "../output/print.ts";
-import { fromHere, requireStore } from "../place.ts";
-import { statusOf } from "../status-of.ts";
+import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningToActBy } from "../topology/topology-in-force.ts";
 
 interface Options extends FromOptions {
   readonly topology: string;
@@ -39,7 +39,7 @@ export function register(program: Command): void {
     .option(
       "--data-dir <dir>",
       "the cluster's data directory; default: the member's dataDir. If they differ, dataDir becomes a link to the cluster's directory",
-      fromHere,
+      absolutePath,
     )
     .addOption(
       new Option(
@@ -98,17 +98,17 @@ export function register(program: Command): void {
 }
 
 async function run(name: string, options: Options): Promise<void> {
-  const { topology } = runningToActBy(options.topology);
+  const { topology } = topologyForCommand(options.topology);
   const place = findPlace(topology, name, options);
   const { store, member } = place;
   const { from, finish, cancel, stopCommand, oldIsGone } = options;
   if (!finish && (stopCommand !== undefined || oldIsGone))
-    return complain("--stop-command and --old-is-gone need --finish", exit.usage);
+    return reportError("--stop-command and --old-is-gone need --finish", exit.usage);
   if (from !== undefined || finish || cancel)
     return await adoptFrom(place, options, () => findObstacles(topology, store, options));
   const copied = handoverOf(member);
   if (copied !== null && copied.phase !== "adopted" && copied.phase !== "cancelled")
-    return complain(
+    return reportError(
       `${member.name} copies ${addressesOf(copied.from)}: "holdfast adopt ${name} --finish" hands its writes over, and --cancel ends the copy`,
       exit.refused,
     );
@@ -118,7 +118,7 @@ async function run(name: string, options: Options): Promise<void> {
     if (options.dryRun) return printResult(options, { phase }, `${member.name} is already taken over`);
     return await follow(topology, store, member, options);
   }
-  const found = await lookAtCluster({
+  const found = await inspectCluster({
     member,
     // A cluster that was given back went home.
     dataDir: options.dataDir ?? adoption?.former.dataDir ?? member.dataDir,
@@ -148,7 +148,7 @@ function findPlace(
   topology: Topology,
   name: string,
   { member: wanted, topology: file, finish, cancel }: Options,
-): Place {
+): AdoptTarget {
   const store = requireStore(topology, name, file);
   const able = store.members.filter(({ promotable }) => promotable);
   const isCopy = (one: Member) => (finish || cancel) && handoverOf(one) !== null;
@@ -188,16 +188,16 @@ async function follow(topology: Topology, store: DataStore, member: Member, opti
   for (;;) {
     const adoption = adoptionOf(member);
     if (adoption === null || adoption.phase === "released")
-      return complain(`the adoption of ${member.name} was cancelled`, exit.refused);
-    if (adoption.phase === "failed") return complain(adoption.problem, exit.failed);
+      return reportError(`the adoption of ${member.name} was cancelled`, exit.refused);
+    if (adoption.phase === "failed") return reportError(adoption.problem, exit.failed);
     if (adoption.phase === "adopted") {
       const unit = await maskUnit(adoption.former, true);
       const service = unit === null ? "" : `; ${unit} is stopped and masked`;
-      const text = `${member.name} is the primary of ${store.name}${service}. Connect clients to ${entranceOf({ topology, store, member })}, with the same databases, roles and passwords. "holdfast status" shows the progress of the standbys in other regions`;
+      const text = `${member.name} is the primary of ${store.name}${service}. Connect clients to ${clientAddressOf({ topology, store, member })}, with the same databases, roles and passwords. "holdfast status" shows the progress of the standbys in other regions`;
       return printResult(options, { phase: "adopted", masked: unit }, text);
     }
     if (until < performance.now())
-      return complain(
+      return reportError(
         `no agent has taken over ${member.name} yet, and the cluster runs as before; its agent takes it over as soon as the agents of all regions run: "holdfast status" shows what they wait for, "holdfast release ${store.name}" cancels the adoption`,
         exit.unreachable,
       );

@@ -4,12 +4,12 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { votersOf } from "../../core/model/voters.ts";
-import { comeFirst } from "../../host/priority.ts";
-import { complain, exit, fail } from "../exit.ts";
+import { raiseOwnPriority } from "../../host/priority.ts";
+import { exit, fail, reportError } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
-import { commandsFile, fromHere, onHost, requireHost, secretsDir, stateDir } from "../place.ts";
-import { logDoubts } from "../topology/topology-file.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
+import { absolutePath, commandsFile, onHost, requireHost, secretsDir, stateDir } from "../host-options.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
+import { logWarnings } from "../topology/topology-file.ts";
 
 interface Options {
   readonly topology: string;
@@ -39,7 +39,7 @@ export function register(program: Command): void {
     .option(
       "--pg-bin <dir>",
       "directory of PostgreSQL's programs; default: HOLDFAST_PG_BIN, else the newest installed PostgreSQL (15 to 19), else the npm package. Existing data always runs with its own major version",
-      fromHere,
+      absolutePath,
     )
     .option(
       "--pg-user <name>",
@@ -55,13 +55,13 @@ export function register(program: Command): void {
     )
     .action(async (options: Options) => {
       // An agent that restarts beside a primary has to be back within the lease, and loading takes most of that time.
-      if (existsSync(join(options.stateDir, "journal.jsonl"))) comeFirst();
-      const inForce = topologyInForce(options.topology, options.stateDir);
-      logDoubts(inForce.loaded);
+      if (existsSync(join(options.stateDir, "journal.jsonl"))) raiseOwnPriority();
+      const inForce = effectiveTopology(options.topology, options.stateDir);
+      logWarnings(inForce.loaded);
       const { topology } = inForce;
       requireHost(topology, options.region, options.topology);
       if (!votersOf(topology).includes(options.region))
-        return complain(
+        return reportError(
           `${options.region} has no agent in ${options.topology}: set spec.agent of the region to its listen address, in the file of every region, because the agent gets a vote`,
           exit.invalid,
         );

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
-import { compileFor } from "../../agent/process/kept-topology.ts";
+import { compileFor } from "../../agent/process/stored-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { HostLacks, RolloutView, TopologyView } from "../../core/model/rollout.ts";
 import { userName } from "../../host/accounts.ts";
@@ -16,15 +16,15 @@ import {
   connectBy,
   orNotYet,
 } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
-import { askPerson } from "../input/prompt.ts";
+import { exit, reportError } from "../exit.ts";
+import { promptUser } from "../input/prompt.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpan } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
 import { canAsk } from "../setup/questions.ts";
-import { defaultFile, requireTopology, tellDoubts } from "../topology/topology-file.ts";
+import { defaultFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
 
 interface Options extends ConnectOptions {
   readonly confirm?: boolean;
@@ -62,11 +62,11 @@ export function register(program: Command): void {
     .option("--json", "print the outcome as JSON, always one object; with --dry-run the plan. It never asks")
     .action(async (file: string | undefined, options: Options) => {
       if (options.confirm && options.takeBack)
-        return complain("give either --confirm or --take-back", exit.usage);
+        return reportError("give either --confirm or --take-back", exit.usage);
       if (options.print) return await print(options);
       const isAnswer = options.confirm || options.takeBack;
       if (isAnswer && file !== undefined)
-        return complain(
+        return reportError(
           "--confirm and --take-back concern the topology that is being rolled out: name no file",
           exit.usage,
         );
@@ -84,7 +84,7 @@ async function answer(options: Options): Promise<void> {
   const connection = connect(options);
   const { rollout } = await connection.ask((client) => client.topology());
   if (rollout === null || rollout.ended !== null)
-    return complain(
+    return reportError(
       `no topology is being rolled out${rollout ? `: ${lastSentence(rollout)}` : ""}`,
       exit.refused,
     );
@@ -96,7 +96,7 @@ async function answer(options: Options): Promise<void> {
 
 async function apply(file: string, options: Options): Promise<void> {
   const loaded = requireTopology(file, { ...options, isStrict: true });
-  if (!options.json) tellDoubts(loaded);
+  if (!options.json) printWarnings(loaded);
   const connection = connectBy(file, options);
   const asked = await connection.askEach((client) => client.topology());
   const told = asked.flatMap(({ answer }) => answer ?? []);
@@ -104,7 +104,10 @@ async function apply(file: string, options: Options): Promise<void> {
   const status = await connection.ask((client) => client.status());
   const before = compileFor(file, running.text);
   if (typeof before === "string")
-    return complain(`the topology that ${running.region} runs cannot be read here: ${before}`, exit.invalid);
+    return reportError(
+      `the topology that ${running.region} runs cannot be read here: ${before}`,
+      exit.invalid,
+    );
   const tried = await connection.askEach((client) => lacksOf(client, dataIn(loaded.text)));
   const lacks = tried.flatMap(({ answer }) => answer ?? []);
   const plan = planOf(before, loaded.topology, status, lacks);
@@ -139,14 +142,14 @@ async function apply(file: string, options: Options): Promise<void> {
     say(
       `\n${region} runs another topology than ${running.region}: see "holdfast config diff ${file} --running"`,
     );
-  if (plan.refused.length > 0) return complain("\nnothing was changed", exit.refused);
+  if (plan.refused.length > 0) return reportError("\nnothing was changed", exit.refused);
   if (options.dryRun) return;
   // Also if the plan goes into a file or a pager.
   const hasPerson = canAsk() && file !== "-" && !options.json;
   if (hasPerson && !options.yes) {
-    const answer = await askPerson("\nApply it? [y/N] ");
+    const answer = await promptUser("\nApply it? [y/N] ");
     if (!isYes(answer))
-      return complain("nothing was changed", answer === null ? exit.interrupted : exit.refused);
+      return reportError("nothing was changed", answer === null ? exit.interrupted : exit.refused);
   }
   const isAsked = hasPerson && options.wait;
   const view = await connection.ask((client) =>
@@ -201,7 +204,7 @@ async function follow(
     const rollout = view?.rollout?.number === number ? view.rollout : null;
     if (rollout !== null) heardAt = Date.now();
     else if (silentMaxMs < Date.now() - heardAt)
-      return complain(
+      return reportError(
         `no agent reports the outcome of topology ${number}: see "holdfast status"`,
         exit.unknown,
       );
@@ -213,12 +216,12 @@ async function follow(
       if (options.json) printJson(rollout);
       const isDone = (rollout.ended.how === "taken-back") === wantsBack;
       if (isDone && wantsBack && !(await poll(200, silentMaxMs, () => isRolledBack(connection, number))))
-        return complain(
+        return reportError(
           `the rollback is recorded, but an agent may still run topology ${number}: see "holdfast status"`,
           exit.unknown,
         );
       if (rollout.ended.how === "kept" && rollout.confirmWithinMs === 0) await tellRefused(connection);
-      return isDone ? say(lastSentence(rollout)) : complain(lastSentence(rollout), exit.failed);
+      return isDone ? say(lastSentence(rollout)) : reportError(lastSentence(rollout), exit.failed);
     }
     if (rollout && awaitsPerson(rollout) && options.confirm !== true) {
       const left = describeSpan(rollout.confirmWithinMs);
@@ -230,7 +233,7 @@ async function follow(
         );
       const keeps = await asksToKeep(left);
       if (keeps === null)
-        return complain(
+        return reportError(
           `Topology ${number} is rolled back within ${left}, unless you run: holdfast config apply --confirm`,
           exit.interrupted,
         );
@@ -276,7 +279,7 @@ const isYes = (answer: string | null) => /^y(es)?$/i.test(answer ?? "");
 /** Anything but an answer is asked again: a slip of the finger must not take a topology back. null: the person has left. */
 async function asksToKeep(left: string): Promise<boolean | null> {
   for (;;) {
-    const answer = await askPerson(
+    const answer = await promptUser(
       `Agents, members and endpoints work as before. Keep it? Without an answer it is rolled back in ${left}. [y/n] `,
     );
     if (answer === null) return null;

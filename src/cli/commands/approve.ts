@@ -1,9 +1,9 @@
 /** `holdfast approve`: approve a failover that the topology's mode does not allow agents to do on their own. */
 import type { Command } from "commander";
-import { registerWish } from "../request.ts";
+import { registerRequestCommand } from "../request.ts";
 
 export function register(program: Command): void {
-  registerWish(program, {
+  registerRequestCommand(program, {
     kind: "approve",
     description: "approve a failover that the topology's mode does not allow agents to do on their own",
     without: null,

@@ -15,38 +15,38 @@ import {
   testBackup,
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
-import type { Verdict } from "../../core/config/analysis/fit.ts";
-import { fitBackups } from "../../core/config/analysis/fit-backups.ts";
+import { rateBackups } from "../../core/config/analysis/backup-rating.ts";
+import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";
 import { severityOf } from "../../core/model/diagnostic-json.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import type { ArchivePlace, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
+import type { ArchiveDestination, BackupPolicy, DataStore, Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { backupsOf, onlyBackupsOf, type PlaceOptions, splitPath } from "../backups-of.ts";
-import { bounded } from "../bounded.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { backupsOf, type LocationOptions, onlyBackupsOf, splitPath } from "../backup-locations.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { absolutePath, secretsDir } from "../host-options.ts";
 import { spanOption } from "../input/span.ts";
+import { localRegions } from "../local-regions.ts";
 import { columns } from "../output/columns.ts";
-import { severityInks } from "../output/diagnostics.ts";
+import { severityColours } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
-import { fromHere, secretsDir } from "../place.ts";
-import { regionsHere } from "../regions-here.ts";
-import { openHere, say } from "../restore/from-archive.ts";
+import { openLocally, printProgress } from "../restore/from-archive.ts";
 import { verify } from "../restore/verify.ts";
-import { giveTree, isRoot } from "../setup/host.ts";
+import { chownTree, isRoot } from "../setup/host.ts";
+import { withTimeLimit } from "../time-limit.ts";
+import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningToActBy } from "../topology/topology-in-force.ts";
 
-interface TakeOptions extends PlaceOptions {
+interface TakeOptions extends LocationOptions {
   readonly secretsDir: string;
   readonly keep?: number;
   readonly within: number;
   readonly json?: boolean;
 }
 
-interface TestOptions extends PlaceOptions {
+interface TestOptions extends LocationOptions {
   readonly scratch?: string;
   readonly pgBin?: string;
   readonly pgUser?: string;
@@ -54,7 +54,7 @@ interface TestOptions extends PlaceOptions {
   readonly json?: boolean;
 }
 
-interface ListOptions extends PlaceOptions {
+interface ListOptions extends LocationOptions {
   readonly json?: boolean;
 }
 
@@ -89,7 +89,7 @@ export function register(program: Command): void {
     .option(
       "--pg-bin <dir>",
       "directory of PostgreSQL's programs, of the backup's major version; default: the same as an agent uses",
-      fromHere,
+      absolutePath,
     )
     .option(
       "--pg-user <name>",
@@ -133,13 +133,13 @@ function withPlace(command: Command): Command {
 
 async function take(options: TakeOptions): Promise<void> {
   const { topology, store, folder, policy } = onlyBackupsOf(options);
-  await bounded(
+  await withTimeLimit(
     options.within,
     `the backup of ${store.name}`,
     "HOLDFAST_BACKUP_NOT_TAKEN",
     async (signal) => {
       if (policy && options.folder === undefined && !(await keepsBackups(topology, policy)))
-        say(
+        printProgress(
           `the topology expects this backup on the host of ${hostOf(policy)}: a backup on this host does not satisfy the policy`,
         );
       const taken = await takeBackup(
@@ -152,7 +152,7 @@ async function take(options: TakeOptions): Promise<void> {
           tls: await backupTls(topology.name, store, policy ? hostOf(policy) : undefined, options.secretsDir),
           clock: systemClock,
           by: version,
-          say,
+          say: printProgress,
         },
         signal,
       );
@@ -173,12 +173,12 @@ async function take(options: TakeOptions): Promise<void> {
 /** After root has written there: the next backup is taken by the timer, which runs as the owner of the secrets. */
 function giveToOwnerOf(owned: string, folder: string): void {
   const owner = statSync(owned, { throwIfNoEntry: false });
-  if (owner !== undefined && isRoot()) giveTree(folder, owner);
+  if (owner !== undefined && isRoot()) chownTree(folder, owner);
 }
 
 async function test(wanted: string, options: TestOptions): Promise<void> {
   const { folder, name } = splitPath(wanted) ?? { folder: onlyBackupsOf(options).folder, name: wanted };
-  await bounded(options.within, `the test of ${name}`, "HOLDFAST_BACKUP_UNTESTED", async (signal) => {
+  await withTimeLimit(options.within, `the test of ${name}`, "HOLDFAST_BACKUP_UNTESTED", async (signal) => {
     const backup = await findBackup(folder, name);
     const result = await testBackup(
       {
@@ -188,7 +188,7 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
         runAs: options.pgUser,
         clock: systemClock,
         by: version,
-        say,
+        say: printProgress,
       },
       signal,
     );
@@ -202,7 +202,7 @@ async function test(wanted: string, options: TestOptions): Promise<void> {
 }
 
 async function list(options: ListOptions): Promise<void> {
-  const { topology } = runningToActBy(options.topology);
+  const { topology } = topologyForCommand(options.topology);
   const archived = options.folder === undefined ? archivedIn(topology, options.dataStore) : [];
   const places = backupsOf(options, topology, archived.length > 0);
   const now = Date.now();
@@ -210,7 +210,7 @@ async function list(options: ListOptions): Promise<void> {
     places.map(async ({ store, folder, policy }) => {
       const backups = await listBackups(folder);
       const isHere = policy === null || existsSync(folder) || (await keepsBackups(topology, policy));
-      const readiness = isHere ? policy && fitBackups(policy, backups, now) : keptElsewhere(policy);
+      const readiness = isHere ? policy && rateBackups(policy, backups, now) : keptElsewhere(policy);
       return { dataStore: store.name, folder, readiness, backups };
     }),
   );
@@ -243,19 +243,19 @@ async function list(options: ListOptions): Promise<void> {
 }
 
 async function verifyArchives(
-  options: PlaceOptions & { readonly from?: string; readonly within: number },
+  options: LocationOptions & { readonly from?: string; readonly within: number },
 ): Promise<void> {
-  const { topology } = runningToActBy(options.topology);
+  const { topology } = topologyForCommand(options.topology);
   const { dataStore, from, within } = options;
   const stores = archivedIn(topology, dataStore).filter(({ archive }) =>
     archive?.places.some(({ name }) => name === (from ?? name)),
   );
   if (stores.length === 0)
-    return complain(
+    return reportError(
       `${dataStore ?? "the topology"} has no archive${from ? ` destination ${from}` : ""}; see spec.archive, or test a backup directory with "holdfast backup test"`,
       exit.invalid,
     );
-  await bounded(within, "reading the archive", "HOLDFAST_ARCHIVE_PLACE", async (signal) => {
+  await withTimeLimit(within, "reading the archive", "HOLDFAST_ARCHIVE_PLACE", async (signal) => {
     for (const store of stores) await verify(store, options, signal);
   });
 }
@@ -267,10 +267,13 @@ function archivedIn({ dataStores }: Topology, named: string | undefined): readon
 /** A destination that does not respond must not keep the others from being listed. */
 const listWithinMs = 30_000;
 
-async function listArchive(store: DataStore, place: ArchivePlace, options: ListOptions) {
+async function listArchive(store: DataStore, place: ArchiveDestination, options: ListOptions) {
   const about = { dataStore: store.name, place: place.name };
   try {
-    const catalogue = await readCatalogue(openHere(place, store, options), AbortSignal.timeout(listWithinMs));
+    const catalogue = await readCatalogue(
+      openLocally(place, store, options),
+      AbortSignal.timeout(listWithinMs),
+    );
     return {
       ...about,
       backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => backup),
@@ -282,7 +285,7 @@ async function listArchive(store: DataStore, place: ArchivePlace, options: ListO
 }
 
 async function keepsBackups(topology: Topology, policy: BackupPolicy): Promise<boolean> {
-  return (await regionsHere(topology, secretsOfHost))?.has(hostOf(policy)) ?? true;
+  return (await localRegions(topology, secretsOfHost))?.has(hostOf(policy)) ?? true;
 }
 
 /** This host cannot know them. */
@@ -300,7 +303,8 @@ async function note(folder: string, line: object): Promise<void> {
   const journal = new FileJournal({ path: `${folder}/journal.jsonl` });
   await journal.append(JSON.stringify({ at: new Date().toISOString(), ...line }));
   await journal.close();
-  if (journal.dropped > 0) say(`cannot write the journal ${folder}/journal.jsonl: ${journal.problem}`);
+  if (journal.dropped > 0)
+    printProgress(`cannot write the journal ${folder}/journal.jsonl: ${journal.problem}`);
 }
 
 function describeTest(backup: StoredBackup, result: BackupTest, paint: Paint): string {
@@ -351,7 +355,7 @@ function table(
     indented(rows),
     ...(readiness
       ? [
-          `  ${paint(severityInks[severityOf[readiness.fit]], readiness.fit)}: ${readiness.advice || `the backups meet the policy: ${readiness.fits}`}`,
+          `  ${paint(severityColours[severityOf[readiness.fit]], readiness.fit)}: ${readiness.advice || `the backups meet the policy: ${readiness.fits}`}`,
         ]
       : [
           "  the topology has no backup policy (spec.backups), so Holdfast gives no warning when backups are too old",

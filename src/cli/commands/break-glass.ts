@@ -3,7 +3,7 @@ import { type Command, Option } from "commander";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { endEmergency, saveEmergency } from "../login/login-file.ts";
@@ -31,7 +31,10 @@ export function register(program: Command): void {
     .action(async (options: Options) => {
       const { reason = "", end } = options;
       if (reason === "" && !end)
-        return complain("break-glass needs --reason <text>, which is recorded in the audit log", exit.usage);
+        return reportError(
+          "break-glass needs --reason <text>, which is recorded in the audit log",
+          exit.usage,
+        );
       const connection = connect(options, "host");
       const body = { by: userName(), why: reason || "over", forMs: end ? 0 : options.for };
       const { token, until } = await connection.ask((client) => client.breakGlass(body));

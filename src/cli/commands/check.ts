@@ -17,8 +17,13 @@ import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { printResult } from "../output/print.ts";
 import { gathered } from "../output/rows.ts";
-import { defaultFile, type LoadedTopology, requireTopology, tellDoubts } from "../topology/topology-file.ts";
-import { runningTopology, tellIfOtherRuns } from "../topology/topology-in-force.ts";
+import { runningTopology, warnIfRunningDiffers } from "../topology/effective-topology.ts";
+import {
+  defaultFile,
+  type LoadedTopology,
+  printWarnings,
+  requireTopology,
+} from "../topology/topology-file.ts";
 
 interface Options {
   readonly json?: boolean;
@@ -48,8 +53,8 @@ export function register(program: Command): void {
         process.stderr.write(
           `${own.file} differs from the running topology; "holdfast config check ${own.file}" checks the file\n`,
         );
-      if (!options.json) tellDoubts(loaded);
-      if (!options.json && file === defaultFile) tellIfOtherRuns(file, loaded.topology);
+      if (!options.json) printWarnings(loaded);
+      if (!options.json && file === defaultFile) warnIfRunningDiffers(file, loaded.topology);
       const given = options.roundTrip === undefined ? {} : { roundTripMs: options.roundTrip };
       const assumptions = { ...assumptionsFor(loaded.topology.store), ...given };
       const findings = lint(loaded.topology, assumptions);

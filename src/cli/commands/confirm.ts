@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { agentCommand, connect } from "../connect.ts";
-import { reportOutcome, type WishOptions } from "../request.ts";
+import { type RequestOptions, reportOutcome } from "../request.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "confirm")
@@ -10,7 +10,7 @@ export function register(program: Command): void {
     .argument("<id>", 'id of the action that waits for a second user, from "holdfast status"')
     .option("--no-wait", "do not wait for the outcome of a switchover, failover, restart, reseed or restore")
     .option("--json", "print the agent's response as JSON")
-    .action(async (id: string, options: WishOptions) => {
+    .action(async (id: string, options: RequestOptions) => {
       const connection = connect(options);
       const answer = await connection.ask((client) => client.confirm(id));
       if (isRequest(answer)) return await reportOutcome(connection, answer, options);

@@ -1,7 +1,7 @@
 /** `holdfast console`: print the address of the console, with the token in it. */
 import type { Command } from "commander";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 
 const withoutAccount = `The shared token does not work in a browser. Unless you log in there with an identity provider, create an account, and run this command again:
   holdfast auth users add NAME --role admin | holdfast auth login --with-token
@@ -15,7 +15,7 @@ export function register(program: Command): void {
       const { region, regions, certificates = [] } = await connection.ask((client) => client.status());
       const agent = regions.find(({ name }) => name === region)?.agent;
       if (agent === undefined)
-        return complain(`the agent of ${region} is older than its console: update it`, exit.failed);
+        return reportError(`the agent of ${region} is older than its console: update it`, exit.failed);
       const isSecure = certificates.length > 0;
       const page = `${isSecure ? agent.replace(/^http:/, "https:") : agent}/console/`;
       if (!isSecure || (await connection.ask((client) => client.me())).how !== "shared-token")

@@ -6,7 +6,7 @@ import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
 
 interface Options extends ConnectOptions {
@@ -37,9 +37,9 @@ export function register(program: Command): void {
     .action(async (service: string, options: Options) => {
       const level = options.off ? 0 : options.level;
       if (level === undefined || (options.off && options.level !== undefined))
-        return complain("give either --level N or --off", exit.usage);
+        return reportError("give either --level N or --off", exit.usage);
       if (level === 0 && options.for !== undefined)
-        return complain("--for needs a level above 0: level 0 has no end", exit.usage);
+        return reportError("--for needs a level above 0: level 0 has no end", exit.usage);
       const connection = connect(options);
       const body = {
         level,
@@ -51,7 +51,7 @@ export function register(program: Command): void {
       if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
       const isRouted = options.wait && (await untilRouted(connection, record));
       if (options.wait && !isRouted)
-        return complain(
+        return reportError(
           `level ${level} of ${service} is ordered, but not every edge and router has applied it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
           exit.unknown,
         );

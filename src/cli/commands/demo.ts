@@ -10,14 +10,14 @@ import { archiveIn } from "../../lab/dropped-table.ts";
 import { showEventual } from "../../lab/eventual-demo.ts";
 import { type FaultName, faultTexts, isFault } from "../../lab/faults.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
-import { keepEvidence } from "../../lab/kept-evidence.ts";
 import { LiveView } from "../../lab/live.ts";
 import { isLabState, runningDemoOf } from "../../lab/net/state-file.ts";
 import { renderReportPage } from "../../lab/report/page.ts";
 import { brokeSafety } from "../../lab/report/report.ts";
+import { saveEvidence } from "../../lab/saved-evidence.ts";
 import { whyNoDistance } from "../../lab/scenarios/requirements.ts";
 import { demoStateFile } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { summarizeReport } from "../lab/report-summary.ts";
@@ -160,19 +160,19 @@ function ratesOf(options: Options, command: Command): { readonly orders: number;
 async function run(options: Options, command: Command): Promise<void> {
   const { stop, elapsed } = beginSession();
   const occupied = whyOccupied(options);
-  if (occupied !== null) return complain(occupied, exit.invalid);
+  if (occupied !== null) return reportError(occupied, exit.invalid);
   const withDisks = options.fault === "disk-hang";
   if (withDisks && options.folder !== undefined)
-    return complain("the volumes of disk-hang are removed at the end: leave out --folder", exit.usage);
+    return reportError("the volumes of disk-hang are removed at the end: leave out --folder", exit.usage);
   const noDisks = withDisks ? whyNoHungDisk() : null;
-  if (noDisks !== null) return complain(noDisks, exit.refused);
+  if (noDisks !== null) return reportError(noDisks, exit.refused);
   const noDistance = options.distance === undefined ? null : whyNoDistance(options.distance);
-  if (noDistance !== null) return complain(noDistance, exit.refused);
+  if (noDistance !== null) return reportError(noDistance, exit.refused);
   const other = runningDemoOf(options.state);
   // A rehearsal that ends by itself needs no address file.
   const isAsked = !options.once || options.state !== demoStateFile;
   if (other !== null && isAsked)
-    return complain(
+    return reportError(
       `a demo runs here already (process ${other}), and keeps its addresses in ${options.state}: stop it, or name another file with --state`,
       exit.refused,
     );
@@ -223,7 +223,7 @@ async function run(options: Options, command: Command): Promise<void> {
       await untilAborted(stop.signal);
     }
   } catch (error) {
-    if (!stop.signal.aborted) complain(`the demo ended: ${(error as Error).message}`, exit.failed);
+    if (!stop.signal.aborted) reportError(`the demo ended: ${(error as Error).message}`, exit.failed);
   } finally {
     view?.close();
     view = null;
@@ -279,7 +279,7 @@ async function rehearseOnce(demo: Demo, options: Options, say: (text: string) =>
     );
   for (const file of [options.json, options.html]) if (file) say(`written: ${file}`);
   if (brokeSafety(report))
-    say(`the report, every request and all logs are kept in ${keepEvidence(demo.world.layout.root, report)}`);
+    say(`the report, every request and all logs are kept in ${saveEvidence(demo.world.layout.root, report)}`);
   exitWith(report.objectivesMet ? exit.ok : exit.objectivesNotMet);
 }
 

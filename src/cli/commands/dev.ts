@@ -4,19 +4,19 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { packageFolder } from "../../host/program-file.ts";
+import { packageDirectory } from "../../host/program-file.ts";
 import { writeReport } from "../../lab/demo.ts";
 import { checkContract } from "../../lab/dev/contract.ts";
 import { Dev, DevError } from "../../lab/dev/dev.ts";
 import { type DevFault, drill } from "../../lab/dev/drill.ts";
+import { parseRequest, type RequestTemplate } from "../../lab/dev/request-template.ts";
 import { describeRouteTimes, measureRoutes } from "../../lab/dev/route-times.ts";
-import { parseRequest, type Shape } from "../../lab/dev/shape.ts";
 import type { Finding, Verdict } from "../../lab/dev/verdict.ts";
 import { whyNoHungDisk } from "../../lab/hung-disk.ts";
-import { complain, type ExitCode, exit, exitWith } from "../exit.ts";
+import { type ExitCode, exit, exitWith, reportError } from "../exit.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { beginSession, quitSoon, untilAborted } from "../lab/session.ts";
-import { type Ink, paintFor } from "../output/paint.ts";
+import { type Colour, paintFor } from "../output/paint.ts";
 import { defaultFile, requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
@@ -24,7 +24,7 @@ interface Options {
   readonly check?: boolean;
   readonly fault: DevFault;
   readonly port?: number;
-  readonly request?: readonly Shape[];
+  readonly request?: readonly RequestTemplate[];
   readonly header?: Readonly<Record<string, string>>;
   readonly health?: string;
   readonly dump?: readonly string[];
@@ -69,7 +69,7 @@ export function register(program: Command): void {
     .option(
       "--request <text>",
       "a request to send meanwhile, such as GET /todos; repeat it for each. Default: those that OpenAPI, links and forms show",
-      (text, others?: readonly Shape[]) => [...(others ?? []), requestFrom(text)],
+      (text, others?: readonly RequestTemplate[]) => [...(others ?? []), requestFrom(text)],
     )
     .option(
       "--header <text>",
@@ -114,17 +114,17 @@ With --once and --check, the exit code is 0 if your service survived, 7 if it di
 
 async function run(command: readonly string[], options: Options): Promise<void> {
   if (command.length === 0)
-    return complain("name the command that starts your service: holdfast dev -- npm start", exit.usage);
+    return reportError("name the command that starts your service: holdfast dev -- npm start", exit.usage);
   const missing = options.dump?.find((file) => !existsSync(file));
-  if (missing !== undefined) return complain(`there is no file ${missing}`, exit.invalid);
+  if (missing !== undefined) return reportError(`there is no file ${missing}`, exit.invalid);
   // That of a host, in /etc, is for another service.
   const own = existsSync(defaultFile) ? requireTopology(defaultFile) : undefined;
   const withDisks = options.fault === "disk-hang";
   const noDisks = withDisks ? whyNoHungDisk() : null;
-  if (noDisks !== null) return complain(noDisks, exit.refused);
+  if (noDisks !== null) return reportError(noDisks, exit.refused);
   const port = await freePort(options.port);
   if (port === null)
-    return complain(
+    return reportError(
       `port ${options.port ?? portsFrom} is in use: stop the process that listens there, or choose another one with --port`,
       exit.refused,
     );
@@ -133,7 +133,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
   const paint = paintFor(process.stderr);
   const say = (text: string) => void process.stderr.write(`${paint("bold", elapsed())}  ${text}\n`);
   const width = 12;
-  const inks: Ink[] = ["blue", "green", "yellow"];
+  const inks: Colour[] = ["blue", "green", "yellow"];
   const regions: string[] = [];
   let dev: Dev | null = null;
   let code: ExitCode = exit.ok;
@@ -171,7 +171,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
     } else await live(dev, say, stop);
   } catch (error) {
     if (!stop.signal.aborted) {
-      complain(
+      reportError(
         error instanceof DevError ? error.message : `holdfast dev ended: ${(error as Error).message}`,
         exit.failed,
       );
@@ -233,7 +233,7 @@ function describe({ survived, headline, findings }: Verdict): string {
     note: paint("yellow", "!"),
     hurt: paint("red", "✗"),
   };
-  const page = join(packageFolder, "docs", "guide", "application-requirements.md");
+  const page = join(packageDirectory, "docs", "guide", "application-requirements.md");
   return [
     "",
     paint("bold", paint(survived ? "green" : "red", headline)),
@@ -265,7 +265,7 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-function requestFrom(text: string): Shape {
+function requestFrom(text: string): RequestTemplate {
   const shape = parseRequest(text);
   if (typeof shape === "string") throw new InvalidArgumentError(shape);
   return shape;

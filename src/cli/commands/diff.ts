@@ -1,9 +1,9 @@
 /** `holdfast diff`: show what a change to the topology does, with warnings about risky changes. */
 import type { Command } from "commander";
-import { compileFor } from "../../agent/process/kept-topology.ts";
+import { compileFor } from "../../agent/process/stored-topology.ts";
 import { type Change, diffTopologies } from "../../core/config/diff.ts";
 import { agentCommand, type ConnectOptions, connectBy } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { changeLines } from "../output/changes.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";
@@ -28,7 +28,7 @@ export function register(program: Command): void {
       if (options.running && afterFile === undefined)
         return await compareRunning(beforeFile ?? options.topology ?? defaultFile, options);
       if (beforeFile === undefined || afterFile === undefined || options.running)
-        return complain(
+        return reportError(
           'name two files, or one with --running; "holdfast config diff --running" takes the file of this host',
           exit.usage,
         );

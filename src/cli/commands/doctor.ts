@@ -11,18 +11,18 @@ import type { Address, Topology } from "../../core/model/topology.ts";
 import { backupLines } from "../doctor/backup-lines.ts";
 import { certificateLines, revocationLines } from "../doctor/certificate-lines.ts";
 import { dnsLines } from "../doctor/dns-lines.ts";
-import { agentLines, diskLines, nameLines, partLines, watchLoop } from "../doctor/host-lines.ts";
+import { agentLines, diskLines, featureLines, nameLines, watchLoop } from "../doctor/host-lines.ts";
 import { storeLines } from "../doctor/store-lines.ts";
 import { versionLines } from "../doctor/version-lines.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { secretsDir } from "../host-options.ts";
 import { parseSpan, parseSpanWithin } from "../input/span.ts";
+import { localRegions } from "../local-regions.ts";
 import { measurementTable } from "../output/diagnostics.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
-import { secretsDir } from "../place.ts";
-import { regionsHere } from "../regions-here.ts";
+import { runningTopology } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly region?: string;
@@ -99,7 +99,7 @@ async function runDns(file: string, own: DnsOptions, command: Command): Promise<
   const options: DnsOptions = { ...own, ...command.optsWithGlobals() };
   const loaded = runningTopology(file, options);
   const { topology } = loaded;
-  if (!topology.dnsZones) return complain(`${loaded.file} has no DnsZone`, exit.invalid);
+  if (!topology.dnsZones) return reportError(`${loaded.file} has no DnsZone`, exit.invalid);
   const lines = await dnsLines({ topology, resolvers: options.resolver, parent: options.parent ?? null });
   tell(loaded.file, topology, lines, options.json ?? false);
 }
@@ -118,10 +118,10 @@ async function run(file: string, options: Options): Promise<void> {
   const loaded = runningTopology(file, options);
   const { topology } = loaded;
   const { region } = options;
-  const here = region === undefined ? await regionsHere(topology, options.secretsDir) : new Set([region]);
+  const here = region === undefined ? await localRegions(topology, options.secretsDir) : new Set([region]);
   const known = topology.regions.flatMap((one) => (one.hosts ?? [one]).map(({ name }) => name));
   if (region !== undefined && !known.includes(region))
-    return complain(`no region ${region}; known regions: ${known.join(", ")}`, exit.invalid);
+    return reportError(`no region ${region}; known regions: ${known.join(", ")}`, exit.invalid);
   if (!options.json) process.stderr.write(`measuring for ${options.for / 1000} s\n`);
   const id = makeId();
   const loop = watchLoop(topology);
@@ -149,7 +149,7 @@ async function run(file: string, options: Options): Promise<void> {
     host,
     ...disks,
     ...(await backupLines(topology, here, Date.now())),
-    ...(await partLines(topology, here)),
+    ...(await featureLines(topology, here)),
   ];
   tell(loaded.file, topology, lines, options.json ?? false);
 }

@@ -2,8 +2,8 @@
 import type { Command } from "commander";
 import type { StatusView } from "../../core/model/status.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { order, tellEnd, tellLate, tellStaying, untilRouted } from "../drains.ts";
-import { complain, exit } from "../exit.ts";
+import { describeDrainEnd, describeLagging, describeRemaining, order, untilRouted } from "../drains.ts";
+import { exit, reportError } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
 
@@ -41,8 +41,8 @@ export function register(program: Command): void {
       if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
       const routed = options.wait ? await untilRouted(connection, record) : null;
       const what = service === null ? region : `${service} in ${region}`;
-      const late = routed === null ? "" : tellLate(routed);
-      if (late !== "") return complain(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
+      const late = routed === null ? "" : describeLagging(routed);
+      if (late !== "") return reportError(`the drain of ${what} is ordered, but ${late}`, exit.unknown);
       if (options.json) return;
       const undo = `holdfast traffic undrain ${region}${service === null ? "" : ` --service ${service}`}`;
       const state = routed === null ? "is to be drained" : "is drained";
@@ -52,12 +52,12 @@ export function register(program: Command): void {
           ? `${what} ${state}${share}`
           : `${percent} % of ${what} goes to version ${version}`;
       process.stdout.write(
-        `${done}, ${tellEnd(forMs, undo)}${stayingIn(routed?.view ?? null, region, service)}\n`,
+        `${done}, ${describeDrainEnd(forMs, undo)}${stayingIn(routed?.view ?? null, region, service)}\n`,
       );
     });
 }
 
 function stayingIn(view: StatusView | null, region: string, service: string | null): string {
   const drains = view?.regions.find(({ name }) => name === region)?.drains ?? [];
-  return tellStaying(drains.find((drain) => drain.service === service)?.staying ?? []);
+  return describeRemaining(drains.find((drain) => drain.service === service)?.staying ?? []);
 }

@@ -5,7 +5,13 @@ import { Argument, type Command, Option } from "commander";
 import { describeDaysAgo } from "../../core/model/primitives/describe.ts";
 import type { DrillBody } from "../../core/model/review/drill.ts";
 import { type LiveFault, liveFaults } from "../../core/model/review/fault.ts";
-import { drillCommand, isDue, outcomeText, rehearsedOf, verdictText } from "../../core/review/failures.ts";
+import {
+  drillCommand,
+  drillCoverageOf,
+  isDue,
+  outcomeText,
+  verdictText,
+} from "../../core/review/failures.ts";
 import { userName } from "../../host/accounts.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import type { DrillView } from "../../lab/control.ts";
@@ -13,7 +19,7 @@ import { faultTexts } from "../../lab/faults.ts";
 import type { LabState } from "../../lab/net/state-file.ts";
 import { agentCommand, type ConnectOptions, connect, demoStateFile } from "../connect.ts";
 import type { InjectOptions } from "../drill/live-drill.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
 import { columns } from "../output/columns.ts";
@@ -94,14 +100,17 @@ async function record(files: readonly string[], options: RecordOptions): Promise
     try {
       found = drillsIn(readBounded(file).toString());
     } catch (error) {
-      return complain(`cannot read ${file}: ${(error as Error).message}`, exit.invalid);
+      return reportError(`cannot read ${file}: ${(error as Error).message}`, exit.invalid);
     }
-    if (typeof found === "string") return complain(`${file} has no drill to file: ${found}`, exit.invalid);
+    if (typeof found === "string") return reportError(`${file} has no drill to file: ${found}`, exit.invalid);
     drills.push(...found);
   }
   const { report = "" } = options;
   if (report !== "" && drills.length !== 1)
-    return complain(`--report applies to a single drill, but the files contain ${drills.length}`, exit.usage);
+    return reportError(
+      `--report applies to a single drill, but the files contain ${drills.length}`,
+      exit.usage,
+    );
   const connection = connect(options);
   for (const one of drills) {
     await connection.ask((client) => client.fileDrill({ ...one, report, by: userName() }));
@@ -116,7 +125,7 @@ async function history(options: ConnectOptions): Promise<void> {
   const drills = await connection.ask((client) => client.drills());
   if (options.json) return void process.stdout.write(`${JSON.stringify(drills, null, 2)}\n`);
   const now = Date.now();
-  const rows = rehearsedOf(drills).map((one) => {
+  const rows = drillCoverageOf(drills).map((one) => {
     const { kind, last } = one;
     if (last === null)
       return [kind.title, "never", kind.realDrill ?? drillCommand(kind.faults[0] ?? kind.scenarios[0] ?? "")];
@@ -137,13 +146,13 @@ async function run(fault: string, options: Options): Promise<void> {
     state = JSON.parse(readFileSync(options.state, "utf8")) as LabState;
     token = readFileSync(state.tokenFile, "utf8").trim();
   } catch (error) {
-    return complain(
+    return reportError(
       `cannot find a running demo in ${options.state}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${options.state}". To drill on your own hosts, use "holdfast test drill inject"`,
       exit.invalid,
     );
   }
   if (state.control === "")
-    return complain(
+    return reportError(
       'this demo belongs to "holdfast dev": press the fault\'s key in its terminal',
       exit.refused,
     );
@@ -166,7 +175,7 @@ async function run(fault: string, options: Options): Promise<void> {
       forMs: options.for ?? null,
     });
     if (begun.status !== 202)
-      return complain(
+      return reportError(
         `the drill did not start: ${begun.body.detail}`,
         begun.status === 409 ? exit.refused : exit.failed,
       );
@@ -179,9 +188,9 @@ async function run(fault: string, options: Options): Promise<void> {
     }
     if (options.json) process.stdout.write(`${JSON.stringify(drill, null, 2)}\n`);
     else if (options.wait) process.stdout.write(`${describe(drill)}\n`);
-    if (drill.status === "failed") complain(`the drill failed: ${drill.detail}`, exit.failed);
+    if (drill.status === "failed") reportError(`the drill failed: ${drill.detail}`, exit.failed);
   } catch (error) {
-    complain(
+    reportError(
       `the demo at ${state.control} does not answer: ${(error as Error).message}; check that its process ${state.pid} still runs`,
       exit.unreachable,
     );

@@ -8,21 +8,21 @@ import {
   readAuthority,
   readEdgeSecrets,
   readTrust,
+  trustDirectoryOf,
   trustFiles,
-  trustFolderOf,
 } from "../../adapters/adapters.ts";
-import { shareWithEdge, whyNotShared } from "../../agent/prepared-edge.ts";
+import { shareWithEdge, sharingRefusal } from "../../agent/prepared-edge.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { become } from "../../host/become.ts";
+import { execNode } from "../../host/exec.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import { exit, fail } from "../exit.ts";
-import { onHost, requireHost, secretsDir, stateDir } from "../place.ts";
+import { onHost, requireHost, secretsDir, stateDir } from "../host-options.ts";
 import { edgeArguments } from "../systemd-units.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 
 interface Options {
   readonly topology: string;
@@ -39,7 +39,7 @@ export function register(program: Command): void {
     .description("run the data plane: HTTP and TCP proxy, and the gates in front of PostgreSQL");
   configuring(edge.command("run"))
     .description("run one edge; it starts with the routing table on its disk, even if no agent runs")
-    .action(async (options: Options) => become(edgeArguments(await configure(options, false))));
+    .action(async (options: Options) => execNode(edgeArguments(await configure(options, false))));
   configuring(edge.command("prepare"))
     .description("write the configuration for an edge that runs under its own account")
     .action(async (options: Options) => void (await configure(options, true)));
@@ -62,7 +62,7 @@ function configuring(command: Command): Command {
 
 /** Resolves with the configuration's path. */
 async function configure(options: Options, hasOwnAccount: boolean): Promise<string> {
-  const { topology } = topologyInForce(options.topology, options.stateDir);
+  const { topology } = effectiveTopology(options.topology, options.stateDir);
   requireHost(topology, options.region, options.topology);
   try {
     const own = ownIn(topology, options);
@@ -71,7 +71,7 @@ async function configure(options: Options, hasOwnAccount: boolean): Promise<stri
         throw new Error(
           "run this command as the owner of the secrets and with the edge's group, not as root",
         );
-      const because = whyNotShared(topology, own, [options.stateDir, options.secretsDir]);
+      const because = sharingRefusal(topology, own, [options.stateDir, options.secretsDir]);
       if (because !== "") throw new Error(because);
       shareWithEdge(options.stateDir, own.stateDir, process.getgid?.() ?? -1);
     }
@@ -98,7 +98,7 @@ function ownIn(topology: Topology, { region, edge }: Options) {
 /** Where another authority issues: its files are read again when they change. undefined: an agent brings the next certificate. */
 function certificateFiles(topology: Topology, options: Options): TrustTexts | undefined {
   const own = ownIn(topology, options);
-  const folder = trustFolderOf(options.secretsDir);
+  const folder = trustDirectoryOf(options.secretsDir);
   if (own === undefined || readTrust(folder).authorities === null || readAuthority(folder) !== null)
     return undefined;
   const [authorities, revoked] = [trustFiles.authorities, trustFiles.revoked].map((name) =>
@@ -115,7 +115,7 @@ async function firstCertificate(topology: Topology, options: Options) {
   if (own === undefined) return undefined;
   const identity = { topology: topology.name, region: own.region, role: "edge", name: own.name } as const;
   const wish = { identity, hosts: [own.admin.host] };
-  return (await openCredentials(trustFolderOf(secretsDir), wish))?.texts;
+  return (await openCredentials(trustDirectoryOf(secretsDir), wish))?.texts;
 }
 
 /** Reads a JSON object; the edge itself validates the fields. */

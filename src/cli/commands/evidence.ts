@@ -9,7 +9,7 @@ import { evidenceOf } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly from?: string;
@@ -36,21 +36,21 @@ async function run(folder: string, options: Options): Promise<void> {
   const today = new Date().toISOString().slice(0, 10);
   const { to = today, from = new Date(Date.now() - 396 * dayMs).toISOString().slice(0, 10) } = options;
   const wrong = [from, to].find((day) => new Date(Date.parse(day) || 0).toISOString().slice(0, 10) !== day);
-  if (wrong !== undefined) return complain(`${wrong} is not a date such as 2026-12-31`, exit.usage);
-  if (to < from) return complain(`--to ${to} is before --from ${from}`, exit.usage);
+  if (wrong !== undefined) return reportError(`${wrong} is not a date such as 2026-12-31`, exit.usage);
+  if (to < from) return reportError(`--to ${to} is before --from ${from}`, exit.usage);
   try {
     mkdirSync(folder, { recursive: true });
     if (readdirSync(folder).length > 0)
-      return complain(`${folder} has files already: name a new directory`, exit.invalid);
+      return reportError(`${folder} has files already: name a new directory`, exit.invalid);
   } catch (error) {
-    return complain(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
+    return reportError(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
   }
   const connection = connect(options);
   const period = { from: Date.parse(from), until: Date.parse(to) + dayMs };
   const { lines, entries } = await auditSince(connection, period.from);
   const end = entries.at(-1);
   if (end === undefined)
-    return complain(`the audit log has no entry since ${from}: nothing was saved`, exit.refused);
+    return reportError(`the audit log has no entry since ${from}: nothing was saved`, exit.refused);
   const { topology } = await connection.ask((client) => client.status());
   const items = evidenceOf(entries, period);
   const { evidencePage } = await import("../output/evidence-page.ts");
@@ -98,7 +98,7 @@ function check(folder: string): void {
   try {
     text = file(sums);
   } catch (error) {
-    return complain(`${folder} has no evidence: ${(error as Error).message}`, exit.invalid);
+    return reportError(`${folder} has no evidence: ${(error as Error).message}`, exit.invalid);
   }
   const flaws: string[] = [];
   try {
@@ -124,5 +124,5 @@ function check(folder: string): void {
     const { path, message } = error as NodeJS.ErrnoException;
     flaws.push(path === undefined ? `key.pem has no key: ${message}` : message);
   }
-  complain(`${folder} is damaged: ${flaws.join("; ")}`, exit.damaged);
+  reportError(`${folder} is damaged: ${flaws.join("; ")}`, exit.damaged);
 }

@@ -1,9 +1,9 @@
 /** `holdfast failover`: promote a standby that may lack acknowledged writes; a recorded request, never a setting. */
 import type { Command } from "commander";
 import { agentCommand } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
-import { askAndFollow, parseEpoch, type WishOptions } from "../request.ts";
+import { parseEpoch, type RequestOptions, submitAndFollow } from "../request.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "failover")
@@ -22,12 +22,12 @@ export function register(program: Command): void {
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
-    .action(async (dataStore: string, options: WishOptions & { readonly allowDataLoss?: boolean }) => {
+    .action(async (dataStore: string, options: RequestOptions & { readonly allowDataLoss?: boolean }) => {
       if (!options.allowDataLoss)
-        return complain(
+        return reportError(
           'this may lose acknowledged writes. Agents fail over on their own when it is safe; "holdfast status" shows what they wait for. To accept the loss, add --allow-data-loss.',
           exit.refused,
         );
-      await askAndFollow({ kind: "allow-data-loss", dataStore, toRegion: null }, options);
+      await submitAndFollow({ kind: "allow-data-loss", dataStore, toRegion: null }, options);
     });
 }

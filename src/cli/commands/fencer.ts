@@ -4,10 +4,10 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { fencerArguments, fencerEnvironment } from "../../adapters/adapters.ts";
 import { membersIn, writeFencerConfig } from "../../agent/units.ts";
-import { become } from "../../host/become.ts";
+import { execNode } from "../../host/exec.ts";
 import { exit, fail } from "../exit.ts";
-import { onHost, requireHost, stateDir } from "../place.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
+import { onHost, requireHost, stateDir } from "../host-options.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 
 interface Options {
   readonly topology: string;
@@ -28,7 +28,7 @@ export function register(program: Command): void {
       ),
     )
     .action(async (options: Options) => {
-      const inForce = topologyInForce(options.topology, options.stateDir);
+      const inForce = effectiveTopology(options.topology, options.stateDir);
       requireHost(inForce.topology, options.region, options.topology);
       const inRegion = membersIn(inForce.topology, options.region);
       const members = inRegion.filter(({ name }) => name === (options.member ?? name));
@@ -41,6 +41,6 @@ export function register(program: Command): void {
       }
       const config = writeFencerConfig({ ...options, topology: inForce.topology }, members);
       Object.assign(process.env, fencerEnvironment(join(options.stateDir, "compile-cache")));
-      await become(fencerArguments(config));
+      await execNode(fencerArguments(config));
     });
 }

@@ -1,23 +1,23 @@
 /** `holdfast harden`: give an existing host the least privilege that `init` and `join` give a new one. */
 import { execFileSync, spawnSync } from "node:child_process";
 import type { Command } from "commander";
-import { complain, exit } from "../exit.ts";
-import { fromHere, requireHost } from "../place.ts";
+import { exit, reportError } from "../exit.ts";
+import { absolutePath, requireHost } from "../host-options.ts";
 import { runningIn } from "../setup/background.ts";
-import { unitsOf } from "../setup/belongings.ts";
 import { harden, undoHardening } from "../setup/harden.ts";
-import { filesIn, hostOptions, isRoot, regionOf, runnerOf, whyNoState } from "../setup/host.ts";
-import { say } from "../setup/say.ts";
+import { filesIn, hostOptions, isRoot, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
+import { unitsOf } from "../setup/installed-files.ts";
+import { printStep } from "../setup/print-step.ts";
 import { hasSystemd } from "../setup/survey.ts";
 import {
   findInstalled,
-  installedPlaces,
+  installedPaths,
   installUnit,
   makeUnits,
-  unitFolder,
+  unitDirectory,
   unitNames,
 } from "../systemd-units.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 
 interface Options {
   readonly configDir: string;
@@ -33,7 +33,7 @@ export function register(program: Command): void {
     .option(
       "--state-dir <dir>",
       "directory for data and state (default: that of the installed units, else /var/lib/holdfast)",
-      fromHere,
+      absolutePath,
     )
     .option("--undo", "go back to one account and no sandbox, as before a downgrade; stop the edge first")
     .action(run);
@@ -41,24 +41,27 @@ export function register(program: Command): void {
 
 function run({ configDir, undo, ...given }: Options): void {
   if (!isRoot())
-    return complain("only root can create accounts and units: run this command with sudo", exit.refused);
+    return reportError("only root can create accounts and units: run this command with sudo", exit.refused);
   const installed = unitsOf({ configDir, stateDir: "" });
-  const places = installed.length > 0 ? installedPlaces(unitFolder) : {};
+  const places = installed.length > 0 ? installedPaths(unitDirectory) : {};
   const host = { configDir, stateDir: given.stateDir ?? places.stateDir ?? "/var/lib/holdfast" };
   const file = places.topology ?? filesIn(configDir).topology;
   const region = places.region ?? regionOf(configDir);
   if (region === null)
-    return complain(
+    return reportError(
       `${filesIn(configDir).region} does not name the region of this host: set the host up first`,
       exit.invalid,
     );
-  const stateless = whyNoState(host);
-  if (stateless !== "") return complain(stateless, exit.invalid);
-  const { topology } = topologyInForce(file, host.stateDir);
+  const stateless = missingStateProblem(host);
+  if (stateless !== "") return reportError(stateless, exit.invalid);
+  const { topology } = effectiveTopology(file, host.stateDir);
   requireHost(topology, region, file);
   const refuse = (obstacles: readonly string[]) =>
-    complain(`${obstacles.join("\n")}\nThen run this command again. The host runs as before.`, exit.refused);
-  if (runnerOf(host.stateDir) === null || places.user === "root")
+    reportError(
+      `${obstacles.join("\n")}\nThen run this command again. The host runs as before.`,
+      exit.refused,
+    );
+  if (serviceUserOf(host.stateDir) === null || places.user === "root")
     return refuse([
       `Holdfast runs as root here: give ${host.stateDir}, ${configDir} and the units to another user`,
     ]);
@@ -74,7 +77,7 @@ function run({ configDir, undo, ...given }: Options): void {
   const units = unitNames
     .flatMap((name) => makeUnits(name, wanted))
     .filter((unit) => installed.includes(unit.file));
-  const edited = units.filter((unit) => findInstalled(unit, unitFolder) === "changed");
+  const edited = units.filter((unit) => findInstalled(unit, unitDirectory) === "changed");
   if (edited.length > 0)
     return refuse(
       edited.map(
@@ -93,13 +96,13 @@ function run({ configDir, undo, ...given }: Options): void {
     if (obstacles.length > 0) return refuse(obstacles);
   }
   for (const unit of units) {
-    const isCurrent = findInstalled(unit, unitFolder) === "current";
-    if (!isCurrent) installUnit(unit, unitFolder);
-    say(isCurrent ? "kept" : "written", `${unitFolder}/${unit.file}`);
+    const isCurrent = findInstalled(unit, unitDirectory) === "current";
+    if (!isCurrent) installUnit(unit, unitDirectory);
+    printStep(isCurrent ? "kept" : "written", `${unitDirectory}/${unit.file}`);
   }
   if (units.length > 0 && hasSystemd()) execFileSync("systemctl", ["daemon-reload"]);
   const services = units.filter(({ file }) => !file.startsWith("holdfast-backup.")).map((unit) => unit.file);
   const restart =
     units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast server run"';
-  say("next", `on one host at a time, while it has no primary: ${restart}`);
+  printStep("next", `on one host at a time, while it has no primary: ${restart}`);
 }

@@ -1,8 +1,8 @@
 /** `holdfast init`: set up the first host of a new installation. */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { fromHere } from "../place.ts";
+import { absolutePath } from "../host-options.ts";
 import { hostOptions } from "../setup/host.ts";
-import type { GivenInit } from "../setup/init.ts";
+import type { InitArguments } from "../setup/init.ts";
 import { collectRegion, isPort, parseEndpoints, parseName } from "../setup/questions.ts";
 import { networkOptions } from "../topology/host-network.ts";
 
@@ -46,7 +46,7 @@ export function register(program: Command): void {
     .option(
       "--kit <file>",
       "recovery kit, after the loss of every host: its topology and secrets are used. Add --region for regions that have a new address",
-      fromHere,
+      absolutePath,
     )
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
@@ -55,7 +55,7 @@ export function register(program: Command): void {
     .addOption(networkOptions.listen())
     .addOption(networkOptions.peerNetworks())
     .option("--no-start", "write the files only")
-    .action(async (options: GivenInit) => {
+    .action(async (options: InitArguments) => {
       const { init } = await import("../setup/init.ts");
       await init(options);
     });

@@ -1,6 +1,6 @@
 /** `holdfast invite`: make a token with which another host joins. */
 import type { Command } from "commander";
-import { type HostFolders, hostOptions } from "../setup/host.ts";
+import { type HostDirectories, hostOptions } from "../setup/host.ts";
 
 export function register(program: Command): void {
   program
@@ -9,7 +9,7 @@ export function register(program: Command): void {
     .argument("<host>", "host in holdfast.yaml, or a region that is one host")
     .addOption(hostOptions.configDir())
     .addOption(hostOptions.stateDir())
-    .action(async (region: string, options: HostFolders) => {
+    .action(async (region: string, options: HostDirectories) => {
       const { inviteOne } = await import("../setup/invite.ts");
       await inviteOne(region, options);
     });

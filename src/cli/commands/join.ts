@@ -1,7 +1,7 @@
 /** `holdfast join`: set up this host with the invitation of another one. */
 import type { Command } from "commander";
 import { hostOptions } from "../setup/host.ts";
-import type { GivenJoin } from "../setup/join.ts";
+import type { JoinArguments } from "../setup/join.ts";
 import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
@@ -23,7 +23,7 @@ export function register(program: Command): void {
       "--try",
       "check whether this host meets the requirements, and change nothing: the invitation stays valid",
     )
-    .action(async (token: string | undefined, options: GivenJoin & { readonly try?: boolean }) => {
+    .action(async (token: string | undefined, options: JoinArguments & { readonly try?: boolean }) => {
       if (options.try) await (await import("../try-host.ts")).tryHost(token ?? "", options);
       else await (await import("../setup/join.ts")).join(token, options);
     });

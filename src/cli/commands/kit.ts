@@ -4,13 +4,13 @@ import { type Command, Option } from "commander";
 import { withLocalData } from "../../agent/process/host-checks/requirements.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { whyNoPasswords } from "../../host/witness-secrets.ts";
-import { complain, exit } from "../exit.ts";
-import { commandsFile, fromHere, secretsDir } from "../place.ts";
+import { exit, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { absolutePath, commandsFile, secretsDir } from "../host-options.ts";
 import { regionOf } from "../setup/host.ts";
-import { makeKit, neededBesides, publicOnlyKeyFiles } from "../setup/kit.ts";
-import { statusOf } from "../status-of.ts";
+import { makeKit, otherRequirements, publicOnlyKeyFiles } from "../setup/kit.ts";
+import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningToActBy } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -22,7 +22,11 @@ export function register(program: Command): void {
   program
     .command("kit")
     .description("write the recovery kit: everything besides the archive that a restore on new hosts needs")
-    .argument("<file>", "file to write, to keep in a location that survives the loss of all hosts", fromHere)
+    .argument(
+      "<file>",
+      "file to write, to keep in a location that survives the loss of all hosts",
+      absolutePath,
+    )
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("secrets directory of this host"))
     .addOption(commandsFile())
@@ -30,9 +34,9 @@ export function register(program: Command): void {
 }
 
 async function write(file: string, { topology: named, secretsDir, commands }: Options): Promise<void> {
-  const loaded = runningToActBy(named);
+  const loaded = topologyForCommand(named);
   const lacking = whyNoPasswords(secretsDir);
-  if (lacking !== "") return complain(`${lacking}: make the kit on a host with a database`, exit.refused);
+  if (lacking !== "") return reportError(`${lacking}: make the kit on a host with a database`, exit.refused);
   const { topology, text } = loaded;
   const status = await statusOf(topology, join(secretsDir, "token"));
   const requirements = withLocalData(
@@ -46,7 +50,7 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
   process.stdout.write(
     `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to a location that survives the loss of all regions, and keep it as secret as a password. Make a new one after each "holdfast config apply", "holdfast security secrets rotate" and major upgrade\n`,
   );
-  const needed = neededBesides(kit, topology, secretsDir);
+  const needed = otherRequirements(kit, topology, secretsDir);
   if (needed.length > 0) process.stdout.write(`New hosts also need: ${needed.join(", ")}\n`);
   for (const keyFile of publicOnlyKeyFiles(topology))
     process.stderr.write(

@@ -1,7 +1,7 @@
 /** `holdfast kubernetes`: generate each region's values and secrets for the Helm chart. */
 import type { Command } from "commander";
+import { absolutePath } from "../host-options.ts";
 import type { GenerateOptions } from "../kubernetes/generate.ts";
-import { fromHere } from "../place.ts";
 import { collectRegion, parseName } from "../setup/questions.ts";
 
 export function register(program: Command): void {
@@ -11,7 +11,7 @@ export function register(program: Command): void {
     .argument(
       "<directory>",
       "directory with holdfast.yaml and secrets/, which the first run creates",
-      fromHere,
+      absolutePath,
     )
     .option(
       "--image <reference>",

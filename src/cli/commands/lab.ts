@@ -5,20 +5,20 @@ import { Argument, type Command, InvalidArgumentError, Option } from "commander"
 import { leaseProfiles } from "../../core/model/profile.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { diskFaults } from "../../lab/net/disk.ts";
-import { ownEnclosure, wayInto } from "../../lab/net/enclosure.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
+import { currentUserNamespace, enterCommand } from "../../lab/net/user-namespace.ts";
 import { cutNames } from "../../lab/scenarios/cut.ts";
 import { findLabs } from "../../lab/scenarios/labs.ts";
-import { whatScenarioMisses, whyNoDisks } from "../../lab/scenarios/requirements.ts";
+import { missingForScenario, whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
-import { breakByHand, endLabs, heal } from "../lab/by-hand.ts";
 import { chaos } from "../lab/chaos.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { enterOwnNamespaces, inLab, plain, requireLabTools } from "../lab/in-lab.ts";
+import { endLabs, heal, injectManualFault } from "../lab/manual-faults.ts";
 import { run } from "../lab/run.ts";
-import { defaultFolder, namesIn } from "../lab/scenario-folder.ts";
+import { defaultDirectory, namesIn } from "../lab/scenario-directory.ts";
 import { interrupted, quitSoon, untilAborted } from "../lab/session.ts";
 
 interface UpOptions {
@@ -105,7 +105,7 @@ export function register(program: Command): void {
     .option("--up-to <span>", "with disk-slow: longest delay of a disk operation; default: 2s", parseSpan)
     .option("--for <span>", "duration of the fault, such as 10s; default: 30s", parseSpan)
     .option("--slot <n>", "number of the lab; may be omitted if only one runs", parseSlot)
-    .action(breakByHand);
+    .action(injectManualFault);
   lab
     .command("down")
     .description("stop a lab and remove it completely, including what a killed lab left behind")
@@ -121,16 +121,18 @@ export function register(program: Command): void {
 async function up(options: UpOptions): Promise<void> {
   requireLabTools();
   const noDisks = options.disks ? whyNoDisks() : null;
-  if (noDisks !== null) return complain(`cannot create disks on this machine: ${noDisks}`, exit.unreachable);
+  if (noDisks !== null)
+    return reportError(`cannot create disks on this machine: ${noDisks}`, exit.unreachable);
   const links = linksWithRoundTrip(options.distance ?? 0);
-  const missing = whatScenarioMisses({ links, faults: [] });
-  if (missing.length > 0) return complain(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
+  const missing = missingForScenario({ links, faults: [] });
+  if (missing.length > 0)
+    return reportError(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
   enterOwnNamespaces();
   const topology = { ...plain, profile: options.profile, witness: options.witness ?? false };
   const disks = options.disks ? ({ of: "members", canBeSlow: true } as const) : null;
   const because = await inLab({ topology, links, faults: [], disks }, async (lab, signal) => {
-    const own = ownEnclosure();
-    const way = own ? wayInto(own.pid) : [];
+    const own = currentUserNamespace();
+    const way = own ? enterCommand(own.pid) : [];
     process.stdout.write(
       [
         ...lab.world.layout.regions.map(
@@ -146,12 +148,12 @@ async function up(options: UpOptions): Promise<void> {
     );
     await untilAborted(signal);
   });
-  if (because !== null && because !== interrupted) complain(`the lab ended: ${because}`, exit.failed);
+  if (because !== null && because !== interrupted) reportError(`the lab ended: ${because}`, exit.failed);
   quitSoon();
 }
 
 function list(options: { readonly scenarios?: string }): void {
-  const folder = resolve(options.scenarios ?? defaultFolder);
+  const folder = resolve(options.scenarios ?? defaultDirectory);
   const lines = namesIn(folder).map((name) => {
     const read = readScenario(readTextFile(join(folder, `${name}.yaml`)), name);
     const about =

@@ -4,8 +4,8 @@ import { text } from "node:stream/consumers";
 import { type Command, Option } from "commander";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, fail } from "../exit.ts";
-import { orComplain } from "../failure.ts";
-import { sayMe } from "../login/identity.ts";
+import { orReportError } from "../failure.ts";
+import { describeIdentity } from "../login/identity.ts";
 import { endEmergency, saveLogin } from "../login/login-file.ts";
 
 interface Options extends ConnectOptions {
@@ -29,14 +29,14 @@ export function register(program: Command): void {
       // A token that nobody knows must not replace the one that works.
       const tried = `${connection.login}.new`;
       saveLogin(tried, token);
-      const trial = await orComplain(() => connect({ ...options, tokenFile: tried, isTokenNamed: true }));
+      const trial = await orReportError(() => connect({ ...options, tokenFile: tried, isTokenNamed: true }));
       rmSync(tried);
       const me = await trial?.ask((client) => client.me());
       if (!me) return;
       saveLogin(connection.login, token);
       // It went first, and may have been ended by others.
       endEmergency(connection.login);
-      process.stdout.write(`${sayMe(me)}\n`);
+      process.stdout.write(`${describeIdentity(me)}\n`);
     });
 }
 

@@ -5,7 +5,7 @@ import type { LostVersion } from "../../core/model/database/active-active.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly bringBack?: string;
@@ -27,7 +27,7 @@ export function register(program: Command): void {
       const connection = connect(options);
       const id = options.bringBack ?? options.leave;
       if (options.bringBack !== undefined && options.leave !== undefined)
-        return complain("--bring-back and --leave cannot be combined", exit.invalid);
+        return reportError("--bring-back and --leave cannot be combined", exit.invalid);
       if (id !== undefined) return decide(connection, id, options.bringBack !== undefined);
       const answers = await connection.askEach(versionsIn);
       const shown = together(answers.flatMap(({ answer }) => answer?.versions ?? [])).filter(
@@ -36,7 +36,8 @@ export function register(program: Command): void {
       process.stdout.write(options.json ? `${JSON.stringify(shown, null, 2)}\n` : render(shown));
       for (const { region, answer, because } of answers) {
         const why = answer ? answer.because : because;
-        if (why !== "") complain(`the row versions of ${region} are missing here: ${why}`, exit.unreachable);
+        if (why !== "")
+          reportError(`the row versions of ${region} are missing here: ${why}`, exit.unreachable);
       }
     });
 }
@@ -72,8 +73,8 @@ export async function decide(
   if (!answers.some(({ answer }) => answer === true)) {
     const silent = answers.filter(({ answer }) => answer === null);
     return silent.length === 0
-      ? complain(`no region has a row version ${id}: "holdfast conflicts" lists them`, exit.invalid)
-      : complain(
+      ? reportError(`no region has a row version ${id}: "holdfast conflicts" lists them`, exit.invalid)
+      : reportError(
           `${id} is not settled: ${silent.map(({ region, because }) => `${region}: ${because}`).join("; ")}`,
           exit.unreachable,
         );

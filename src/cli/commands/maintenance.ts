@@ -2,10 +2,10 @@
 import type { Command } from "commander";
 import { hostScope, scopeView } from "../../core/model/scope.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { spanOption } from "../input/span.ts";
 import { awaitProtection, beginMaintenance, endMaintenance } from "../maintenance.ts";
-import { whyStoreNeeds } from "../store-without.ts";
+import { checkStoreQuorum } from "../store-quorum.ts";
 
 interface Options extends ConnectOptions {
   readonly begin?: boolean;
@@ -58,12 +58,12 @@ export function register(program: Command): void {
         timeout: timeoutMs,
         grace: graceMs,
       } = options;
-      if (begin === end) return complain("give either --begin or --end", exit.usage);
-      if (begin && reason === "") return complain("--begin needs a --reason", exit.usage);
+      if (begin === end) return reportError("give either --begin or --end", exit.usage);
+      if (begin && reason === "") return reportError("--begin needs a --reason", exit.usage);
       const connection = connect(options);
       const view = await connection.ask((client) => client.status());
       const region = scopeView(view, name) ? name : hostScope(view, name);
-      const storeNeeds = () => whyStoreNeeds(region, connection, options);
+      const storeNeeds = () => checkStoreQuorum(region, connection, options);
       const asked = { connection, region, why: reason, alone, timeoutMs, graceMs, storeNeeds };
       if (begin) return await beginMaintenance(asked);
       await endMaintenance(asked, options.keepPrimaries === true);

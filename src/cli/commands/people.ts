@@ -3,16 +3,16 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import {
   type Grant,
-  type PeopleChange,
-  type PeopleView,
   type Role,
   roles,
+  type UsersChange,
+  type UsersView,
 } from "../../core/model/access/users.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
-import { sayGrant } from "../login/identity.ts";
+import { describeGrant } from "../login/identity.ts";
 import { paintFor } from "../output/paint.ts";
 
 const quarterMs = 90 * 86_400_000;
@@ -95,7 +95,7 @@ export function register(program: Command): void {
       const { issuer, clientId, claim, group } = options;
       if (options.none) return await send(options, { act: "no-provider" });
       if (issuer === undefined || clientId === undefined)
-        return complain("name --issuer and --client-id, or --none", exit.usage);
+        return reportError("name --issuer and --client-id, or --none", exit.usage);
       await send(options, {
         act: "provider",
         issuer: issuer.replace(/\/\.well-known\/openid-configuration$/, ""),
@@ -112,7 +112,7 @@ export function register(program: Command): void {
     )
     .action(async (use: string, options: ConnectOptions) => {
       if (use !== "processes" && use !== "admin")
-        return complain('must be "processes" or "admin"', exit.usage);
+        return reportError('must be "processes" or "admin"', exit.usage);
       await send(options, { act: "shared-token", for: use });
     });
 
@@ -149,7 +149,7 @@ function collectGroup(
   return { ...before, [text.slice(0, at)]: role };
 }
 
-async function send(options: ConnectOptions, change: PeopleChange): Promise<void> {
+async function send(options: ConnectOptions, change: UsersChange): Promise<void> {
   const connection = connect(options);
   const answer = await connection.ask((client) => client.changePeople({ ...change, by: userName() }));
   if (change.act === "add") await warnOfUnknown(connection, change);
@@ -194,13 +194,13 @@ async function warnOfUnknown(
   }
 }
 
-function render(view: PeopleView): string {
+function render(view: UsersView): string {
   const paint = paintFor(process.stdout);
   const dayOf = (at: number) => new Date(at).toISOString().slice(0, 10);
   const now = Date.now();
   const { accounts, provider, sharedToken } = view;
   const lines = accounts.flatMap(({ name, kind, tokens, ...grant }) => [
-    `${paint("bold", name)}${kind === "service" ? " (service)" : ""}  ${sayGrant(grant as Grant)}`,
+    `${paint("bold", name)}${kind === "service" ? " (service)" : ""}  ${describeGrant(grant as Grant)}`,
     ...tokens.map(({ id, until }) =>
       until <= now
         ? paint("dim", `  token ${id}, expired ${dayOf(until)}`)

@@ -5,7 +5,7 @@ import { agentCommand } from "../connect.ts";
 import { reasonOption } from "../input/reason.ts";
 import { checkPlans } from "../plans/check.ts";
 import { answerRun, listRuns, type RunOptions, startPlan } from "../plans/run.ts";
-import { folderHere, type ShowOptions, showPlan } from "../plans/show.ts";
+import { localPlansDirectory, type ShowOptions, showPlan } from "../plans/show.ts";
 
 export function register(program: Command): void {
   const plan = program
@@ -66,7 +66,7 @@ function pageCommand(plan: Command, name: string): Command {
     .option("--markdown", "print a runbook with all cases, for use on paper")
     .option(
       "--from <dir>",
-      `contact no agent: read the plans that an agent has saved in this directory (default, if no agent responds: ${folderHere})`,
+      `contact no agent: read the plans that an agent has saved in this directory (default, if no agent responds: ${localPlansDirectory})`,
     )
     .option("--json", "print as JSON");
 }

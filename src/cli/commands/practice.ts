@@ -10,11 +10,11 @@ import { version } from "../../core/model/version.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
 import { runningDemoOf } from "../../lab/net/state-file.ts";
-import { type PracticeNames, startNameServer } from "../../lab/practice/name-server.ts";
+import { type PracticeDns, startDnsServer } from "../../lab/practice/dns-server.ts";
 import { callable, outages } from "../../lab/practice/outages.ts";
 import { type PracticeEvent, practiceReport, practiceReview, practise } from "../../lab/practice/practice.ts";
 import { demoStateFile } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { beginSession } from "../lab/session.ts";
 
 export function register(program: Command): void {
@@ -34,7 +34,7 @@ async function run(number: string | undefined, options: { readonly json?: string
   const outage = outages[number ? Number(number) - 1 : Math.floor(Math.random() * outages.length)];
   if (!outage) return;
   if (runningDemoOf(demoStateFile) !== null)
-    return complain(
+    return reportError(
       "a demo runs in this directory already: stop it, or practise in another one",
       exit.refused,
     );
@@ -43,7 +43,7 @@ async function run(number: string | undefined, options: { readonly json?: string
   const say = (text: string) =>
     void process.stdout.write(`${new Date().toISOString().slice(11, 19)}  ${text}\n`);
   let demo: Demo | null = null;
-  let names: PracticeNames | null = null;
+  let names: PracticeDns | null = null;
   try {
     say("three regions of a shop are being started; this takes half a minute");
     demo = await startDemo({
@@ -51,7 +51,7 @@ async function run(number: string | undefined, options: { readonly json?: string
       ...{ folder: null, stateFile: resolve(demoStateFile), withLoad: false, version, signal: stop.signal },
       ...{ withNames: true, rates: { orders: 0, reads: 0 }, say: () => undefined },
       startResolver: async (_, layout) => {
-        names = await startNameServer(layout);
+        names = await startDnsServer(layout);
         return names;
       },
     });
@@ -88,7 +88,7 @@ async function run(number: string | undefined, options: { readonly json?: string
     if (done.servedAfterMs === null) exitWith(exit.interrupted);
   } catch (error) {
     if (stop.signal.aborted) exitWith(exit.interrupted);
-    else complain(`the practice ended: ${(error as Error).message}`, exit.failed);
+    else reportError(`the practice ended: ${(error as Error).message}`, exit.failed);
   } finally {
     lines.close();
     await demo?.close();

@@ -1,20 +1,27 @@
 /** `holdfast probe`: what people reach of a topology from here, wherever that is; no agent is asked, and none is needed. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
-import { askNameServer, HttpProber, type Knock, knock } from "../../adapters/adapters.ts";
+import { HttpProber, type ProbeKind, probeListener, queryDnsServer } from "../../adapters/adapters.ts";
 import { isLocal } from "../../core/config/decoding/units.ts";
-import { type ListeningHost, reachedAt } from "../../core/config/reached-at.ts";
+import { type ListeningHost, reachableAddress } from "../../core/config/reachable-address.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { parseNetwork } from "../../core/model/traffic/network.ts";
-import { observe, type Sight, unseen, type Window } from "../../core/observe/window.ts";
+import { emptyWindow, type Observation, observe, type Window } from "../../core/observe/window.ts";
 import { measureDistances, nearRule } from "../distances.ts";
-import { firstGood, isPrivate, placesOf, Surroundings, serverPlaces, tryPlaces } from "../entrance-places.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { spanOption } from "../input/span.ts";
+import {
+  dnsServerAddresses,
+  firstGood,
+  isPrivate,
+  listenerAddresses,
+  NetworkLocation,
+  probeAddresses,
+} from "../listener-addresses.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
+import { runningTopology } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningTopology } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly watch?: boolean;
@@ -24,7 +31,7 @@ interface Options {
   readonly json?: boolean;
 }
 
-type Sample = Awaited<ReturnType<typeof knock>>;
+type Sample = Awaited<ReturnType<typeof probeListener>>;
 
 /** A way in, and how it is tried. */
 interface Entrance {
@@ -35,7 +42,7 @@ interface Entrance {
   readonly look: () => Promise<Sample>;
 }
 
-type Told = Sight | "private";
+type Told = Observation | "private";
 
 interface Seen extends Entrance {
   window: Window;
@@ -65,9 +72,9 @@ async function run(file: string, options: Options): Promise<void> {
   const loaded = runningTopology(file, options);
   if (options.near !== undefined) return showDistances(loaded.topology, options.near, options);
   const prober = new HttpProber();
-  const surroundings = new Surroundings();
+  const surroundings = new NetworkLocation();
   const entrances: Seen[] = entrancesOf(loaded.topology, prober, surroundings, options.timeout).map(
-    (entrance) => ({ ...entrance, window: unseen, last: null }),
+    (entrance) => ({ ...entrance, window: emptyWindow, last: null }),
   );
   const paint = paintFor(process.stdout);
   const stop = new AbortController();
@@ -98,7 +105,7 @@ async function run(file: string, options: Options): Promise<void> {
 
 async function showDistances(topology: Topology, network: string, { timeout, json }: Options): Promise<void> {
   if (parseNetwork(network) === null)
-    return complain(
+    return reportError(
       `${network} is not a network; write it as 198.51.100.0/24 or 2001:db8::/32`,
       exit.invalid,
     );
@@ -124,7 +131,7 @@ async function lookAt(seen: Seen): Promise<void> {
 function entrancesOf(
   topology: Topology,
   prober: HttpProber,
-  surroundings: Surroundings,
+  surroundings: NetworkLocation,
   timeoutMs: number,
 ): readonly Entrance[] {
   const { edges, routers = [], dnsZones = [] } = topology;
@@ -137,10 +144,10 @@ function entrancesOf(
   ): Entrance => ({
     region: host.region,
     what,
-    isPrivate: isForServices && isPrivate((reachedAt(topology, host, at) ?? at).host),
-    look: () => tryPlaces(placesOf(topology, host, at), surroundings.listen(look)),
+    isPrivate: isForServices && isPrivate((reachableAddress(topology, host, at) ?? at).host),
+    look: () => probeAddresses(listenerAddresses(topology, host, at), surroundings.listen(look)),
   });
-  const knocking = (how: Knock) => (at: Address) => knock(at, how, timeoutMs);
+  const knocking = (how: ProbeKind) => (at: Address) => probeListener(at, how, timeoutMs);
   const ready = (at: Address) => prober.http(`${urlOf(at)}/.holdfast/readyz`, timeoutMs);
   const names = dnsZones.flatMap((zone) =>
     Object.keys(zone.names)
@@ -150,8 +157,8 @@ function entrancesOf(
   // Without a domain only its clients know which names its certificates are for.
   const handshake = (at: Address) =>
     names.length === 0
-      ? knock(at, "tcp", timeoutMs)
-      : firstGood(names.map((name) => knock(at, "tls", timeoutMs, name)));
+      ? probeListener(at, "tcp", timeoutMs)
+      : firstGood(names.map((name) => probeListener(at, "tls", timeoutMs, name)));
   return [
     ...edges.flatMap((edge) => [
       ...(edge.http ? [entrance(edge, `${edge.name} http`, edge.http, ready)] : []),
@@ -162,8 +169,8 @@ function entrancesOf(
       ...dnsZones.flatMap(({ domain, servers }) => {
         const server = servers.find((each) => each.edge === edge.name);
         if (!server || !edge.dns) return [];
-        const places = serverPlaces(topology, edge, server, edge.dns.listen);
-        const look = () => tryPlaces(places, (at) => lookUp(domain, at));
+        const places = dnsServerAddresses(topology, edge, server, edge.dns.listen);
+        const look = () => probeAddresses(places, (at) => lookUp(domain, at));
         return [{ region: edge.region, what: `${edge.name} ${domain}`, isPrivate: false, look }];
       }),
     ]),
@@ -173,7 +180,7 @@ function entrancesOf(
 
 async function lookUp(name: string, server: Address): Promise<Sample> {
   const beganAt = performance.now();
-  const told = await askNameServer({ server, name, type: "SOA" });
+  const told = await queryDnsServer({ server, name, type: "SOA" });
   const isRight = told.kind === "answer" && told.code === 0 && told.isAuthoritative;
   const problem = isRight ? "" : told.kind === "silent" ? told.because : `code ${told.code}`;
   return { ok: isRight, tookMs: performance.now() - beganAt, problem };

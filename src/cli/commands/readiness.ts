@@ -10,13 +10,13 @@ import {
   lostAlready,
   type ReadinessView,
 } from "../../core/model/review/readiness.ts";
-import { changesSince } from "../../core/review/since.ts";
+import { changesSince } from "../../core/review/readiness-changes.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 import { numberedList } from "../output/diagnostics.ts";
-import { type Ink, type Paint, paintFor } from "../output/paint.ts";
+import { type Colour, type Paint, paintFor } from "../output/paint.ts";
 
 interface Options extends ConnectOptions {
   readonly atLeast: Grade;
@@ -40,7 +40,7 @@ export function register(program: Command): void {
 
 async function run(options: Options): Promise<void> {
   const before = options.since === undefined ? null : await reviewIn(options.since);
-  if (typeof before === "string") return complain(before, exit.invalid);
+  if (typeof before === "string") return reportError(before, exit.invalid);
   const connection = connect(options);
   const view = await connection.ask((client) => client.readiness());
   const shown = options.assumptions ? view : { ...view, assumptions: [], standbys: [] };
@@ -56,9 +56,9 @@ async function run(options: Options): Promise<void> {
 
 /** A text: why the file has none. */
 async function reviewIn(file: string): Promise<ReadinessView | string> {
-  const { readinessAnswer } = await import("../../agent/api/review-routes.ts");
+  const { readinessResponse } = await import("../../agent/api/review-routes.ts");
   try {
-    const review = readAs<ReadinessView>(readinessAnswer, readFileSync(file, "utf8"));
+    const review = readAs<ReadinessView>(readinessResponse, readFileSync(file, "utf8"));
     return review ?? `${file} is not a review: write one with "holdfast readiness --json > FILE"`;
   } catch (error) {
     return `cannot read ${file}: ${(error as Error).message}`;
@@ -67,7 +67,12 @@ async function reviewIn(file: string): Promise<ReadinessView | string> {
 
 type Since = { readonly at: number; readonly changes: readonly string[] } | null;
 
-const inks: Readonly<Record<Grade, Ink>> = { proven: "green", unproven: "yellow", weak: "red", down: "red" };
+const inks: Readonly<Record<Grade, Colour>> = {
+  proven: "green",
+  unproven: "yellow",
+  weak: "red",
+  down: "red",
+};
 
 function readinessText(view: ReadinessView, since: Since, paint: Paint): string {
   const { grade, forecasts, findings, assumptions, standbys } = view;

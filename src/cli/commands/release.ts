@@ -6,20 +6,20 @@ import {
   adoptionOf,
   FencerClient,
   openMarkedStore,
-  readyRelease,
+  prepareRelease,
   releaseCluster,
+  removeAdoptionMarker,
   systemClock,
-  unmark,
 } from "../../adapters/adapters.ts";
 import { releaseLease } from "../../agent/store/release-lease.ts";
 import { fencerSocket } from "../../agent/units.ts";
 import type { Member } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
+import { requireStore, secretsDir, stateDir } from "../host-options.ts";
 import { printResult } from "../output/print.ts";
-import { requireStore, secretsDir, stateDir } from "../place.ts";
+import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningToActBy } from "../topology/topology-in-force.ts";
 
 interface Options {
   readonly topology: string;
@@ -48,11 +48,11 @@ export function register(program: Command): void {
 }
 
 async function run(dataStore: string, options: Options): Promise<void> {
-  const { topology } = runningToActBy(options.topology);
+  const { topology } = topologyForCommand(options.topology);
   const store = requireStore(topology, dataStore, options.topology);
   const member = store.members.find((one) => adoptionOf(one) !== null);
-  if (!member) return complain(`no cluster of this host was adopted for ${store.name}`, exit.refused);
-  if (await unmark(member, options.pgUser))
+  if (!member) return reportError(`no cluster of this host was adopted for ${store.name}`, exit.refused);
+  if (await removeAdoptionMarker(member, options.pgUser))
     return printResult(
       options,
       { member: member.name, phase: "none" },
@@ -60,7 +60,7 @@ async function run(dataStore: string, options: Options): Promise<void> {
     );
   const phase = adoptionOf(member)?.phase;
   if (phase !== "releasing" && phase !== "released") {
-    await readyRelease(member, options.pgUser);
+    await prepareRelease(member, options.pgUser);
     const records = await openMarkedStore(topology, options.secretsDir, callTimeoutMs);
     try {
       const refusal = await releaseLease(
@@ -70,7 +70,7 @@ async function run(dataStore: string, options: Options): Promise<void> {
         member.name,
         userName(),
       );
-      if (refusal !== "") return complain(refusal, exit.refused);
+      if (refusal !== "") return reportError(refusal, exit.refused);
     } finally {
       await records.close();
     }

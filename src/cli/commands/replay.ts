@@ -13,7 +13,7 @@ import {
   replayEntry,
 } from "../../core/machine/observers/recording.ts";
 import { version } from "../../core/model/version.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { print } from "../output/print.ts";
 
 interface Options {
@@ -129,4 +129,4 @@ function linesOf(file: string): NodeJS.ReadableStream {
   return bytes.pipe(text);
 }
 
-const invalid = (message: string) => complain(message, exit.invalid);
+const invalid = (message: string) => reportError(message, exit.invalid);

@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import { agentCommand, connect } from "../connect.ts";
-import { askAndFollow, onlyStore, type WishOptions, withRequestOptions } from "../request.ts";
+import { onlyStore, type RequestOptions, submitAndFollow, withRequestOptions } from "../request.ts";
 
 export function register(program: Command): void {
   const command = agentCommand(program, "reseed")
@@ -10,10 +10,10 @@ export function register(program: Command): void {
     .argument("[data-store]", "data store; may be omitted if there is only one")
     .requiredOption("--region <name>", "region, host or name of the damaged standby");
   withRequestOptions(command).action(
-    async (named: string | undefined, options: WishOptions & { readonly region: string }) => {
+    async (named: string | undefined, options: RequestOptions & { readonly region: string }) => {
       const connection = connect(options);
       const dataStore = await onlyStore(named, connection);
-      await askAndFollow({ kind: "reseed", dataStore, toRegion: options.region }, options);
+      await submitAndFollow({ kind: "reseed", dataStore, toRegion: options.region }, options);
     },
   );
 }

@@ -3,20 +3,20 @@ import { join, resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { archivedStores } from "../../core/archive/archived-stores.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
-import { bounded } from "../bounded.ts";
 import { tokenFile } from "../connect.ts";
-import { complain, exit, fail } from "../exit.ts";
+import { exit, fail, reportError } from "../exit.ts";
+import { absolutePath, secretsDir } from "../host-options.ts";
 import { parseMoment } from "../input/moment.ts";
 import { reasonOption } from "../input/reason.ts";
 import { spanOption } from "../input/span.ts";
-import { fromHere, secretsDir } from "../place.ts";
-import { endCopy, restoreBeside } from "../restore/beside.ts";
-import { askInPlace, planInPlace, restoreAsFirst } from "../restore/in-place.ts";
-import { type Options, usualFolder } from "../restore/options.ts";
-import { copyBack } from "../restore/table.ts";
+import { planInPlace, requestInPlace, restoreAsFirstPrimary } from "../restore/in-place.ts";
+import { defaultDirectory, type Options } from "../restore/options.ts";
+import { removeSideCopy, restoreSideCopy } from "../restore/side-copy.ts";
+import { copyToPrimary } from "../restore/table.ts";
 import { verify } from "../restore/verify.ts";
+import { withTimeLimit } from "../time-limit.ts";
+import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningToActBy } from "../topology/topology-in-force.ts";
 
 const ways = {
   ...{ beside: "--beside", inPlace: "--in-place", asFirst: "--as-first", back: "--back" },
@@ -85,8 +85,8 @@ export function register(program: Command): void {
     .option(
       "--folder <dir>",
       "directory for the restored copy, which goes in a subdirectory with the data store's name",
-      fromHere,
-      usualFolder,
+      absolutePath,
+      defaultDirectory,
     )
     .addOption(new Option("--topology <file>", "topology file").env("HOLDFAST_TOPOLOGY").default(defaultFile))
     .addOption(secretsDir("directory with the agents' passwords"))
@@ -94,7 +94,7 @@ export function register(program: Command): void {
     .option(
       "--pg-bin <dir>",
       "directory of PostgreSQL's programs; default: the same as an agent uses",
-      fromHere,
+      absolutePath,
     )
     .option(
       "--pg-user <name>",
@@ -108,59 +108,65 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   const [one, other] = Object.entries(ways).filter(
     ([name]) => options[name as keyof typeof ways] !== undefined,
   );
-  if (one && other) return complain(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
+  if (one && other) return reportError(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
   const copied = options.table?.join(", ") ?? options.schema ?? options.database;
   // They would be carried out.
   if (options.plan && one && (copied !== undefined || options.end || options.back))
-    return complain(`--plan needs --to, and cannot be combined with ${one[1]}: nothing was done`, exit.usage);
+    return reportError(
+      `--plan needs --to, and cannot be combined with ${one[1]}: nothing was done`,
+      exit.usage,
+    );
   if (copied === undefined && (options.as ?? options.into) !== undefined)
-    return complain("--as and --into need --table, --schema or --database: nothing was done", exit.usage);
+    return reportError("--as and --into need --table, --schema or --database: nothing was done", exit.usage);
   // The agents read the archive for a restore in place.
   if (options.includeDeleted && (options.inPlace || options.back))
-    return complain("--include-deleted needs --beside, --as-first or --verify: nothing was done", exit.usage);
-  const { topology } = runningToActBy(options.topology);
+    return reportError(
+      "--include-deleted needs --beside, --as-first or --verify: nothing was done",
+      exit.usage,
+    );
+  const { topology } = topologyForCommand(options.topology);
   const store = chooseStore(topology, named, options.from);
   if (store.shared && (options.inPlace || options.back))
-    return complain(
+    return reportError(
       `${store.shared.of} is active-active, so the other regions would send the later writes again: restore a copy with --to, and copy tables back with --table`,
       exit.invalid,
     );
   const places = store.archive?.places.map(({ name }) => name) ?? [];
   if (options.from !== undefined && !places.includes(options.from))
-    return complain(
+    return reportError(
       `there is no archive destination ${options.from}; the archive has ${places.join(", ")}`,
       exit.usage,
     );
   const folder = join(resolve(options.folder), store.name);
-  if (options.end) return endCopy(folder);
+  if (options.end) return removeSideCopy(folder);
   if (copied !== undefined)
-    return bounded(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
-      copyBack(topology, store, folder, options, signal),
+    return withTimeLimit(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
+      copyToPrimary(topology, store, folder, options, signal),
     );
   if (options.verify)
-    return bounded(
+    return withTimeLimit(
       options.within,
       `reading the archive of ${store.name}`,
       "HOLDFAST_ARCHIVE_PLACE",
       (signal) => verify(store, options, signal),
     );
-  if (options.back) return askInPlace(store, null, options);
+  if (options.back) return requestInPlace(store, null, options);
   if (options.to === undefined)
-    return complain("specify the recovery target time, such as --to 14:03 or --to latest", exit.usage);
+    return reportError("specify the recovery target time, such as --to 14:03 or --to latest", exit.usage);
   if (options.to !== "latest" && Date.now() + aheadMaxMs < options.to)
-    return complain(
+    return reportError(
       `${new Date(options.to).toISOString()} is in the future: check date and time zone, or use --to latest`,
       exit.usage,
     );
   if (options.inPlace && options.to === "latest")
-    return complain("specify a recovery target time in the past, such as --to 14:03", exit.usage);
+    return reportError("specify a recovery target time in the past, such as --to 14:03", exit.usage);
   const to = options.to === "latest" ? null : options.to;
-  const restore = options.asFirst ? restoreAsFirst : options.inPlace ? planInPlace : restoreBeside;
-  await bounded(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
+  const restore = options.asFirst ? restoreAsFirstPrimary : options.inPlace ? planInPlace : restoreSideCopy;
+  await withTimeLimit(options.within, `the restore of ${store.name}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
     restore({ topology, store, to, options, signal }, folder),
   );
   // From here on Ctrl-C ends the command, and nothing else.
-  if (options.inPlace && !options.plan && !process.exitCode) await askInPlace(store, to, options);
+  if (options.inPlace && !options.plan && !process.exitCode) await requestInPlace(store, to, options);
 }
 
 function chooseStore({ dataStores }: Topology, named: string | undefined, from?: string): DataStore {

@@ -6,7 +6,7 @@ import { reviewMarkdown } from "../../core/review/review.ts";
 import { describeBudget, describeSpread } from "../../core/review/trends.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { columns } from "../output/columns.ts";
 
 interface Options extends ConnectOptions {
@@ -49,9 +49,9 @@ export function register(program: Command): void {
 async function run(id: string | undefined, options: Options): Promise<void> {
   if (options.trends) return await printTrends(id, options);
   if (id === undefined)
-    return complain('name an incident from "holdfast incident list", or use --trends', exit.usage);
+    return reportError('name an incident from "holdfast incident list", or use --trends', exit.usage);
   const change = changeOf(options);
-  if (typeof change === "string") return complain(change, exit.usage);
+  if (typeof change === "string") return reportError(change, exit.usage);
   const connection = connect(options);
   if (change !== null) {
     await connection.ask((client) => client.changeReview(id, { ...change, by: userName() }));
@@ -65,7 +65,7 @@ async function run(id: string | undefined, options: Options): Promise<void> {
   try {
     writeFileSync(options.html, reviewPage(review));
   } catch (error) {
-    complain(`cannot write ${options.html}: ${(error as Error).message}`, exit.failed);
+    reportError(`cannot write ${options.html}: ${(error as Error).message}`, exit.failed);
   }
 }
 
@@ -88,7 +88,7 @@ async function printTrends(id: string | undefined, options: Options): Promise<vo
     options.html,
   ];
   if (id !== undefined || others.some((one) => one !== undefined))
-    return complain("--trends covers all incidents: use it alone, or with --json", exit.usage);
+    return reportError("--trends covers all incidents: use it alone, or with --json", exit.usage);
   const connection = connect(options);
   const trends = await connection.ask((client) => client.trends());
   if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);

@@ -5,10 +5,10 @@ import { prepareForeignRouter } from "../../adapters/adapters.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";
-import { runningTopology } from "../topology/topology-in-force.ts";
+import { runningTopology } from "../topology/effective-topology.ts";
 
 interface ListOptions extends ConnectOptions {
   readonly abilities?: boolean;
@@ -129,7 +129,7 @@ async function config({ topology: file, region, router: name }: ConfigOptions): 
   const chosen = there.filter((router) => name === undefined || router.name === name);
   if (chosen.length === 0) {
     const names = there.map((router) => router.name).join(", ") || "none";
-    return complain(
+    return reportError(
       `no router ${name ?? ""} in region ${region} of ${file}; known routers: ${names}`,
       exit.invalid,
     );
@@ -143,7 +143,7 @@ async function config({ topology: file, region, router: name }: ConfigOptions): 
           : "nothing to do";
       process.stdout.write(`${router.name}: ${path} is ${outcome}; ${next}\n`);
     } catch (error) {
-      return complain(`cannot write the configuration: ${(error as Error).message}`, exit.failed);
+      return reportError(`cannot write the configuration: ${(error as Error).message}`, exit.failed);
     }
   }
 }

@@ -2,15 +2,15 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
-import { complain, exit } from "../exit.ts";
-import { orComplain } from "../failure.ts";
+import { exit, reportError } from "../exit.ts";
+import { orReportError } from "../failure.ts";
+import { absolutePath, requireHost } from "../host-options.ts";
 import { parseSpan } from "../input/span.ts";
-import { fromHere, requireHost } from "../place.ts";
-import { endRunning, pidFile, runningIn } from "../setup/background.ts";
-import { filesIn, hostOptions, regionOf, runnerOf, whyNoState } from "../setup/host.ts";
+import { pidFile, runningIn, stopRunning } from "../setup/background.ts";
+import { filesIn, hostOptions, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 
 interface Options {
   readonly configDir: string;
@@ -38,7 +38,7 @@ export function register(program: Command): void {
         "--from <dir>",
         "in a container: start from the holdfast.yaml and secrets/ in this directory, without init or join",
       )
-        .argParser(fromHere)
+        .argParser(absolutePath)
         .conflicts("stop"),
     )
     .addOption(
@@ -61,9 +61,10 @@ export function register(program: Command): void {
 }
 
 async function runFrom(from: string, { host, stateDir, handover }: Options): Promise<void> {
-  if (!host) return complain("name this container's host or region with HOLDFAST_HOST or --host", exit.usage);
+  if (!host)
+    return reportError("name this container's host or region with HOLDFAST_HOST or --host", exit.usage);
   const { runContainer } = await import("../container/container.ts");
-  await orComplain(() => runContainer({ from, host, stateDir, handoverMs: handover }));
+  await orReportError(() => runContainer({ from, host, stateDir, handoverMs: handover }));
   // Pending requests to other hosts would keep the container running.
   process.exit();
 }
@@ -71,24 +72,24 @@ async function runFrom(from: string, { host, stateDir, handover }: Options): Pro
 async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   const pid = runningIn(stateDir);
   if (stop) {
-    if (pid === null) return complain("Holdfast is not running on this host", exit.ok);
-    const because = await endRunning(pid);
-    return because === "" ? undefined : complain(because, exit.failed);
+    if (pid === null) return reportError("Holdfast is not running on this host", exit.ok);
+    const because = await stopRunning(pid);
+    return because === "" ? undefined : reportError(because, exit.failed);
   }
   if (pid !== null)
-    return complain(
+    return reportError(
       `Holdfast is already running, as process ${pid}: holdfast server run --stop`,
       exit.refused,
     );
   const region = regionOf(configDir);
   if (region === null)
-    return complain(
+    return reportError(
       `${filesIn(configDir).region} does not name the region of this host: run "holdfast init" or "holdfast join" first`,
       exit.invalid,
     );
-  const stateless = whyNoState({ stateDir });
-  if (stateless !== "") return complain(stateless, exit.invalid);
-  const loaded = topologyInForce(filesIn(configDir).topology, stateDir).loaded;
+  const stateless = missingStateProblem({ stateDir });
+  if (stateless !== "") return reportError(stateless, exit.invalid);
+  const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);
   writeFileSync(pidFile(stateDir), `${process.pid}\n`);
   const ending = new AbortController();
@@ -101,7 +102,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
       {
         processes: commandsOf(loaded.topology, region, { configDir, stateDir }),
         dataDirs: membersIn(loaded.topology, region).map(({ dataDir }) => dataDir),
-        runner: runnerOf(stateDir),
+        runner: serviceUserOf(stateDir),
         say: (text) => process.stderr.write(`${text}\n`),
       },
       ending.signal,

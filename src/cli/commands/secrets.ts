@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Argument, type Command } from "commander";
-import { SecretsFolder } from "../../adapters/adapters.ts";
+import { SecretsDirectory } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import {
   manuallyRetired,
@@ -15,12 +15,14 @@ import {
 } from "../../core/model/secrets.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit, exitWith, fail } from "../exit.ts";
+import { exit, exitWith, fail, reportError } from "../exit.ts";
+import { secretsDir } from "../host-options.ts";
 import { print, printJson } from "../output/print.ts";
-import { secretsDir } from "../place.ts";
-import { connectToAll, requireSurvey, surveyOf, untilEverywhere } from "../secrets/everywhere.ts";
+import { awaitPropagation, connectToAll, requireSurvey, surveyOf } from "../secrets/propagation.ts";
 import {
   countOf,
+  describeLagging,
+  describePendingPassword,
   hasAppRole,
   loginsOf,
   newestOf,
@@ -28,8 +30,6 @@ import {
   renderSurvey,
   type Survey,
   sessionsAs,
-  whatLags,
-  whatPasswordAwaits,
 } from "../secrets/survey.ts";
 
 export interface ChangeOptions extends ConnectOptions {
@@ -80,7 +80,7 @@ function secretOf(name: string): SecretName {
 async function status(options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const survey = await surveyOf(connection);
-  const waitsFor = whatLags(survey);
+  const waitsFor = describeLagging(survey);
   const regions = survey.map(({ region, view, because }) => ({
     region,
     because,
@@ -107,9 +107,9 @@ export async function change(
   const allAgents = connectToAll(options);
   const survey = await requireSurvey(allAgents);
   const outdated = survey.find(({ isOutdated }) => isOutdated);
-  if (outdated) return complain(`${outdated.region}: ${outdated.because}`, exit.refused);
+  if (outdated) return reportError(`${outdated.region}: ${outdated.because}`, exit.refused);
   if (name === "app" && !hasAppRole(survey))
-    return complain(
+    return reportError(
       "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",
       exit.refused,
     );
@@ -117,20 +117,20 @@ export async function change(
   const isRepeated = newestOf(survey)?.did === `${act} ${name}`;
   const hasOld = survey.some(({ view }) => view?.alsoBefore.includes(name));
   const refused = act === "retire" && hasOld && !isRepeated ? whyNotYet(name, survey, options) : "";
-  if (refused !== "") return complain(refused, exit.refused);
-  const pendingIn = stagedNames.some((one) => one === name) ? whatLags : whatPasswordAwaits;
+  if (refused !== "") return reportError(refused, exit.refused);
+  const pendingIn = stagedNames.some((one) => one === name) ? describeLagging : describePendingPassword;
   // A repeated command continues an unfinished change, and starts no second one.
   const goesOn = isRepeated && pendingIn(survey).length > 0;
   if (!goesOn) await ask(connection, act, name, survey);
   // The request is sent regardless, so that the agent authorizes and audits it.
   const shown = roleOf(name) ?? name;
   if (act === "retire" && !hasOld && !isRepeated)
-    return complain(
+    return reportError(
       `the current ${shown} stays valid; to replace it: holdfast security secrets rotate ${shown}`,
       exit.refused,
     );
   if (act === "rotate" && hasOld && !isRepeated)
-    return complain(
+    return reportError(
       `finish the last rotation first: holdfast security secrets retire ${shown}`,
       exit.refused,
     );
@@ -140,11 +140,11 @@ export async function change(
     );
     return;
   }
-  let after = await untilEverywhere(allAgents, pendingIn);
+  let after = await awaitPropagation(allAgents, pendingIn);
   // Accepted everywhere: now it can be used.
   if (act === "rotate" && after.some(({ view }) => view?.staged.includes(name))) {
     await ask(connection, act, name, after);
-    after = await untilEverywhere(allAgents);
+    after = await awaitPropagation(allAgents);
   }
   process.stdout.write(`${whatNow(act, name, after)}\n`);
 }
@@ -194,7 +194,7 @@ function whyNotYet(name: SecretName, survey: Survey, { force }: ChangeOptions): 
       ? ""
       : `${countOf(open)} still ${open === 1 ? "uses" : "use"} ${before}: move the services to ${login} first ("holdfast traffic sessions" names the clients); with --force PostgreSQL refuses their next login`;
   }
-  const lags = whatLags(survey);
+  const lags = describeLagging(survey);
   if (lags.length > 0) return `the old ${name} is still in use:\n  ${lags.join("\n  ")}`;
   if (name === "token" && survey.some(({ view }) => view?.isTokenOld))
     return 'this command itself still uses the old token: update the directory of its --token-file first ("holdfast security secrets fetch")';
@@ -238,12 +238,12 @@ async function fetchSecrets(options: FetchOptions): Promise<void> {
   const connection = connect(options);
   const { secretsDir } = options;
   if (!existsSync(join(secretsDir, "holdfast.key")))
-    return complain(
+    return reportError(
       `there is no holdfast.key in ${secretsDir}: copy the whole directory from a region once; from then on this command keeps it up to date`,
       exit.invalid,
     );
   const newest = newestOf(await requireSurvey(connection));
-  const folder = new SecretsFolder(secretsDir);
+  const folder = new SecretsDirectory(secretsDir);
   if (newest === null || newest.number <= folder.number) {
     process.stdout.write(`${secretsDir} has the newest secrets\n`);
     return;

@@ -13,8 +13,8 @@ import { run } from "../../sim/run.ts";
 import { scanPlan, scanSize } from "../../sim/scan.ts";
 import { shrink } from "../../sim/shrink.ts";
 import { neverHappened } from "../../sim/sometimes.ts";
+import { storyText } from "../../sim/story-text.ts";
 import { planFor } from "../../sim/swarm.ts";
-import { storyText } from "../../sim/tell.ts";
 import { exit, exitWith } from "../exit.ts";
 import { print } from "../output/print.ts";
 

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { openSlo, prometheusRules } from "../../core/config/slo.ts";
 import { importOpenSlo } from "../../core/config/slo-import.ts";
 import { exit, fail } from "../exit.ts";
-import { defaultFile, requireText, requireTopology, tellDoubts } from "../topology/topology-file.ts";
+import { defaultFile, printWarnings, requireText, requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
   readonly openslo?: boolean;
@@ -28,7 +28,7 @@ export function register(program: Command): void {
         );
       const text = requireText(options.import);
       const read = importOpenSlo(loaded, { file: options.import, text });
-      tellDoubts({ doubts: read.problems, text });
+      printWarnings({ doubts: read.problems, text });
       for (const { service, before, availability } of read.taken)
         process.stderr.write(
           `${service}: availability ${before} -> ${Number((availability * 100).toPrecision(12))}%\n`,

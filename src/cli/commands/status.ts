@@ -6,7 +6,7 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { isUnserved } from "../../core/model/needed.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
 import { paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";
@@ -32,7 +32,7 @@ export function register(program: Command): void {
         if (view instanceof Error && !(options.watch && isGone)) throw view;
         if (options.watch && process.stdout.isTTY) process.stdout.write("\u001b[2J\u001b[H");
         if (view instanceof Error) {
-          complain(describeFailure(view)?.text ?? view.message, exit.unreachable);
+          reportError(describeFailure(view)?.text ?? view.message, exit.unreachable);
           await sleep(1000);
           continue;
         }

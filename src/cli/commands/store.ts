@@ -2,12 +2,12 @@
 
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
-import { makeId, migrate, openMarkedStore, placeOf, undo } from "../../adapters/adapters.ts";
+import { describeStore, makeId, migrate, openMarkedStore, undo } from "../../adapters/adapters.ts";
 import { timing } from "../../core/machine/timing.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
+import { secretsDir } from "../host-options.ts";
 import { printJson } from "../output/print.ts";
-import { secretsDir } from "../place.ts";
 import { requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
@@ -47,16 +47,16 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
   const from = requireTopology(fromFile).topology;
   const to = requireTopology(toFile).topology;
   const wrong = whyNotPair(from, to);
-  if (wrong) return complain(wrong, exit.invalid);
+  if (wrong) return reportError(wrong, exit.invalid);
   if (from.store.kind === "embedded" && !existsSync(from.store.path))
-    return complain(
+    return reportError(
       `${fromFile} names the control store ${from.store.path}, which does not exist here: run this on the agents' host`,
       exit.invalid,
     );
   await using places = new Places(options.secretsDir);
-  const source = { name: placeOf(from.store), store: await places.open(from) };
+  const source = { name: describeStore(from.store), store: await places.open(from) };
   const isNew = to.store.kind === "embedded" && !existsSync(to.store.path);
-  const place = placeOf(to.store);
+  const place = describeStore(to.store);
   if (options.undo) {
     const store = await places.open(to).catch((error: Error) => {
       process.stderr.write(
@@ -66,7 +66,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
     });
     const { kind, because } = await undo({ from: source, to: { name: place, store }, id: makeId() });
     if (options.json) printJson({ outcome: kind, because: [because] });
-    if (kind === "refused") return complain(`cannot undo the move: ${because}`, exit.refused);
+    if (kind === "refused") return reportError(`cannot undo the move: ${because}`, exit.refused);
     if (!options.json) process.stdout.write(`${because}\n`);
     return;
   }
@@ -120,7 +120,7 @@ function tell(
     case "moved-before":
       return say(`${because.join("")}; there is nothing left to do`);
     case "refused":
-      return complain(
+      return reportError(
         [`nothing was moved from ${from} to ${to}:`, ...because.map((one) => `  - ${one}`)].join("\n"),
         exit.refused,
       );
@@ -137,7 +137,9 @@ function whyNotPair(from: Topology, to: Topology): string | null {
   const same =
     (a.kind === "embedded" && b.kind === "embedded" && a.path === b.path) ||
     (a.kind === "etcd" && b.kind === "etcd" && a.endpoints.some((one) => b.endpoints.includes(one)));
-  return same ? `both files name the same control store, ${placeOf(a)}: there is nothing to move` : null;
+  return same
+    ? `both files name the same control store, ${describeStore(a)}: there is nothing to move`
+    : null;
 }
 
 /** Control stores that are open, and closed when the command ends. */

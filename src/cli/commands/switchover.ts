@@ -1,9 +1,9 @@
 /** `holdfast switchover`: move the primary of a data store to another region, without lost writes or failed requests. */
 import type { Command } from "commander";
-import { registerWish } from "../request.ts";
+import { registerRequestCommand } from "../request.ts";
 
 export function register(program: Command): void {
-  registerWish(program, {
+  registerRequestCommand(program, {
     kind: "switchover",
     description: "move the primary of a data store to another region, without lost writes or failed requests",
     without: "the best candidate",

@@ -9,18 +9,18 @@ import {
   readAuthority,
   readEdgeSecrets,
   readTrust,
-  trustFolderOf,
+  trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { agentCommand, type ConnectOptions } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { absolutePath, secretsDir } from "../host-options.ts";
 import { rowLines } from "../output/rows.ts";
-import { fromHere, secretsDir } from "../place.ts";
-import { certificatePlaces, isWell, tellCertificate } from "../process-certificates.ts";
+import { certificateEndpoints, describeCertificate, isCertificateHealthy } from "../process-certificates.ts";
 import { revoke } from "../revoke.ts";
+import { runningTopology } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
-import { runningTopology } from "../topology/topology-in-force.ts";
 import { change } from "./secrets.ts";
 
 export function register(program: Command): void {
@@ -56,7 +56,7 @@ export function register(program: Command): void {
       "create the secrets directory of a host that runs an edge and no agent: it contains no signing keys",
     )
     .argument("<name>", "edge, as the topology names it")
-    .requiredOption("--out <dir>", "directory to write", fromHere)
+    .requiredOption("--out <dir>", "directory to write", absolutePath)
     .option("--topology <file>", "topology file", defaultFile)
     .addOption(secretsDir("secrets directory of a host with an agent"))
     .action(packEdge);
@@ -70,7 +70,7 @@ export function register(program: Command): void {
     .option(
       "--file <file>",
       "the certificate in this file, such as that of a database or of a lost host",
-      fromHere,
+      absolutePath,
     )
     .option("--here", "revoke on this host only, while the control store is unavailable")
     .addOption(secretsDir("with --here: the secrets directory"))
@@ -87,12 +87,12 @@ interface PackOptions {
 async function packEdge(name: string, { out, topology: file, secretsDir }: PackOptions): Promise<void> {
   const { topology } = runningTopology(file);
   const edge = topology.edges.find((one) => one.name === name);
-  if (!edge) return complain(`${file} has no edge ${name}`, exit.invalid);
-  const trust = trustFolderOf(secretsDir);
+  if (!edge) return reportError(`${file} has no edge ${name}`, exit.invalid);
+  const trust = trustDirectoryOf(secretsDir);
   const authority = readAuthority(trust);
   const { authorities, revoked } = readTrust(trust);
   if (authority === null || authorities === null)
-    return complain(`${trust} has no CA: "holdfast security tls upgrade" makes one`, exit.invalid);
+    return reportError(`${trust} has no CA: "holdfast security tls upgrade" makes one`, exit.invalid);
   const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
   const { acmeAccount } = readEdgeSecrets(secretsDir);
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });
@@ -112,17 +112,18 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
 
 async function status(file: string, options: ConnectOptions): Promise<void> {
   const loaded = runningTopology(file, options);
-  const found = await checkCertificates(certificatePlaces(loaded.topology));
+  const found = await checkCertificates(certificateEndpoints(loaded.topology));
   if (options.json) process.stdout.write(`${JSON.stringify(found, null, 2)}\n`);
   else {
     const width = Math.max(...found.map(({ name }) => name.length));
     const lines = found.map((one) => ({
-      mark: isWell(one) ? "✓" : "!",
+      mark: isCertificateHealthy(one) ? "✓" : "!",
       name: one.name.padEnd(width),
-      text: tellCertificate(one),
+      text: describeCertificate(one),
     }));
     process.stdout.write(`${rowLines(lines).join("\n")}\n`);
   }
-  if (found.every(({ state }) => state === "silent")) return complain("no process answers", exit.unreachable);
-  exitWith(found.every((one) => isWell(one)) ? exit.ok : exit.failed);
+  if (found.every(({ state }) => state === "silent"))
+    return reportError("no process answers", exit.unreachable);
+  exitWith(found.every((one) => isCertificateHealthy(one)) ? exit.ok : exit.failed);
 }

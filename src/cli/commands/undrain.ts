@@ -1,8 +1,8 @@
 /** `holdfast undrain`: let requests into a drained region again. */
 import type { Command } from "commander";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { order, tellLate, untilRouted } from "../drains.ts";
-import { complain, exit } from "../exit.ts";
+import { describeLagging, order, untilRouted } from "../drains.ts";
+import { exit, reportError } from "../exit.ts";
 
 interface Options extends ConnectOptions {
   readonly service?: string;
@@ -23,8 +23,8 @@ export function register(program: Command): void {
       if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
       const routed = options.wait ? await untilRouted(connection, record) : null;
       const what = service === null ? region : `${service} in ${region}`;
-      const late = routed === null ? "" : tellLate(routed);
-      if (late !== "") return complain(`the drain of ${what} has ended, but ${late}`, exit.unknown);
+      const late = routed === null ? "" : describeLagging(routed);
+      if (late !== "") return reportError(`the drain of ${what} has ended, but ${late}`, exit.unknown);
       const others = routed?.view?.regions.find(({ name }) => name === region)?.drains ?? [];
       const still = others.map((drain) => drain.service ?? "the whole region").join(", ");
       if (!options.json)

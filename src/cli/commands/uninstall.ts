@@ -1,8 +1,8 @@
 /** `holdfast uninstall`: end everything that runs on this host, in order, and remove what Holdfast made. */
 import type { Command } from "commander";
-import { fromHere } from "../place.ts";
+import { absolutePath } from "../host-options.ts";
 import { hostOptions } from "../setup/host.ts";
-import type { GivenUninstall } from "../setup/uninstall.ts";
+import type { UninstallArguments } from "../setup/uninstall.ts";
 
 export function register(program: Command): void {
   program
@@ -12,7 +12,7 @@ export function register(program: Command): void {
     .option(
       "--state-dir <dir>",
       "directory for data and state (default: that of the installed units, else /var/lib/holdfast)",
-      fromHere,
+      absolutePath,
     )
     .option(
       "--purge",
@@ -24,7 +24,7 @@ export function register(program: Command): void {
       "--purge-list <file>",
       "for package managers, which remove the rest when the program is gone: write what --purge would remove to a file",
     )
-    .action(async (options: GivenUninstall) => {
+    .action(async (options: UninstallArguments) => {
       const { uninstall } = await import("../setup/uninstall.ts");
       await uninstall(options);
     });

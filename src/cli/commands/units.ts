@@ -2,14 +2,14 @@
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Argument, type Command } from "commander";
-import { complain, exit } from "../exit.ts";
-import { requireHost } from "../place.ts";
+import { exit, reportError } from "../exit.ts";
+import { requireHost } from "../host-options.ts";
 import { isHardened } from "../setup/host.ts";
 import { processesIn } from "../setup/processes.ts";
 import {
-  findClosedFolder,
+  findInaccessibleDirectory,
   findInstalled,
-  installedPlaces,
+  installedPaths,
   installedUnits,
   installUnit,
   makeUnits,
@@ -70,7 +70,7 @@ export function register(program: Command): void {
     .option("--folder <dir>", "directory for the units", "/etc/systemd/system")
     .option("--force", "replace units that were edited by hand; the old files are kept as *.old")
     .action((names: readonly UnitName[], told: Told) => {
-      const before = installedPlaces(told.folder);
+      const before = installedPaths(told.folder);
       const region = told.region ?? before.region;
       const options: Options = {
         ...told,
@@ -81,7 +81,7 @@ export function register(program: Command): void {
       };
       for (const name of [options.region, options.user])
         if (name !== undefined && !/^\w[\w.-]*$/.test(name))
-          return complain(
+          return reportError(
             `"${name}" cannot be the name of a region or user: use letters, digits, ".", "_" and "-"`,
             exit.usage,
           );
@@ -120,7 +120,7 @@ function install(units: readonly Unit[], { folder, force, region, user }: Option
     const files = changed.map(({ file }) => join(folder, file)).join(", ");
     const advice =
       'move your changes to "systemctl edit UNIT", or add --force, which keeps the old files as *.old';
-    return complain(`nothing was written, because ${files} was edited by hand; ${advice}`, exit.refused);
+    return reportError(`nothing was written, because ${files} was edited by hand; ${advice}`, exit.refused);
   }
   for (const unit of units) {
     const path = join(folder, unit.file);
@@ -128,11 +128,11 @@ function install(units: readonly Unit[], { folder, force, region, user }: Option
     try {
       if (state !== "current") installUnit(unit, folder);
     } catch (error) {
-      return complain(`cannot write ${path}: ${(error as Error).message}`, exit.failed);
+      return reportError(`cannot write ${path}: ${(error as Error).message}`, exit.failed);
     }
     console.log(`${state === "current" ? "unchanged" : "written  "}  ${path}`);
   }
-  const closed = user === "root" ? null : findClosedFolder();
+  const closed = user === "root" ? null : findInaccessibleDirectory();
   if (closed !== null)
     process.stderr.write(
       `warning: user ${user} cannot enter ${closed}, so the units will not start; install Node and holdfast in a directory that all users can read\n`,

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import { hostViews } from "../../core/model/status.ts";
 import { firstVersion, newest, version } from "../../core/model/version.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { progress } from "../output/print.ts";
 import { registerPostgres } from "../upgrade/postgres.ts";
 import { planUpgrade, type UpgradePlan, type UpgradeRow } from "../upgrade/upgrade-plan.ts";
@@ -35,7 +35,7 @@ export function register(program: Command): void {
       }
       process.stdout.write(options.json ? `${JSON.stringify(plan, null, 2)}\n` : `${render(plan)}\n`);
       if (plan.waitsFor.length > 0)
-        complain(`do not upgrade ${plan.next} now: without it ${plan.waitsFor.join("; ")}`, exit.refused);
+        reportError(`do not upgrade ${plan.next} now: without it ${plan.waitsFor.join("; ")}`, exit.refused);
     });
   registerPostgres(upgrade);
 }

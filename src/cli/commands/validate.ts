@@ -5,12 +5,12 @@ import { formatAddress } from "../../core/config/decoding/units.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasAgent } from "../../core/model/voters.ts";
-import { orComplain } from "../failure.ts";
+import { orReportError } from "../failure.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { print, printJson } from "../output/print.ts";
 import { gathered } from "../output/rows.ts";
-import { describeRoom, type TableRoom } from "../topology/table-size.ts";
-import { defaultFile, requireTopology, tellDoubts } from "../topology/topology-file.ts";
+import { describeTableSize, type TableSize } from "../topology/table-size.ts";
+import { defaultFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
 
 export function register(program: Command): void {
   program
@@ -23,7 +23,7 @@ export function register(program: Command): void {
     .option("--json", "print the result as JSON")
     .action(async (files: readonly string[], options: Options) => {
       for (const file of files.length === 0 ? [defaultFile] : files)
-        await orComplain(() => validate(file, options));
+        await orReportError(() => validate(file, options));
     });
 }
 
@@ -41,13 +41,13 @@ function validate(file: string, options: Options): void {
     problems: [],
     warnings: loaded.doubts,
   };
-  if (!options.json) tellDoubts(loaded);
+  if (!options.json) printWarnings(loaded);
   if (options.json) printJson(told);
   else print(summary(loaded, paintFor(process.stdout)));
 }
 
 function summary(
-  { file, topology, room }: { readonly file: string; readonly topology: Topology; readonly room?: TableRoom },
+  { file, topology, room }: { readonly file: string; readonly topology: Topology; readonly room?: TableSize },
   paint: Paint,
 ): string {
   const { regions, dataStores, services, edges, routers = [], dnsZones = [] } = topology;
@@ -90,7 +90,7 @@ function summary(
       const by = servers.length > 0 ? servers.map(({ edge }) => edge) : others;
       return ["domain", `${domain}, answered by ${by.join(", ")}`] as const;
     }),
-    ...(room ? [["table", describeRoom(room)] as const] : []),
+    ...(room ? [["table", describeTableSize(room)] as const] : []),
     ["digest", topology.digest.slice(0, 16)],
   ];
   const lines = rows.map(([label, value]) => `  ${paint("dim", label.padEnd(10))}  ${value}`);

@@ -1,7 +1,7 @@
 /** `holdfast whoami`: in whose name commands run, and what they may do. */
 import type { Command } from "commander";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { sayMe } from "../login/identity.ts";
+import { describeIdentity } from "../login/identity.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "whoami")
@@ -10,6 +10,6 @@ export function register(program: Command): void {
     .action(async (options: ConnectOptions) => {
       const connection = connect(options);
       const me = await connection.ask((client) => client.me());
-      process.stdout.write(options.json ? `${JSON.stringify(me, null, 2)}\n` : `${sayMe(me)}\n`);
+      process.stdout.write(options.json ? `${JSON.stringify(me, null, 2)}\n` : `${describeIdentity(me)}\n`);
     });
 }

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { createLogger } from "../../adapters/adapters.ts";
-import { readKept } from "../../agent/process/kept-topology.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { readStoredTopology } from "../../agent/process/stored-topology.ts";
 import { membersIn } from "../../agent/units.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -15,16 +15,23 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { connect } from "../connect.ts";
-import { complain, exit, fail } from "../exit.ts";
+import { exit, fail, reportError } from "../exit.ts";
+import { requireHost } from "../host-options.ts";
 import { progress } from "../output/print.ts";
-import { requireHost } from "../place.ts";
 import { makeEtcdCertificate } from "../setup/etcd-certificates.ts";
-import { filesIn, type HostFolders, isRoot, regionOf, whyUnwritable, writeRegion } from "../setup/host.ts";
+import {
+  filesIn,
+  type HostDirectories,
+  isRoot,
+  regionOf,
+  whyUnwritable,
+  writeRegion,
+} from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
-import { whyStoreNeeds } from "../store-without.ts";
+import { checkStoreQuorum } from "../store-quorum.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 import { requireTopology } from "../topology/topology-file.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
 import { bootstrapEtcd, ensureVote } from "./etcd-bootstrap.ts";
 import { type Handover, handOver, resume } from "./handover.ts";
 import { copySecrets, lockVolume, restorePermissions } from "./volume.ts";
@@ -37,7 +44,7 @@ interface ContainerOptions {
   readonly handoverMs: SpanMs;
 }
 
-interface Container extends ContainerOptions, HostFolders {
+interface Container extends ContainerOptions, HostDirectories {
   readonly log: (text: string) => void;
 }
 
@@ -46,9 +53,9 @@ export async function runContainer(options: ContainerOptions): Promise<void> {
   const { host, stateDir } = options;
   const configDir = join(stateDir, "config");
   if (isRoot())
-    return complain("PostgreSQL does not run as root: start the container as another user", exit.refused);
+    return reportError("PostgreSQL does not run as root: start the container as another user", exit.refused);
   if (whyUnwritable({ configDir, stateDir }) !== "")
-    return complain(
+    return reportError(
       `user ${process.getuid?.()} cannot write to ${stateDir}: change the owner of the volume, or set the pod's fsGroup`,
       exit.refused,
     );
@@ -80,8 +87,9 @@ function configure(container: Container): Topology {
   if (owner !== null && owner !== host)
     fail(`${stateDir} belongs to the host ${owner}: give ${host} its own volume`, exit.refused);
   // Once an agent has run, a change needs a rollout. A restart must not bring it in unchecked, or after a rollback.
-  if (readKept(stateDir) === null) replaceFile(own.topology, requireTopology(mounted.topology).text, 0o644);
-  const inForce = topologyInForce(own.topology, stateDir);
+  if (readStoredTopology(stateDir) === null)
+    replaceFile(own.topology, requireTopology(mounted.topology).text, 0o644);
+  const inForce = effectiveTopology(own.topology, stateDir);
   requireHost(inForce.topology, host, mounted.topology);
   if (inForce.text !== readTextIfAny(mounted.topology))
     log(
@@ -107,7 +115,7 @@ async function serve(container: Container, topology: Topology, signal: AbortSign
     ...dataDirs.flatMap((path) => [path, `${path}.holdfast`]),
   ]);
   await makeEtcdCertificate(secrets, topology, host);
-  const own = hasOwnEtcd(secrets) ? ownMember(topology, host) : null;
+  const own = hasManagedEtcd(secrets) ? localEtcdMember(topology, host) : null;
   const etcd = own && { ...container, topology, own };
   if (etcd) await Promise.race([bootstrapEtcd(etcd, signal), stopped]);
   signal.throwIfAborted();
@@ -149,7 +157,7 @@ async function throughAgent(
       tokenFile: process.env.HOLDFAST_TOKEN_FILE ?? token,
       agent: host,
     });
-    const storeNeeds = (scope: string) => whyStoreNeeds(scope, connection, { topology, tokenFile: token });
+    const storeNeeds = (scope: string) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
     await action({ connection, host, storeNeeds, log });
   } catch (error) {
     if ((error as Error).name !== "AbortError") log(`the handover has failed: ${(error as Error).message}`);

@@ -11,18 +11,18 @@ import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readEtcdSecrets } from "../../adapters/adapters.ts";
 import { hasData } from "../../agent/process/etcd-settings.ts";
-import { type OwnMember, ownMember } from "../../agent/process/own-member.ts";
+import { type LocalEtcdMember, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { Agent, request } from "../../host/network/undici.ts";
-import { giveVote, joinCluster, writeFirstMember } from "../setup/etcd-member.ts";
-import { filesIn, type HostFolders } from "../setup/host.ts";
+import { joinCluster, promoteLearner, writeFirstMember } from "../setup/etcd-member.ts";
+import { filesIn, type HostDirectories } from "../setup/host.ts";
 
-export interface Bootstrap extends HostFolders {
+export interface Bootstrap extends HostDirectories {
   readonly topology: Topology;
-  readonly own: OwnMember;
+  readonly own: LocalEtcdMember;
   readonly log: (text: string) => void;
 }
 
@@ -41,7 +41,7 @@ export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promi
   if (hasData(host.stateDir)) return;
   const files = filesIn(configDir);
   rmSync(files.etcd, { force: true });
-  const members = votersOf(topology).flatMap((name) => ownMember(topology, name) ?? []);
+  const members = votersOf(topology).flatMap((name) => localEtcdMember(topology, name) ?? []);
   const others = members.filter(({ name }) => name !== own.name);
   const { ca, certificate: cert, key } = (await readEtcdSecrets(files.secrets)).tls ?? {};
   const dispatcher = new Agent({ connect: { ca, cert, key, timeout: 3000 } });
@@ -73,7 +73,7 @@ export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promi
 
 /** To be called at each start, since the last one may have ended before the vote. Rejects if etcd gets no data with its settings. */
 export async function ensureVote(host: Bootstrap, signal: AbortSignal): Promise<void> {
-  while (!(await succeeds(giveVote(host, host.topology, host.own, voteWithinMs), host.log))) {
+  while (!(await succeeds(promoteLearner(host, host.topology, host.own, voteWithinMs), host.log))) {
     if (!hasData(host.stateDir))
       throw new HoldfastError(
         "HOLDFAST_STORE_UNREACHABLE",
@@ -95,7 +95,7 @@ async function succeeds(attempt: Promise<void>, log: Bootstrap["log"]): Promise<
 }
 
 async function stateOf(
-  { name, client }: OwnMember,
+  { name, client }: LocalEtcdMember,
   dispatcher: InstanceType<typeof Agent>,
 ): Promise<PeerState> {
   try {

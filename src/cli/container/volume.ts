@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeBaggage } from "../../agent/process/join/baggage.ts";
+import { writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 
@@ -43,7 +43,7 @@ export function copySecrets(mounted: string, secretsDir: string): void {
   const files = existsSync(mounted) ? readTree(mounted) : [];
   const missing = files.filter(([name]) => !existsSync(join(secretsDir, name)));
   mkdirSync(secretsDir, { recursive: true, mode: 0o700 });
-  writeBaggage(secretsDir, Object.fromEntries(missing));
+  writeSecretsBundle(secretsDir, Object.fromEntries(missing));
   // An agent would create its own, which no other host accepts.
   if (!existsSync(join(secretsDir, "token")))
     throw new HoldfastError(

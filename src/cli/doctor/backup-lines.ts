@@ -3,17 +3,17 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { listBackups } from "../../adapters/adapters.ts";
-import { fitBackups } from "../../core/config/analysis/fit-backups.ts";
+import { rateBackups } from "../../core/config/analysis/backup-rating.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import type { LocalRegions } from "../local-regions.ts";
 import { measurement } from "../output/measurement.ts";
-import type { RegionsHere } from "../regions-here.ts";
 
 export async function backupLines(
   { dataStores }: Topology,
-  regions: RegionsHere,
+  regions: LocalRegions,
   nowMs: number,
 ): Promise<readonly Diagnostic[]> {
   const lines: Diagnostic[] = [];
@@ -32,7 +32,7 @@ export async function backupLines(
           ? `${kept.length}, the newest ${newest.name}, ${describeSpan(Math.max(0, ageMs))} old, ${newest.test?.outcome ?? "not tested"}`
           : `none in ${folder}`;
       lines.push(
-        measurement("backups", what, measured, fitBackups(policy, kept, nowMs), {
+        measurement("backups", what, measured, rateBackups(policy, kept, nowMs), {
           backups: kept.length,
           ...(ageMs === null ? {} : { ageMs }),
         }),

@@ -1,27 +1,27 @@
 /** Doctor's results for certificates of agents and edges, and for lists of revoked ones: what has ended, will soon, or is missing. */
 
-import { checkCertificates, readTrust, trustFolderOf } from "../../adapters/adapters.ts";
+import { checkCertificates, readTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { revocationListsIn } from "../../agent/process/revocation-lists.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
+import { describeRevocationList, revocationListAdvice } from "../../core/review/conditions/access.ts";
 import { measurement } from "../output/measurement.ts";
-import { certificatePlaces, isWell, tellCertificate } from "../process-certificates.ts";
+import { certificateEndpoints, describeCertificate, isCertificateHealthy } from "../process-certificates.ts";
 
 /** Empty where no process speaks TLS: that is for a person to begin. */
 export async function certificateLines(topology: Topology): Promise<readonly Diagnostic[]> {
-  const found = (await checkCertificates(certificatePlaces(topology))).filter(
+  const found = (await checkCertificates(certificateEndpoints(topology))).filter(
     ({ state }) => state !== "silent",
   );
   if (found.every(({ shows }) => shows === null)) return [];
-  const ill = found.filter((one) => !isWell(one));
+  const ill = found.filter((one) => !isCertificateHealthy(one));
   const hasEnded = ill.some(({ shows }) => shows !== null && shows.endsAt < Date.now());
   return [
     measurement(
       "certificates",
       "certificates",
-      ill.map((one) => `${one.name} ${tellCertificate(one)}`).join("; ") ||
+      ill.map((one) => `${one.name} ${describeCertificate(one)}`).join("; ") ||
         `${found.length} processes have a valid certificate`,
       {
         fit: hasEnded ? "problem" : ill.length > 0 ? "warning" : "ok",
@@ -38,7 +38,7 @@ export function revocationLines(secretsDir: string, now: number): readonly Diagn
   const what = "revoked certificates";
   const fits = "each CA's next revocation list is installed well before the current one expires";
   try {
-    const lists = revocationListsIn(readTrust(trustFolderOf(secretsDir)).revoked, now);
+    const lists = revocationListsIn(readTrust(trustDirectoryOf(secretsDir)).revoked, now);
     if (lists.length === 0) return [];
     const late = lists.flatMap(({ authority, lateMs }) =>
       lateMs === undefined ? [] : [{ authority, lateMs }],
@@ -47,7 +47,7 @@ export function revocationLines(secretsDir: string, now: number): readonly Diagn
       measurement(
         "revocation-lists",
         what,
-        late.map(({ authority, lateMs }) => tellRevocationList(authority, lateMs)).join("; ") ||
+        late.map(({ authority, lateMs }) => describeRevocationList(authority, lateMs)).join("; ") ||
           `${lists.length === 1 ? "the revocation list is valid" : `${lists.length} revocation lists are valid`} for another ${describeSpan(Math.min(...lists.map(({ endsAt }) => endsAt)) - now)}`,
         {
           fit: late.some(({ lateMs }) => lateMs <= 0) ? "problem" : late.length > 0 ? "warning" : "ok",

@@ -1,6 +1,6 @@
 /** What the parent zone says of a domain: which servers, at which addresses, with which keys. */
 
-import { askNameServer, askZoneKeys, type NameRecord } from "../../adapters/adapters.ts";
+import { type DnsRecord, queryDnsServer, queryZoneKeys } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -17,8 +17,8 @@ export async function delegationLines(
 ): Promise<readonly Diagnostic[]> {
   const { domain, dnssec } = zone;
   const [told, own] = await Promise.all([
-    askNameServer({ server: parent, name: domain, type: "NS" }),
-    source && askNameServer({ server: source, name: domain, type: "NS" }),
+    queryDnsServer({ server: parent, name: domain, type: "NS" }),
+    source && queryDnsServer({ server: source, name: domain, type: "NS" }),
   ]);
   if (told.kind === "silent")
     return [
@@ -28,7 +28,7 @@ export async function delegationLines(
         advice: "name a DNS server of the parent zone with --parent",
       }),
     ];
-  const serversIn = (records: readonly NameRecord[]) =>
+  const serversIn = (records: readonly DnsRecord[]) =>
     records.filter(({ type, name }) => type === "NS" && name === domain);
   const found = serversIn([...told.answers, ...told.authority]);
   const delegation: Delegation = {
@@ -40,7 +40,10 @@ export async function delegationLines(
   };
   const lines = [serversLine(delegation), ...(found.length > 0 ? [glueLine(delegation)] : [])];
   if (source === null) return lines;
-  const [keys, parents] = await Promise.all([askZoneKeys(source, domain), delegationKeysAt(domain, parent)]);
+  const [keys, parents] = await Promise.all([
+    queryZoneKeys(source, domain),
+    delegationKeysAt(domain, parent),
+  ]);
   const signing = signingLine({ domain, isWanted: dnssec !== undefined, keys, parents });
   return signing ? [...lines, signing] : lines;
 }
@@ -51,7 +54,7 @@ export interface Delegation {
   readonly found: readonly string[];
   readonly own: readonly string[];
   readonly ttlSeconds: number;
-  readonly glue: readonly Pick<NameRecord, "name" | "text">[];
+  readonly glue: readonly Pick<DnsRecord, "name" | "text">[];
 }
 
 export function serversLine({ zone, found, own, ttlSeconds }: Delegation): Diagnostic {
@@ -133,7 +136,7 @@ function glueOf(servers: DnsZone["servers"], domain: string): string {
   return records.join("; ");
 }
 
-async function delegationKeysAt(domain: string, parent: Address): Promise<readonly NameRecord[]> {
-  const told = await askNameServer({ server: parent, name: domain, type: "DS" });
+async function delegationKeysAt(domain: string, parent: Address): Promise<readonly DnsRecord[]> {
+  const told = await queryDnsServer({ server: parent, name: domain, type: "DS" });
   return told.kind === "answer" ? told.answers.filter(({ type }) => type === "DS") : [];
 }

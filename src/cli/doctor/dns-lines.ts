@@ -1,19 +1,19 @@
 /** What the doctor finds of domains: who answers and by which table, copies at others, the delegation, and what resolvers keep. */
 
-import { askNameServer, findParentServer, type Told } from "../../adapters/adapters.ts";
+import { type DnsResult, findParentServer, queryDnsServer } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
-import { serverPlaces } from "../entrance-places.ts";
+import { dnsServerAddresses } from "../listener-addresses.ts";
 import { measurement, shown } from "../output/measurement.ts";
 import { zoneFileLines } from "../topology/zone-file-lines.ts";
-import { codeName } from "./answer-code.ts";
 import { delegationLines } from "./delegation-lines.ts";
 import { providerLines } from "./provider-lines.ts";
 import { resolverLines } from "./resolver-lines.ts";
+import { codeName } from "./response-code.ts";
 import { updateLines } from "./update-lines.ts";
 
-export interface DnsQuestion {
+export interface DnsCheckOptions {
   readonly topology: Topology;
   /** Whose memory is looked at. */
   readonly resolvers: readonly Address[];
@@ -21,7 +21,11 @@ export interface DnsQuestion {
   readonly parent: Address | null;
 }
 
-export async function dnsLines({ topology, resolvers, parent }: DnsQuestion): Promise<readonly Diagnostic[]> {
+export async function dnsLines({
+  topology,
+  resolvers,
+  parent,
+}: DnsCheckOptions): Promise<readonly Diagnostic[]> {
   const zones = await Promise.all(
     (topology.dnsZones ?? []).map(async (zone) => {
       const servers = await Promise.all(zone.servers.map((server) => askOurs(topology, zone, server)));
@@ -54,8 +58,8 @@ interface Ours {
   /** Where it answers, or else where it listens. */
   readonly at: Address;
   readonly serial: number | null;
-  readonly told: Told;
-  readonly overTcp: Told;
+  readonly told: DnsResult;
+  readonly overTcp: DnsResult;
   /** Addresses at which resolvers ask it in vain. */
   readonly closed: readonly Address[];
 }
@@ -67,14 +71,14 @@ async function askOurs(
 ): Promise<Ours> {
   const edge = topology.edges.find((one) => one.name === server.edge);
   const listen = edge?.dns?.listen ?? { host: server.addresses[0] ?? "", port: 53 };
-  const places = edge ? serverPlaces(topology, edge, server, listen) : [listen];
+  const places = edge ? dnsServerAddresses(topology, edge, server, listen) : [listen];
   const asked = await Promise.all(
-    places.map(async (at) => ({ at, told: await askNameServer({ server: at, name: domain, type: "SOA" }) })),
+    places.map(async (at) => ({ at, told: await queryDnsServer({ server: at, name: domain, type: "SOA" }) })),
   );
   const silent = { kind: "silent", because: "it has no address" } as const;
   const { at, told } = asked.find((each) => serialIn(each.told) !== null) ??
     asked[0] ?? { at: listen, told: silent };
-  const overTcp = await askNameServer({ server: at, name: domain, type: "SOA", overTcp: true });
+  const overTcp = await queryDnsServer({ server: at, name: domain, type: "SOA", overTcp: true });
   const closed = asked
     .filter((each) => each.at !== at && serialIn(each.told) === null)
     .map((each) => each.at);
@@ -90,12 +94,12 @@ async function askOurs(
   };
 }
 
-function serialIn(told: Told): number | null {
+function serialIn(told: DnsResult): number | null {
   const soa = told.kind === "answer" && told.isAuthoritative ? told.answers[0] : undefined;
   return soa?.type === "SOA" ? Number(soa.text) : null;
 }
 
-function whyNoSerial(told: Told): string {
+function whyNoSerial(told: DnsResult): string {
   if (told.kind === "silent") return told.because;
   return told.code === 0
     ? "it does not serve this domain"
@@ -168,7 +172,7 @@ async function secondaryLine(
   { name, address }: NonNullable<DnsZone["secondaries"]>[number],
   source: Address | null,
 ): Promise<Diagnostic> {
-  const told = await askNameServer({ server: address, name: domain, type: "SOA" });
+  const told = await queryDnsServer({ server: address, name: domain, type: "SOA" });
   const what = `${domain}: ${name ?? formatAddress(address)}`;
   if (told.kind === "silent") {
     const verdict = {
@@ -179,12 +183,12 @@ async function secondaryLine(
     return measurement("dns-secondary", what, `${formatAddress(address)}: ${told.because}`, verdict);
   }
   // Asked after it, since a table may have come in between.
-  const own = source && (await askNameServer({ server: source, name: domain, type: "SOA" }));
-  return copyLine(what, domain, serialIn(told) ?? whyNoSerial(told), own && serialIn(own));
+  const own = source && (await queryDnsServer({ server: source, name: domain, type: "SOA" }));
+  return secondarySerialLine(what, domain, serialIn(told) ?? whyNoSerial(told), own && serialIn(own));
 }
 
 /** `serial`: of the copy, or why there is none. */
-export function copyLine(
+export function secondarySerialLine(
   what: string,
   domain: string,
   serial: number | string,

@@ -5,34 +5,34 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as pause } from "node:timers/promises";
 import {
   discover,
-  lookAtParts,
+  inspectHostFeatures,
   majorOf,
-  nearestFolder,
-  sightAgent,
+  nearestDirectory,
+  probeAgent,
   timeFsync,
 } from "../../adapters/adapters.ts";
-import { hiddenNames, meetingHosts } from "../../agent/process/addresses.ts";
+import { peerFacingHosts, unreachableNames } from "../../agent/process/addresses.ts";
 import {
-  fitDrift,
-  fitFsync,
-  fitLoopDelay,
-  fitOffset,
-  fitPeer,
+  rateDrift,
+  rateFsync,
+  rateLoopDelay,
+  rateOffset,
+  ratePeer,
   type Verdict,
-} from "../../core/config/analysis/fit.ts";
+} from "../../core/config/analysis/ratings.ts";
 import { urlOf } from "../../core/model/address.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Host, Placed, Topology } from "../../core/model/topology.ts";
+import type { LocalRegions } from "../local-regions.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
-import type { RegionsHere } from "../regions-here.ts";
 
 /** An agent that takes longer is also too slow to extend a lease (LEASE-6). */
 const agentTimeoutMs = 2000;
 
 /** Names of the topology that mean this host alone. Its processes listen there, and no other host reaches them. */
 export async function nameLines(topology: Topology): Promise<readonly Diagnostic[]> {
-  const hidden = await hiddenNames(meetingHosts(topology));
+  const hidden = await unreachableNames(peerFacingHosts(topology));
   return hidden.map(({ host, address }) =>
     measurement("host-name", "names: this host", `${host} resolves to ${address} here`, {
       fit: "warning",
@@ -50,7 +50,7 @@ export async function agentLines(
 ): Promise<readonly Diagnostic[]> {
   const url = `${urlOf(agent)}/livez`;
   const [what, clocks] = [`agent: ${name}`, `clock: ${name}`];
-  const first = await sightAgent(url, agentTimeoutMs);
+  const first = await probeAgent(url, agentTimeoutMs);
   if (first.because !== "")
     return [
       measurement("agent-link", what, `no answer at ${agent.host}:${agent.port}: ${first.because}`, {
@@ -60,10 +60,10 @@ export async function agentLines(
       }),
     ];
   await pause(Math.max(0, forMs - 2400));
-  const second = await sightAgent(url, agentTimeoutMs);
+  const second = await probeAgent(url, agentTimeoutMs);
   const found = summarize([...first.ms, ...second.ms]);
   const lines = found
-    ? [measurement("agent-link", what, found.text, fitPeer(profile, found.p99Ms), found.numbers)]
+    ? [measurement("agent-link", what, found.text, ratePeer(profile, found.p99Ms), found.numbers)]
     : [];
   if (!first.clock || !second.clock) {
     const measured = "not measured: the agent's answers contain no time, or arrive too slowly";
@@ -93,7 +93,7 @@ export async function agentLines(
       "clock",
       clocks,
       `${offset}; ${speed} ${shown(overMs)}`,
-      worse(fitOffset(b.offsetMs, b.errorMs), fitDrift(profile, ratio, errorRatio)),
+      worse(rateOffset(b.offsetMs, b.errorMs), rateDrift(profile, ratio, errorRatio)),
       {
         offsetMs: round(b.offsetMs),
         errorMs: round(b.errorMs),
@@ -107,7 +107,7 @@ export async function agentLines(
 /** One result for each folder: several members may use the same one before their own exist. */
 export async function diskLines(
   { dataStores, edges, store }: Topology,
-  regions: RegionsHere,
+  regions: LocalRegions,
   id: string,
 ): Promise<readonly Diagnostic[]> {
   const here = (one: Placed) => regions?.has(hostOf(one)) ?? true;
@@ -123,7 +123,7 @@ export async function diskLines(
   ];
   const users = new Map<string, string[]>();
   for (const [name, path] of paths) {
-    const folder = nearestFolder(path);
+    const folder = nearestDirectory(path);
     if (folder !== null) users.set(folder, [...(users.get(folder) ?? []), name]);
   }
   const lines: Diagnostic[] = [];
@@ -146,7 +146,7 @@ export async function diskLines(
           "disk-sync",
           what,
           `fsync in ${folder}: ${found.text}`,
-          fitFsync(found.p99Ms),
+          rateFsync(found.p99Ms),
           found.numbers,
         ),
       );
@@ -171,14 +171,17 @@ export function watchLoop({ profile }: Topology): () => Diagnostic {
       "event-loop",
       "host: event loop",
       `late by median ${shown(median)}, p99 ${shown(p99)}, at most ${shown(max)}`,
-      fitLoopDelay(profile, p99),
+      rateLoopDelay(profile, p99),
       { medianMs: round(median), p99Ms: round(p99), maxMs: round(max) },
     );
   };
 }
 
-export async function partLines(topology: Topology, regions: RegionsHere): Promise<readonly Diagnostic[]> {
-  const { isRoot, cgroup, watchdog } = lookAtParts();
+export async function featureLines(
+  topology: Topology,
+  regions: LocalRegions,
+): Promise<readonly Diagnostic[]> {
+  const { isRoot, cgroup, watchdog } = inspectHostFeatures();
   const members = topology.dataStores
     .flatMap((store) => store.members)
     .filter((member) => regions?.has(hostOf(member)) ?? true);

@@ -1,12 +1,12 @@
 /** What resolvers still answer for the names of services, and for how long. */
 
-import { askNameServer, type NameRecord, type Told } from "../../adapters/adapters.ts";
+import { type DnsRecord, type DnsResult, queryDnsServer } from "../../adapters/adapters.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { Address, DnsZone, Topology } from "../../core/model/topology.ts";
 import { isSameIp } from "../../core/model/traffic/network.ts";
 import { measurement } from "../output/measurement.ts";
-import { codeName } from "./answer-code.ts";
+import { codeName } from "./response-code.ts";
 
 /** `source`: a server that has the names as they are to be; null: none answers. */
 export async function resolverLines(
@@ -36,9 +36,9 @@ export async function resolverLines(
 }
 
 /** Why there is no address. */
-type Missing = (Told & { readonly kind: "silent" }) | { readonly kind: "code"; readonly code: number };
+type Missing = (DnsResult & { readonly kind: "silent" }) | { readonly kind: "code"; readonly code: number };
 
-function isMissing(found: readonly NameRecord[] | Missing): found is Missing {
+function isMissing(found: readonly DnsRecord[] | Missing): found is Missing {
   return "kind" in found;
 }
 
@@ -46,14 +46,14 @@ async function addressesAt(
   server: Address,
   name: string,
   isForResolver: boolean,
-): Promise<readonly NameRecord[] | Missing> {
+): Promise<readonly DnsRecord[] | Missing> {
   const families = await Promise.all(
-    (["A", "AAAA"] as const).map((type) => askNameServer({ server, name, type, wish: { isForResolver } })),
+    (["A", "AAAA"] as const).map((type) => queryDnsServer({ server, name, type, wish: { isForResolver } })),
   );
   const found = families.flatMap((told) =>
     told.kind === "answer" ? told.answers.filter(({ type }) => type === "A" || type === "AAAA") : [],
   );
-  const [first] = families as [Told, Told];
+  const [first] = families as [DnsResult, DnsResult];
   if (found.length > 0) return found;
   return first.kind === "silent" ? first : { kind: "code", code: first.code };
 }
@@ -71,7 +71,7 @@ const codeAdvice: ReadonlyMap<number, string> = new Map([
   [5, "the resolver does not respond to this host: run this from a network that it serves, or name another"],
 ]);
 
-type Kept = Pick<NameRecord, "type" | "text" | "ttlSeconds">;
+type Kept = Pick<DnsRecord, "type" | "text" | "ttlSeconds">;
 
 export interface Expected {
   /** As our servers answer this host; empty: none does. */

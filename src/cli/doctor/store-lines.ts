@@ -2,21 +2,27 @@
 
 import { existsSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
-import { askEtcd, type EtcdStatus, openStore, timeCommits, timeReads } from "../../adapters/adapters.ts";
+import {
+  type EtcdStatus,
+  openStore,
+  queryEtcdEndpoints,
+  timeCommits,
+  timeReads,
+} from "../../adapters/adapters.ts";
 import {
   attemptMs,
-  fitCommit,
-  fitElection,
-  fitElections,
+  rateCommit,
+  rateElection,
+  rateElections,
   shortestFitting,
-} from "../../core/config/analysis/fit.ts";
+} from "../../core/config/analysis/ratings.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { ControlStore, Topology } from "../../core/model/topology.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 import { measurement, round, shown, summarize } from "../output/measurement.ts";
 
-export interface StoreQuestion {
+export interface StoreCheckOptions {
   readonly topology: Topology;
   readonly secretsDir: string;
   readonly id: string;
@@ -31,7 +37,7 @@ const everyMs = 50;
 /** Size at which etcd refuses writes by default (--quota-backend-bytes). */
 const quotaBytes = 2 * 1024 ** 3;
 
-export async function storeLines(question: StoreQuestion): Promise<readonly Diagnostic[]> {
+export async function storeLines(question: StoreCheckOptions): Promise<readonly Diagnostic[]> {
   const { store } = question.topology;
   if (store.kind === "embedded" && !existsSync(store.path))
     return [
@@ -56,7 +62,7 @@ async function commitLines({
   id,
   forMs,
   electionMs,
-}: StoreQuestion): Promise<readonly Diagnostic[]> {
+}: StoreCheckOptions): Promise<readonly Diagnostic[]> {
   const { profile } = topology;
   const what = "store: commits";
   let timings: Awaited<ReturnType<typeof timeCommits>>;
@@ -73,7 +79,7 @@ async function commitLines({
   const found = summarize(timings.ms);
   if (!found) return [unanswered("store-unreachable", what, timings.because)];
   const { kind } = topology.store;
-  const verdict = fitCommit(profile, kind, found.p99Ms);
+  const verdict = rateCommit(profile, kind, found.p99Ms);
   const failed = timings.failed > 0 ? `; ${timings.failed} without an answer: ${timings.because}` : "";
   const best = shortestFitting(kind, found.p99Ms);
   const limitMs = attemptMs(profile, kind);
@@ -108,7 +114,7 @@ async function commitLines({
 }
 
 function electionLine({ profile }: Topology, electionMs: number, p99Ms: number): Diagnostic {
-  const verdict = fitElection(profile, electionMs, p99Ms);
+  const verdict = rateElection(profile, electionMs, p99Ms);
   const measured = `up to ${shown(verdict.worstMs)} without a leader, calculated from --etcd-election ${electionMs}ms`;
   return measurement("etcd-election-time", "etcd: an election", measured, verdict, {
     electionMs,
@@ -117,7 +123,7 @@ function electionLine({ profile }: Topology, electionMs: number, p99Ms: number):
 }
 
 async function endpointLine(
-  { topology, secretsDir, id, forMs }: StoreQuestion,
+  { topology, secretsDir, id, forMs }: StoreCheckOptions,
   endpoint: string,
 ): Promise<Diagnostic> {
   const what = `etcd: ${endpoint}`;
@@ -132,7 +138,7 @@ async function endpointLine(
         "etcd-endpoint",
         what,
         `reads: ${found.text}`,
-        fitCommit(topology.profile, "etcd", found.p99Ms),
+        rateCommit(topology.profile, "etcd", found.p99Ms),
         found.numbers,
       );
     } finally {
@@ -148,19 +154,19 @@ function isStatus(told: EtcdStatus | "refused" | null): told is EtcdStatus {
 }
 
 async function membersLines(
-  { secretsDir, forMs }: StoreQuestion,
+  { secretsDir, forMs }: StoreCheckOptions,
   { endpoints }: ControlStore & { kind: "etcd" },
 ): Promise<readonly Diagnostic[]> {
   const terms = new Set<number>();
   const until = performance.now() + forMs;
-  let last = await askEtcd(endpoints, secretsDir, timeoutMs);
+  let last = await queryEtcdEndpoints(endpoints, secretsDir, timeoutMs);
   for (;;) {
     // A lagging member briefly reports an older term, so only the highest counts.
     const known = last.flatMap((one) => (isStatus(one) ? [one.raftTerm] : []));
     if (known.length > 0) terms.add(Math.max(...known));
     if (performance.now() >= until) break;
     await pause(Math.min(500, Math.max(0, until - performance.now())));
-    last = await askEtcd(endpoints, secretsDir, timeoutMs);
+    last = await queryEtcdEndpoints(endpoints, secretsDir, timeoutMs);
   }
   const refusals = last.filter((one) => one === "refused").length;
   const answered = last.flatMap((one) => (isStatus(one) ? [one] : []));
@@ -200,7 +206,7 @@ async function membersLines(
       "etcd-elections",
       "etcd: elections",
       `${elections} in ${shown(forMs)}; term ${term}, ${leader ? `led by ${leader.endpoint}` : "the leader is not among these endpoints"}, ${[...new Set(answered.map((one) => one.version))].join(", ")}`,
-      fitElections(elections),
+      rateElections(elections),
       { elections, raftTerm: term },
     ),
   );

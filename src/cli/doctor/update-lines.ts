@@ -1,6 +1,6 @@
 /** Servers of others whose names edges change by dynamic updates: whether they have them, and what keeps edges from it. */
 
-import { askMark, askNameServer } from "../../adapters/adapters.ts";
+import { queryDnsServer, queryTableMark } from "../../adapters/adapters.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
 import type { DnsZone } from "../../core/model/topology.ts";
@@ -20,13 +20,13 @@ async function updateLine(
   const fits = "DNS records written by the edges";
   const problem = (measured: string, advice: string) =>
     measurement("dns-updates", what, measured, { fit: "problem", fits, advice });
-  const told = await askMark(address, domain);
+  const told = await queryTableMark(address, domain);
   if (told.kind === "silent")
     return problem(told.because, "check that this server is the primary server of the zone");
   const aliases = await Promise.all(
     Object.keys(names).map(async (label) => {
       const name = label === "@" ? domain : `${label}.${domain}`;
-      const alias = await askNameServer({ server: address, name, type: "CNAME" });
+      const alias = await queryDnsServer({ server: address, name, type: "CNAME" });
       return alias.kind === "answer" && alias.answers.some(({ type }) => type === "CNAME") ? [name] : [];
     }),
   );

@@ -10,7 +10,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { measurement } from "../output/measurement.ts";
-import { tellHalfDone, whereVersionsRun } from "../upgrade/versions.ts";
+import { describePartialUpgrade, whereVersionsRun } from "../upgrade/versions.ts";
 
 const timeoutMs = 4000;
 
@@ -20,7 +20,7 @@ export async function versionLines(topology: Topology, secretsDir: string): Prom
   const regions = await readVersions(topology, secretsDir).catch(() => []);
   const versions = whereVersionsRun(regions).size;
   if (versions === 0) return [];
-  const halfDone = tellHalfDone(regions);
+  const halfDone = describePartialUpgrade(regions);
   return [
     measurement(
       "versions",

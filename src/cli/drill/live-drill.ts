@@ -8,8 +8,8 @@ import { outcomeText } from "../../core/review/failures.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
-import { complain, exit, exitWith } from "../exit.ts";
-import { askPerson } from "../input/prompt.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
+import { promptUser } from "../input/prompt.ts";
 
 export interface InjectOptions extends ConnectOptions {
   readonly reason: string;
@@ -30,20 +30,20 @@ const verdictWithinMs: SpanMs = 30_000;
 
 export async function inject(kind: Kind, options: InjectOptions): Promise<void> {
   const misplaced = misplacedOption(kind, options);
-  if (misplaced !== undefined) return complain(`${misplaced} does not apply to ${kind}`, exit.usage);
+  if (misplaced !== undefined) return reportError(`${misplaced} does not apply to ${kind}`, exit.usage);
   const { for: limitMs = 1000, delay = 1 } = options;
-  if (limitMs < 1000 || 3_600_000 < limitMs) return complain("--for must be from 1s to 1h", exit.usage);
-  if (delay < 1 || 10_000 < delay) return complain("--delay must be from 1ms to 10s", exit.usage);
+  if (limitMs < 1000 || 3_600_000 < limitMs) return reportError("--for must be from 1s to 1h", exit.usage);
+  if (delay < 1 || 10_000 < delay) return reportError("--delay must be from 1ms to 10s", exit.usage);
   if (!options.yes && !(process.stdin.isTTY && process.stderr.isTTY))
-    return complain("this drill affects real users: confirm it at a terminal, or add --yes", exit.usage);
+    return reportError("this drill affects real users: confirm it at a terminal, or add --yes", exit.usage);
   const connection = connect(options);
   const view = await connection.ask((client) => client.status());
   const target = kind === "primary-crash" ? crashIn(view, options) : requestFaultIn(view, kind, options);
-  if (typeof target === "string") return complain(target, exit.invalid);
+  if (typeof target === "string") return reportError(target, exit.invalid);
   if (!options.yes) {
     const question = `In this drill ${faultText(target)}. This affects real users.\nType the name of the installation (${view.topology}) to start: `;
-    if ((await askPerson(question)) !== view.topology)
-      return complain("No fault was injected.", exit.interrupted);
+    if ((await promptUser(question)) !== view.topology)
+      return reportError("No fault was injected.", exit.interrupted);
   }
   const forMs = options.for ?? (kind === "primary-crash" ? 600_000 : 60_000);
   const body = { ...target, id: randomUUID(), forMs, by: userName(), why: options.reason };
@@ -56,7 +56,7 @@ export async function inject(kind: Kind, options: InjectOptions): Promise<void> 
   print(order, options);
   if (!options.wait) return;
   if (order.result === null)
-    return complain('no agent has reported a result: see "holdfast test drill history"', exit.unknown);
+    return reportError('no agent has reported a result: see "holdfast test drill history"', exit.unknown);
   if (!["met", "done"].includes(order.result.outcome)) exitWith(exit.objectivesNotMet);
 }
 

@@ -20,6 +20,6 @@ const otherWords: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** null: the word is no name for anything here. */
-export function meantCommand(word: string): string | null {
+export function suggestedCommand(word: string): string | null {
   return Object.entries(otherWords).find(([, words]) => words.includes(word))?.[0] ?? null;
 }

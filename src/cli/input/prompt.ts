@@ -7,7 +7,7 @@ interface Terminal {
 }
 
 /** The answer without spaces around it; null: the person has ended the command with Ctrl-C or Ctrl-D. */
-export async function askPerson(
+export async function promptUser(
   question: string,
   { input, output }: Terminal = { input: process.stdin, output: process.stderr },
 ): Promise<string | null> {

@@ -1,21 +1,21 @@
 /** The steps of `holdfast kubernetes`. It writes nothing before all is checked, and never replaces a topology or a secret. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../adapters/adapters.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
+import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
-import { packageFolder } from "../../host/program-file.ts";
+import { packageDirectory } from "../../host/program-file.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
 import { filesIn } from "../setup/host.ts";
-import { whyApart } from "../setup/questions.ts";
-import { say } from "../setup/say.ts";
+import { printStep } from "../setup/print-step.ts";
+import { incompatibleRegionsReason } from "../setup/questions.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { podsIn, volumePath } from "./pods.ts";
 import { secretValues, updateValues } from "./values.ts";
@@ -42,33 +42,34 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   });
   const text = existing ?? starter;
   if (text !== starter && (regions.length > 0 || options.name !== undefined))
-    return complain(
+    return reportError(
       `${files.topology} exists: edit it, and run this command without --name, --region and --witness`,
       exit.refused,
     );
   if (existing === null && (regions.length < 3 || (options.region?.length ?? 0) < 2))
-    return complain(
+    return reportError(
       `there is no ${files.topology}: to create it, pass --region NAME=ADDRESS twice, and a third with --region or --witness`,
       exit.usage,
     );
-  if (whyApart(regions) !== "") return complain(whyApart(regions), exit.usage);
+  if (incompatibleRegionsReason(regions) !== "")
+    return reportError(incompatibleRegionsReason(regions), exit.usage);
   const topology = requireValid(text, files.topology);
 
   const names = topology.regions.map(({ name }) => name);
   const unknown = options.only?.find((name) => !names.includes(name));
   if (unknown !== undefined)
-    return complain(`--only takes ${names.join(", ")}, not "${unknown}"`, exit.usage);
+    return reportError(`--only takes ${names.join(", ")}, not "${unknown}"`, exit.usage);
   const valuesFile = (region: string) => join(directory, `${region}.values.yaml`);
   const secretsFile = (region: string) => join(directory, `${region}.secrets.yaml`);
   const isNew = !existsSync(files.token);
   if (isNew && (options.only || names.some((name) => existsSync(valuesFile(name)))))
-    return complain(
+    return reportError(
       `${files.token} is missing, and running hosts would refuse new secrets: copy /etc/holdfast/secrets from a host or pod with a database to ${files.secrets}`,
       exit.refused,
     );
   const runsEtcd = isNew
-    ? votersOf(topology).some((name) => ownMember(topology, name))
-    : hasOwnEtcd(files.secrets);
+    ? votersOf(topology).some((name) => localEtcdMember(topology, name))
+    : hasManagedEtcd(files.secrets);
   const releases = (options.only ?? names)
     .map((region) => ({ region, pods: podsIn(topology, region, runsEtcd) }))
     .filter(({ pods }) => pods.length > 0);
@@ -79,7 +80,7 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   const lineOf = (value: string) =>
     Math.max(1, text.split("\n").findIndex((line) => line.includes(value)) + 1);
   if (problems.length > 0)
-    return complain(
+    return reportError(
       problems.map((one) => `${files.topology}:${lineOf(one.value)}: ${one.text}`).join("\n"),
       exit.invalid,
     );
@@ -87,7 +88,8 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   for (const release of releases) {
     const file = valuesFile(release.region);
     const values = updateValues(readTextIfAny(file), { ...release, topology: text, image: options.image });
-    if (values.kind === "invalid") return complain(`cannot write ${file}: ${values.because}`, exit.invalid);
+    if (values.kind === "invalid")
+      return reportError(`cannot write ${file}: ${values.because}`, exit.invalid);
     updated.push({ ...release, values: values.text });
   }
 
@@ -95,15 +97,15 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   const ignoreFile = join(directory, ".gitignore");
   if (!existsSync(ignoreFile)) replaceFile(ignoreFile, "/secrets/\n/*.secrets.yaml\n", 0o644);
   if (existing === null) replaceFile(files.topology, text, 0o644);
-  say(existing === null ? "written" : "kept", files.topology);
+  printStep(existing === null ? "written" : "kept", files.topology);
   if (isNew) await createSecrets(files.secrets, topology, runsEtcd);
-  say(isNew ? "created" : "kept", `the secrets in ${files.secrets}`);
+  printStep(isNew ? "created" : "kept", `the secrets in ${files.secrets}`);
   for (const { region, pods, values } of updated) {
     replaceFile(valuesFile(region), values, 0o644);
     replaceFile(secretsFile(region), secretValues(topology, pods, files.secrets));
-    say("written", `${valuesFile(region)}, ${secretsFile(region)}`);
+    printStep("written", `${valuesFile(region)}, ${secretsFile(region)}`);
   }
-  const chart = quoted(join(packageFolder, "charts", "holdfast"));
+  const chart = quoted(join(packageDirectory, "charts", "holdfast"));
   const commands = updated.map(
     ({ region }) =>
       `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace -f ${quoted(valuesFile(region))} -f ${quoted(secretsFile(region))}\n`,
@@ -125,7 +127,7 @@ function storeProblems({ store }: Topology, runsEtcd: boolean) {
 async function createSecrets(directory: string, topology: Topology, runsEtcd: boolean): Promise<void> {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   loadOrMakeToken(join(directory, passwordsKeyFile));
-  await makeTrust(trustFolderOf(directory), topology.name);
+  await makeTrust(trustDirectoryOf(directory), topology.name);
   if (runsEtcd) await makeEtcdAuthority(directory, topology);
   loadOrMakeSecrets(directory);
 }

@@ -1,5 +1,5 @@
 /** The pods that a topology needs in a region, as the chart's `hosts` describes them. */
-import { ownMember } from "../../agent/process/own-member.ts";
+import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { isAnyAddress, isLocal } from "../../core/config/decoding/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
@@ -42,7 +42,7 @@ function podOf(
   const address = (agent ?? edge?.admin)?.host;
   if (address === undefined) return [];
   const members = membersIn(topology, name);
-  const etcd = hasOwnEtcd ? ownMember(topology, name) : null;
+  const etcd = hasOwnEtcd ? localEtcdMember(topology, name) : null;
   const at = (url: string) => ({ host: address, port: Number(new URL(url).port || 2379) });
   const numbered = (prefix: string, all: readonly Address[]) =>
     all.map((one): Listener => [`${prefix}-${one.port}`, one]);

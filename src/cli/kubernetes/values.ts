@@ -1,6 +1,6 @@
 /** The two values files of a region: one for version control, and one with its secrets. */
 import { isMap, parseDocument, stringify } from "yaml";
-import { readBaggageFor } from "../../agent/process/join/baggage.ts";
+import { readSecretsBundleFor } from "../../agent/process/join/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { secretSeparator } from "../container/volume.ts";
 import type { Pod } from "./pods.ts";
@@ -57,7 +57,7 @@ const edgeSecrets = /^(token|holdfast\.pub|acme\.key|trust\/.*)$/;
 
 export function secretValues(topology: Topology, pods: readonly Pod[], secretsDir: string): string {
   const files = pods.flatMap(({ name, values }) =>
-    Object.entries(readBaggageFor(topology, name, secretsDir)).filter(
+    Object.entries(readSecretsBundleFor(topology, name, secretsDir)).filter(
       ([file]) => "agent" in values.ports || edgeSecrets.test(file),
     ),
   );

@@ -7,9 +7,9 @@ import { drawRound } from "../../lab/scenarios/chaos.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { enterOwnNamespaces, inLab, noLinks, plain, requireLabTools } from "./in-lab.ts";
-import { codeOf, playKeeping, writeJson } from "./playing.ts";
+import { codeOf, runAndSaveLogs, writeJson } from "./run-scenario.ts";
 import { interrupted, quitSoon } from "./session.ts";
 
 interface ChaosOptions {
@@ -36,7 +36,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     while (Date.now() < until) {
       const scenario = drawRound(chance, played.length + 1, topology, noLinks);
       say(`--- ${scenario.name}: ${scenario.about}`);
-      const verdict = await playKeeping(options.logs, { lab, scenario, say, signal });
+      const verdict = await runAndSaveLogs(options.logs, { lab, scenario, say, signal });
       faults.push(...scenario.faults.map(({ fault }) => fault));
       played.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
       if (options.json) writeJson(resolve(options.json), played);
@@ -44,7 +44,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   });
   if (because !== null && because !== interrupted) {
     played.push({ name: `round-${played.length + 1}`, verdict: null, because });
-    complain(`round ${played.length} of seed ${seed} could not run: ${because}`, exit.failed);
+    reportError(`round ${played.length} of seed ${seed} could not run: ${because}`, exit.failed);
   }
   process.stdout.write(tableOf(played));
   process.stdout.write(`${describeChaos(played, faults)}\n`);

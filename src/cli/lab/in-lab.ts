@@ -1,9 +1,13 @@
 /** Runs code inside a lab: checks the machine, starts the lab, and always removes it. */
 
 import { disksFor, type LabDisks } from "../../lab/net/disk.ts";
-import { enclose, ownEnclosure, whyNoEnclosure } from "../../lab/net/enclosure.ts";
+import {
+  currentUserNamespace,
+  restartInUserNamespace,
+  userNamespaceProblem,
+} from "../../lab/net/user-namespace.ts";
 import { type Lab, startLab } from "../../lab/scenarios/lab.ts";
-import { whatLabsMiss } from "../../lab/scenarios/requirements.ts";
+import { missingForLabs } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import { exit, fail } from "../exit.ts";
 import { beginSession, interrupted } from "./session.ts";
@@ -49,17 +53,17 @@ export async function inLab(
 }
 
 export function requireLabTools(): void {
-  const missing = whatLabsMiss();
+  const missing = missingForLabs();
   if (missing.length > 0) fail(`the lab cannot run here: ${missing.join("; ")}`, exit.unreachable);
 }
 
 /** Restarts this command in its own namespaces if the user is not root. */
 export function enterOwnNamespaces(): void {
-  const own = ownEnclosure();
+  const own = currentUserNamespace();
   if (own !== null && own.pid !== process.pid)
     fail("this shell runs inside a lab; start another lab from a shell outside", exit.refused);
   if (process.geteuid?.() === 0) return;
-  const because = whyNoEnclosure();
-  if (because === null) enclose();
+  const because = userNamespaceProblem();
+  if (because === null) restartInUserNamespace();
   fail(`the lab cannot run here: ${because}`, exit.unreachable);
 }

@@ -3,15 +3,15 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { readTextFile } from "../../host/files/text-file.ts";
-import { whatScenarioMisses } from "../../lab/scenarios/requirements.ts";
+import { missingForScenario } from "../../lab/scenarios/requirements.ts";
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { describeVerdict, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { complain, exit, exitWith } from "../exit.ts";
+import { exit, exitWith, reportError } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
 import { enterOwnNamespaces, inLab, requireLabTools } from "./in-lab.ts";
-import { codeOf, playKeeping, writeJson } from "./playing.ts";
-import { defaultFolder, namesIn } from "./scenario-folder.ts";
+import { codeOf, runAndSaveLogs, writeJson } from "./run-scenario.ts";
+import { defaultDirectory, namesIn } from "./scenario-directory.ts";
 import { interrupted, quitSoon } from "./session.ts";
 
 interface RunOptions {
@@ -23,10 +23,10 @@ interface RunOptions {
 }
 
 export async function run(names: readonly string[], options: RunOptions): Promise<void> {
-  const folder = resolve(options.scenarios ?? defaultFolder);
+  const folder = resolve(options.scenarios ?? defaultDirectory);
   const known = namesIn(folder);
   if (options.all ? names.length > 0 : names.length === 0)
-    return complain(
+    return reportError(
       `name scenarios, or use --all without names; known scenarios: ${known.join(", ")}`,
       exit.usage,
     );
@@ -34,10 +34,13 @@ export async function run(names: readonly string[], options: RunOptions): Promis
   for (const name of options.all ? known : names) {
     const file = join(folder, `${name}.yaml`);
     if (!existsSync(file))
-      return complain(`no scenario ${name} in ${folder}; known scenarios: ${known.join(", ")}`, exit.invalid);
+      return reportError(
+        `no scenario ${name} in ${folder}; known scenarios: ${known.join(", ")}`,
+        exit.invalid,
+      );
     const read = readScenario(readTextFile(file), name);
     if (read.kind === "invalid")
-      return complain(`${file} is not valid:\n  ${read.problems.join("\n  ")}`, exit.invalid);
+      return reportError(`${file} is not valid:\n  ${read.problems.join("\n  ")}`, exit.invalid);
     const { for: forMs } = options;
     const faults = read.scenario.faults.map((fault) =>
       forMs === undefined ? fault : { ...fault, for: forMs },
@@ -45,9 +48,9 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     scenarios.push({ ...read.scenario, faults });
   }
   requireLabTools();
-  const missing = scenarios.map((scenario) => whatScenarioMisses(scenario).join("; "));
+  const missing = scenarios.map((scenario) => missingForScenario(scenario).join("; "));
   if (missing.every((text) => text !== ""))
-    return complain(`this machine cannot run it: ${[...new Set(missing)].join("; ")}`, exit.unreachable);
+    return reportError(`this machine cannot run it: ${[...new Set(missing)].join("; ")}`, exit.unreachable);
   enterOwnNamespaces();
   const played: Played[] = [];
   // After each scenario, so that a crash of this machine loses one at most.
@@ -66,13 +69,13 @@ export async function run(names: readonly string[], options: RunOptions): Promis
     const at = Date.now();
     const kept: { verdict: Verdict | null } = { verdict: null };
     const because = await inLab(scenario, async (lab, signal, say) => {
-      kept.verdict = await playKeeping(options.logs, { lab, scenario, say, signal });
+      kept.verdict = await runAndSaveLogs(options.logs, { lab, scenario, say, signal });
       if (kept.verdict.met) process.stdout.write(describeVerdict(kept.verdict, paintFor(process.stdout)));
     });
     const about = scenario.about.trim().replaceAll(/\s+/g, " ");
     keep({ name: scenario.name, at, about, verdict: kept.verdict, because });
     if (because === interrupted) break;
-    if (because !== null) complain(`${scenario.name} could not run: ${because}`, exit.failed);
+    if (because !== null) reportError(`${scenario.name} could not run: ${because}`, exit.failed);
   }
   if (played.length > 1) process.stdout.write(tableOf(played));
   exitWith(codeOf(played));

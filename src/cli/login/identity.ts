@@ -1,7 +1,7 @@
 /** Says who somebody is and what they may do, in a sentence. */
 import type { Grant, Me } from "../../core/model/access/users.ts";
 
-export function sayMe({ name, how, until, may, ...grant }: Me): string {
+export function describeIdentity({ name, how, until, may, ...grant }: Me): string {
   const ways = {
     "shared-token": "with the regions' shared token",
     token: "with a token",
@@ -10,12 +10,12 @@ export function sayMe({ name, how, until, may, ...grant }: Me): string {
   } as const;
   const end = until === null ? "" : ` until ${new Date(until).toISOString()}`;
   // What the shared token allows is in the record of people, and not in a role.
-  const who = how === "shared-token" ? "no account" : `${name}: ${sayGrant(grant)}`;
+  const who = how === "shared-token" ? "no account" : `${name}: ${describeGrant(grant)}`;
   return `${who}, ${ways[how] ?? how}${end}\nmay: ${may.join(", ")}`;
 }
 
 /** `operator for shop in eu-west` */
-export function sayGrant({ role, services, regions }: Grant): string {
+export function describeGrant({ role, services, regions }: Grant): string {
   const forThese = services.length > 0 ? ` for ${services.join(", ")}` : "";
   return `${role}${forThese}${regions.length > 0 ? ` in ${regions.join(", ")}` : ""}`;
 }

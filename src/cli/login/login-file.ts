@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { readFileIfAny, replaceFile } from "../../host/files/atomic-file.ts";
-import { homeFolder } from "../../host/files/home-directory.ts";
+import { homeDirectory } from "../../host/files/home-directory.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readToken } from "../../host/token.ts";
 
@@ -13,7 +13,7 @@ interface Emergency {
 
 /** `topology`: its name. */
 export function loginFile(topology: string): string {
-  const folder = process.env.XDG_CONFIG_HOME || join(homeFolder(), ".config");
+  const folder = process.env.XDG_CONFIG_HOME || join(homeDirectory(), ".config");
   return join(folder, "holdfast", `${topology}.token`);
 }
 

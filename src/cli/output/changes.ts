@@ -2,9 +2,9 @@
 import { parseAllDocuments, stringify } from "yaml";
 import type { Change } from "../../core/config/diff.ts";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
-import type { Ink, Paint } from "./paint.ts";
+import type { Colour, Paint } from "./paint.ts";
 
-const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Ink]>> = {
+const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Colour]>> = {
   added: ["+", "green"],
   removed: ["-", "red"],
   changed: ["~", "yellow"],

@@ -1,12 +1,12 @@
 /** Renders diagnostics in a terminal. */
 
-import type { Place } from "../../core/config/decoding/problem.ts";
+import type { SourceSpan } from "../../core/config/decoding/problem.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../core/model/diagnostic.ts";
 import { severityNames } from "../../core/model/diagnostic-json.ts";
 import { frame } from "./frame.ts";
-import type { Ink, Paint } from "./paint.ts";
+import type { Colour, Paint } from "./paint.ts";
 
-export const severityInks: Readonly<Record<Severity, Ink>> = {
+export const severityColours: Readonly<Record<Severity, Colour>> = {
   error: "red",
   warning: "yellow",
   notice: "yellow",
@@ -22,7 +22,7 @@ export function countOf(all: readonly Diagnostic[], severity: Severity, noun: st
 /** With the line of the topology file that declares the subject. */
 export function sourceFrame(
   { code, severity, subject, text, advice }: Diagnostic,
-  loaded: { readonly file: string; readonly text: string; readonly places: ReadonlyMap<string, Place> },
+  loaded: { readonly file: string; readonly text: string; readonly places: ReadonlyMap<string, SourceSpan> },
   paint: Paint,
 ): string {
   const place = loaded.places.get(subject) ?? null;
@@ -42,7 +42,7 @@ export function measurementTable(all: readonly Diagnostic[], paint: Paint): stri
     const { fit } = severityNames[severity];
     const name = paint("bold", subject.padEnd(width));
     return [
-      `${paint(severityInks[severity], fit.padEnd(9))}${name}${subject.length <= width ? "  " : `\n${indent}`}${text}`,
+      `${paint(severityColours[severity], fit.padEnd(9))}${name}${subject.length <= width ? "  " : `\n${indent}`}${text}`,
       ...(fit === "ok" ? [] : [`${indent}${paint("dim", `wanted: ${params.wanted}`)}`]),
       ...(advice === "" ? [] : [`${indent}${paint("dim", `${fit === "ok" ? "hint" : "do"}: ${advice}`)}`]),
     ];

@@ -1,6 +1,6 @@
 /** Shows a problem as compilers do: the line, and a caret below the word. */
-import type { Place, Problem } from "../../core/config/decoding/problem.ts";
-import type { Ink, Paint } from "./paint.ts";
+import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
+import type { Colour, Paint } from "./paint.ts";
 
 export interface Framed {
   readonly severity: "error" | "warning" | "info";
@@ -8,11 +8,11 @@ export interface Framed {
   readonly hint: string;
   /** Path in the topology, shown beside the caret. */
   readonly label: string;
-  readonly place: Place | null;
-  readonly related: readonly (Place & { readonly label: string })[];
+  readonly place: SourceSpan | null;
+  readonly related: readonly (SourceSpan & { readonly label: string })[];
 }
 
-const inks: Readonly<Record<Framed["severity"], Ink>> = { error: "red", warning: "yellow", info: "blue" };
+const inks: Readonly<Record<Framed["severity"], Colour>> = { error: "red", warning: "yellow", info: "blue" };
 
 /** Ends with a line feed. */
 export function frame(framed: Framed, file: string, text: string, paint: Paint): string {
@@ -25,7 +25,7 @@ export function frame(framed: Framed, file: string, text: string, paint: Paint):
   const width = String(Math.max(place.line, ...related.map(({ line }) => line))).length;
   const gutter = (number: number | null) =>
     paint("blue", `${(number === null ? "" : String(number)).padStart(width)} |`);
-  const show = (at: Place, mark: string, note: string, markInk: Ink): readonly string[] => {
+  const show = (at: SourceSpan, mark: string, note: string, markInk: Colour): readonly string[] => {
     const line = lines[at.line - 1] ?? "";
     const [shown, from, length] = window(line, at);
     return [
@@ -61,7 +61,7 @@ const shownMax = 110;
 /** The part of the line around the place, with start and length of the mark in it. */
 function window(
   line: string,
-  { column, length }: Place,
+  { column, length }: SourceSpan,
 ): readonly [shown: string, from: number, length: number] {
   const start = column - 1 < shownMax - 30 ? 0 : column - 31;
   const cut = start === 0 ? "" : "...";

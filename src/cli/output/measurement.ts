@@ -1,6 +1,6 @@
 /** One result of doctor: what was measured, what would be good, and what to do. */
 
-import type { Verdict } from "../../core/config/analysis/fit.ts";
+import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import { type Diagnostic, diagnostic } from "../../core/model/diagnostic.ts";
 import { severityOf } from "../../core/model/diagnostic-json.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";

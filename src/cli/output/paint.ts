@@ -1,9 +1,9 @@
 /** Colours output on a terminal, unless NO_COLOR is set (https://no-color.org). */
 
-export type Ink = "red" | "yellow" | "green" | "blue" | "bold" | "dim";
-export type Paint = (ink: Ink, text: string) => string;
+export type Colour = "red" | "yellow" | "green" | "blue" | "bold" | "dim";
+export type Paint = (ink: Colour, text: string) => string;
 
-const codes: Readonly<Record<Ink, readonly [on: number, off: number]>> = {
+const codes: Readonly<Record<Colour, readonly [on: number, off: number]>> = {
   red: [31, 39],
   yellow: [33, 39],
   green: [32, 39],

@@ -1,20 +1,23 @@
 /** Asks each host about the steps of all plans, and prints which would fail. */
 
-import { troublesIn } from "../../features/plans/decisions/troubles.ts";
+import { problemsIn } from "../../features/plans/decisions/problems.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 
 export async function checkPlans(name: string | undefined, options: ConnectOptions): Promise<void> {
   const connection = connect(options);
   const told = await connection.askEach((client) => client.checkPlans());
   const heard = told.flatMap(({ answer }) => answer ?? []);
   if (heard.length === 0)
-    return complain(`no agent answers: ${told.map(({ because }) => because).join("; ")}`, exit.unreachable);
+    return reportError(
+      `no agent answers: ${told.map(({ because }) => because).join("; ")}`,
+      exit.unreachable,
+    );
   const isMeant = ({ plan }: { readonly plan: string }) =>
     name === undefined || plan === name || plan.startsWith(`${name} `);
   const all = heard.flatMap(({ steps }) => steps.filter(isMeant).map(({ plan }) => plan));
-  if (name !== undefined && all.length === 0) return complain(`there is no plan "${name}"`, exit.invalid);
-  const troubles = troublesIn(heard).filter(isMeant);
+  if (name !== undefined && all.length === 0) return reportError(`there is no plan "${name}"`, exit.invalid);
+  const troubles = problemsIn(heard).filter(isMeant);
   const silent = told.flatMap(({ region, answer }) => (answer === null ? [region] : []));
   if (options.json) process.stdout.write(`${JSON.stringify({ troubles, silent }, null, 2)}\n`);
   else {
@@ -27,7 +30,7 @@ export async function checkPlans(name: string | undefined, options: ConnectOptio
       process.stdout.write(`not checked, because their agents do not respond: ${silent.join(", ")}\n`);
   }
   if (troubles.length > 0)
-    complain(
+    reportError(
       `${troubles.length} ${troubles.length === 1 ? "step" : "steps"} would fail now`,
       exit.objectivesNotMet,
     );

@@ -6,9 +6,9 @@ import type { RunAnswer, RunStepView, RunView } from "../../core/model/run.ts";
 import { runText, stepText } from "../../features/plans/decisions/run-view.ts";
 import { userName } from "../../host/accounts.ts";
 import { type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
-import { complain, type ExitCode, exit, exitWith } from "../exit.ts";
-import { orComplain } from "../failure.ts";
-import { askPerson } from "../input/prompt.ts";
+import { type ExitCode, exit, exitWith, reportError } from "../exit.ts";
+import { orReportError } from "../failure.ts";
+import { promptUser } from "../input/prompt.ts";
 import { canAsk } from "../setup/questions.ts";
 import { iso } from "./show.ts";
 
@@ -28,7 +28,7 @@ const exitCodes: Readonly<Record<string, ExitCode>> = {
 
 export async function startPlan(plan: string, options: RunOptions): Promise<void> {
   const { reason: why = "", planned, unplanned } = options;
-  if (planned && unplanned) return complain("give either --planned or --unplanned", exit.usage);
+  if (planned && unplanned) return reportError("give either --planned or --unplanned", exit.usage);
   const connection = connect(options);
   const now = planned ? "planned" : unplanned ? "unplanned" : undefined;
   const key = randomUUID();
@@ -61,7 +61,7 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
     if (!asking) continue;
     if (isJson || !canAsk()) {
       if (isJson) process.stdout.write(`${JSON.stringify(run, null, 2)}\n`);
-      return complain(
+      return reportError(
         `it waits for an operator: holdfast plan answer ${run.id} ${asking.answers.join("|")} --step ${asking.id}`,
         exit.unknown,
       );
@@ -73,13 +73,13 @@ async function follow(connection: Connection, first: RunView, isJson: boolean): 
 /** False: the person has left. */
 async function askFor(connection: Connection, run: RunView, step: RunStepView): Promise<boolean> {
   if (step.command !== "") process.stderr.write(`  by hand: ${step.command}\n`);
-  const said = await askPerson(`  ${step.answers.join(", ")}? `);
+  const said = await promptUser(`  ${step.answers.join(", ")}? `);
   if (said === null) return false;
   const answer = step.answers.find((one) => one === said.toLowerCase());
   if (answer === undefined) return true;
-  const why = answer === "skip" || answer === "undo" || answer === "stop" ? await askPerson("  why? ") : "";
+  const why = answer === "skip" || answer === "undo" || answer === "stop" ? await promptUser("  why? ") : "";
   if (why === null) return false;
-  await orComplain(async () => {
+  await orReportError(async () => {
     await connection.ask((client) =>
       client.answerRun(run.id, { step: step.id, answer, by: userName(), why }),
     );
@@ -90,7 +90,7 @@ async function askFor(connection: Connection, run: RunView, step: RunStepView): 
 function complainOrSay({ plan, ended }: RunView, isJson: boolean): void {
   const code = exitCodes[ended?.how ?? ""] ?? exit.failed;
   const text = `${plan} has finished: ${ended?.because}`;
-  if (code !== exit.ok) return complain(text, code);
+  if (code !== exit.ok) return reportError(text, code);
   if (!isJson) process.stdout.write(`${text}\n`);
 }
 
@@ -99,7 +99,7 @@ export async function listRuns(id: string | undefined, options: ConnectOptions):
   const all = await connection.ask((client) => client.runs());
   if (id !== undefined) {
     const found = all.find((run) => run.id === id);
-    if (!found) return complain(`there is no run ${id}; "holdfast plan runs" lists them`, exit.invalid);
+    if (!found) return reportError(`there is no run ${id}; "holdfast plan runs" lists them`, exit.invalid);
     return tell(found, options.json === true);
   }
   if (options.json) return void process.stdout.write(`${JSON.stringify(all, null, 2)}\n`);

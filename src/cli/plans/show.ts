@@ -1,11 +1,11 @@
 /** Prints a plan: of an agent, or of this host's disk when nobody answers. */
 import { join } from "node:path";
-import { plansFolder, readKeptPlans } from "../../agent/process/kept-plans.ts";
+import { plansDirectory, readStoredPlans } from "../../agent/process/stored-plans.ts";
 import type { PlanCase, PlansView } from "../../core/model/plan.ts";
 import { planMarkdown, planText } from "../../features/plans/decisions/page.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
-import { complain, exit, exitWith, fail } from "../exit.ts";
-import { orComplain } from "../failure.ts";
+import { exit, exitWith, fail, reportError } from "../exit.ts";
+import { orReportError } from "../failure.ts";
 import { printJson } from "../output/print.ts";
 
 export interface ShowOptions extends ConnectOptions {
@@ -16,17 +16,17 @@ export interface ShowOptions extends ConnectOptions {
 }
 
 /** Where the agent of this host keeps them. */
-export const folderHere = join("/var/lib/holdfast", plansFolder);
+export const localPlansDirectory = join("/var/lib/holdfast", plansDirectory);
 
 export const iso = (at: number) => `${new Date(at).toISOString().slice(0, 19)}Z`;
 
 export async function showPlan(name: string, options: ShowOptions): Promise<void> {
   if (options.planned && options.unplanned)
-    return complain("give either --planned or --unplanned", exit.usage);
+    return reportError("give either --planned or --unplanned", exit.usage);
   const view = await plansFor(options);
   if (view === null) return;
   const found = view.plans.find((one) => one.name === name);
-  if (!found) return complain(`there is no plan "${name}": ${knownPlans(view, name)}`, exit.invalid);
+  if (!found) return reportError(`there is no plan "${name}": ${knownPlans(view, name)}`, exit.invalid);
   const now: PlanCase = options.planned ? "planned" : options.unplanned ? "unplanned" : found.now;
   if (options.json) return printJson(found);
   process.stdout.write(options.markdown ? planMarkdown(view, found, iso) : planText(view, found, now, iso));
@@ -44,17 +44,17 @@ function knownPlans({ plans }: PlansView, name: string): string {
 export async function plansFor(options: ShowOptions): Promise<PlansView | null> {
   if (options.from !== undefined)
     return fromDisk(options.from) ?? fail(`no agent has saved plans in ${options.from}`, exit.invalid);
-  const told = await orComplain(() => connect(options).ask((client) => client.plans()));
+  const told = await orReportError(() => connect(options).ask((client) => client.plans()));
   if (told !== null) return told;
-  const kept = fromDisk(folderHere);
+  const kept = fromDisk(localPlansDirectory);
   if (kept === null) return null;
-  process.stderr.write(`so these are the plans in ${folderHere}\n\n`);
+  process.stderr.write(`so these are the plans in ${localPlansDirectory}\n\n`);
   exitWith(exit.ok);
   return kept;
 }
 
 function fromDisk(folder: string): PlansView | null {
-  const kept = readKeptPlans(folder);
+  const kept = readStoredPlans(folder);
   return (
     kept && {
       ...kept,

@@ -5,27 +5,27 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   findExtensions,
-  longJob,
-  openPlace,
+  longJobOutagePolicy,
+  openDestination,
   planRestore,
   type RestorePlan,
   restoreFromArchive,
   systemClock,
 } from "../../adapters/adapters.ts";
-import { describeEstimate, describeProgress, restoreMs, usualRates } from "../../core/archive/estimate.ts";
+import { defaultRates, describeEstimate, describeProgress, restoreMs } from "../../core/archive/estimate.ts";
 import type { RestoreRates } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import { type ArchivePlace, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
+import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
+import { statusOf } from "../fetch-status.ts";
 import { regionOf } from "../setup/host.ts";
-import { statusOf } from "../status-of.ts";
 import { fileFor } from "../topology/topology-file.ts";
 import type { ArchiveOptions, Options, RestoreJob } from "./options.ts";
 
 interface Chosen {
-  readonly place: ReturnType<typeof openPlace>;
+  readonly place: ReturnType<typeof openDestination>;
   readonly plan: RestorePlan;
   /** Of the last trial restore, if an agent tells them. */
   readonly rates: RestoreRates;
@@ -34,7 +34,7 @@ interface Chosen {
 }
 
 /** The first place that can, unless one is named. */
-export async function choose(job: RestoreJob) {
+export async function chooseDestination(job: RestoreJob) {
   const { store, options, signal } = job;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => name === (options.from ?? name));
@@ -54,28 +54,32 @@ export async function choose(job: RestoreJob) {
 }
 
 /** A folder of another region may be mounted on this host too, or have been copied to it. */
-export const isMounted = (place: ArchivePlace, store: DataStore, here: RegionName) =>
+export const isMounted = (place: ArchiveDestination, store: DataStore, here: RegionName) =>
   place.to.kind === "folder" &&
   !hasSameLocalPath(here, place, store) &&
   existsSync(join(place.to.path, store.name));
 
 /** null: this host was set up for no region. */
-export const regionHere = ({ topology }: ArchiveOptions) => regionOf(dirname(fileFor(topology)));
+export const localRegion = ({ topology }: ArchiveOptions) => regionOf(dirname(fileFor(topology)));
 
 /** Empty: this host reaches it. */
-export function whyNotHere(one: ArchivePlace, store: DataStore, options: ArchiveOptions): string {
+export function unreachableReason(
+  one: ArchiveDestination,
+  store: DataStore,
+  options: ArchiveOptions,
+): string {
   const { name, to } = one;
-  const here = regionHere(options);
+  const here = localRegion(options);
   return to.kind === "folder" && here !== null && here !== hostOf(to) && !isMounted(one, store, here)
     ? `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and this is ${here}: run the command there`
     : "";
 }
 
-export function openHere(one: ArchivePlace, store: DataStore, options: ArchiveOptions) {
-  const because = whyNotHere(one, store, options);
+export function openLocally(one: ArchiveDestination, store: DataStore, options: ArchiveOptions) {
+  const because = unreachableReason(one, store, options);
   if (because !== "") throw new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
-  const outage = { ...longJob, onWait: (reason: string) => say(`retrying: ${reason}`) };
-  return openPlace(one, store.name, store.archive?.keyFile, {
+  const outage = { ...longJobOutagePolicy, onWait: (reason: string) => printProgress(`retrying: ${reason}`) };
+  return openDestination(one, store.name, store.archive?.keyFile, {
     outage,
     includeDeleted: options.includeDeleted,
   });
@@ -85,8 +89,8 @@ export function openHere(one: ArchivePlace, store: DataStore, options: ArchiveOp
 const archivedWithinMs = 30_000;
 
 /** An archive that ends before the moment must not look like one in which nothing was written since. */
-async function provenPlan({ topology, store, to, options, signal }: RestoreJob, from: ArchivePlace) {
-  const place = openHere(from, store, options);
+async function provenPlan({ topology, store, to, options, signal }: RestoreJob, from: ArchiveDestination) {
+  const place = openLocally(from, store, options);
   const giveUpAt = performance.now() + archivedWithinMs;
   for (let isTold = false; ; isTold = true) {
     const status = await statusOf(topology, join(options.secretsDir, "token"));
@@ -94,36 +98,38 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
     const completeAt = sight?.completeAt ?? null;
     const plan = await planRestore(place, to, signal);
     if (plan.isProven || plan.isLeft || to === null || (completeAt !== null && to <= completeAt))
-      return { place, plan, rates: sight?.rates ?? usualRates };
+      return { place, plan, rates: sight?.rates ?? defaultRates };
     if (giveUpAt < performance.now())
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",
         `${place.title} ends before ${new Date(to).toISOString()}: its last commit is from ${plan.stop.lastCommitAt ?? "before its base backup"}, and ${completeAt === null ? "no agent confirms that nothing was written since" : `it is complete up to ${new Date(completeAt).toISOString()}`}. "--to latest" restores all that it has`,
       );
-    if (!isTold) say(`waiting until ${place.title} has all WAL up to the target time`);
+    if (!isTold) printProgress(`waiting until ${place.title} has all WAL up to the target time`);
     await sleep(1000, undefined, { signal });
   }
 }
 
 /** Resolves with the moment, for people. */
-export function tellPlan(store: DataStore, { place, plan, rates }: Chosen, into: string): string {
+export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into: string): string {
   const { backup, segments, segmentBytes, to, stop } = plan;
   const walBytes = segments.length * segmentBytes;
   const estimateMs = restoreMs({ bytes: backup.bytes, walBytes }, rates);
   const until = to === null ? (stop.lastCommitAt ?? "the end of the archive") : new Date(to).toISOString();
-  say(
+  printProgress(
     `${store.name} as it was at ${until}, from ${place.title}: the base backup ${backup.name} (${describeSize(backup.bytes)}) and ${describeSize(walBytes)} of WAL, into ${into}; ${describeEstimate(estimateMs)}`,
   );
   if (backup.major !== (plan.latestMajor ?? backup.major))
-    say(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
+    printProgress(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
   if (plan.isLeft) {
     const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
-    say(`the target time is on a timeline that ${store.name} has since left${plan.isProven ? "" : end}`);
+    printProgress(
+      `the target time is on a timeline that ${store.name} has since left${plan.isProven ? "" : end}`,
+    );
   }
   return until;
 }
 
-export async function carryOut(
+export async function executeRestore(
   chosen: Chosen,
   folder: string,
   { pgBin, pgUser }: Options,
@@ -131,7 +137,7 @@ export async function carryOut(
 ) {
   const request = { ...chosen, folder, binDir: pgBin, runAs: pgUser, clock: systemClock };
   const restored = await restoreFromArchive(
-    { ...request, onProgress: (progress) => say(describeProgress(progress)) },
+    { ...request, onProgress: (progress) => printProgress(describeProgress(progress)) },
     signal,
   );
   // The restore is complete, so a failure of this check must not discard it.
@@ -139,12 +145,12 @@ export async function carryOut(
     restored.server.ask<"name">(database, sql, 10_000, signal),
   ).catch(() => null);
   for (const name of extensions?.unavailable ?? [])
-    say(
+    printProgress(
       `warning: the data uses the extension ${name}, which this host lacks: install its package for PostgreSQL ${chosen.plan.backup.major}`,
     );
   return restored;
 }
 
-export function say(text: string): void {
+export function printProgress(text: string): void {
   process.stderr.write(`${text}\n`);
 }

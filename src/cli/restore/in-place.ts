@@ -1,28 +1,40 @@
 /** Restores that replace the data of the data store itself: in place, or after the loss of every member. */
 
 import { join } from "node:path";
-import { beginWithRestored, prepareFolder, type RestorePlan, requireEmpty } from "../../adapters/adapters.ts";
+import {
+  bootstrapFromRestored,
+  prepareDirectory,
+  type RestorePlan,
+  requireEmpty,
+} from "../../adapters/adapters.ts";
 import { describeVersionChange, refuseVersionChange } from "../../core/archive/version-change.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
-import { complain, exit, fail } from "../exit.ts";
-import { regionsHere } from "../regions-here.ts";
-import { askAndFollow } from "../request.ts";
-import { statusOf } from "../status-of.ts";
-import { carryOut, choose, isMounted, regionHere, say, tellPlan } from "./from-archive.ts";
+import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
+import { exit, fail, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { localRegions } from "../local-regions.ts";
+import { submitAndFollow } from "../request.ts";
+import {
+  chooseDestination,
+  executeRestore,
+  isMounted,
+  localRegion,
+  printPlan,
+  printProgress,
+} from "./from-archive.ts";
 import type { Options, RestoreJob } from "./options.ts";
 
 /** Rejects if the archive does not have that moment. */
 export async function planInPlace(job: RestoreJob): Promise<void> {
   const status = await statusOf(job.topology, join(job.options.secretsDir, "token"));
   const store = reachedByPrimary(job, status);
-  const chosen = await choose({ ...job, store });
-  tellPlan(store, chosen, "the host of the primary");
+  const chosen = await chooseDestination({ ...job, store });
+  printPlan(store, chosen, "the host of the primary");
   checkVersion(job, chosen.plan, status);
-  say(
+  printProgress(
     `${store.name} keeps serving during the restore. Then writes pause for some seconds, and all regions continue from the target time; until a standby streams, commits wait for none. Later writes are saved beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" restores them or you remove them`,
   );
 }
@@ -40,17 +52,17 @@ function checkVersion({ store, options }: RestoreJob, plan: RestorePlan, status:
   };
   const refusal = refuseVersionChange(change);
   if (refusal && !options.plan) fail(`${refusal.because}. Nothing was changed.`, exit.refused);
-  if (from !== to) say(refusal?.because ?? describeVersionChange(change));
+  if (from !== to) printProgress(refusal?.because ?? describeVersionChange(change));
 }
 
 /** With the places that the host of the primary reaches. Whether it has mounted a folder of another region can be seen only there. */
 function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | null): DataStore {
   const primary = status?.dataStores.find(({ name }) => name === store.name)?.primary;
   const leader = primary ? hostOf(primary) : undefined;
-  const here = regionHere(options);
+  const here = localRegion(options);
   if (!store.archive || leader === undefined || here === null) return store;
   const wanted = store.archive.places.filter(({ name }) => (options.from ?? name) === name);
-  const whyNot = ({ name, to }: ArchivePlace) =>
+  const whyNot = ({ name, to }: ArchiveDestination) =>
     to.kind !== "folder" || hostOf(to) === leader || (here === leader && isMounted({ name, to }, store, here))
       ? ""
       : `the archive destination ${name} is the directory ${to.path} on the host of ${hostOf(to)}, and the primary, which restores in place, is in ${leader}: run "holdfast switchover ${store.name} --to ${hostOf(to)}" first, and then this command there; or mount the directory in ${leader}, and run it there`;
@@ -60,32 +72,38 @@ function reachedByPrimary({ store, options }: RestoreJob, status: StatusView | n
 }
 
 /** The agents carry it out, whether or not this command goes on. */
-export async function askInPlace({ name }: DataStore, to: WallMs | null, options: Options): Promise<void> {
+export async function requestInPlace(
+  { name }: DataStore,
+  to: WallMs | null,
+  options: Options,
+): Promise<void> {
   const { reason = "", topology, tokenFile: file } = options;
   if (reason === "")
-    return complain(
+    return reportError(
       "a restore in place needs --reason <text>, which is recorded with the request",
       exit.usage,
     );
   if (to === null)
-    say(`--back sets aside the current data of ${name}, including the writes since the last restore`);
+    printProgress(
+      `--back sets aside the current data of ${name}, including the writes since the last restore`,
+    );
   process.once("SIGINT", () => {
-    complain(
+    reportError(
       `\nthe agents continue the restore of ${name}: "holdfast status" shows the progress`,
       exit.interrupted,
     );
     process.exit();
   });
   const restore = { to, from: options.from ?? null, ...(options.accept && { acceptsVersionChange: true }) };
-  await askAndFollow(
+  await submitAndFollow(
     { kind: "restore", dataStore: name, toRegion: null, restore },
     { topology, reason, wait: true, ...(file !== undefined && { tokenFile: file }) },
   );
 }
 
-export async function restoreAsFirst(job: RestoreJob): Promise<void> {
+export async function restoreAsFirstPrimary(job: RestoreJob): Promise<void> {
   const { topology, store, options, signal } = job;
-  const here = await regionsHere(topology, options.secretsDir);
+  const here = await localRegions(topology, options.secretsDir);
   const member = store.members.find((one) => here?.has(hostOf(one)) ?? true);
   if (!member)
     throw new HoldfastError(
@@ -93,16 +111,16 @@ export async function restoreAsFirst(job: RestoreJob): Promise<void> {
       `this host has no member of ${store.name}: run the command on the host of ${store.members.map(({ name }) => name).join(" or ")}`,
     );
   await requireEmpty(member);
-  const chosen = await choose(job);
-  const until = tellPlan(store, chosen, member.dataDir);
+  const chosen = await chooseDestination(job);
+  const until = printPlan(store, chosen, member.dataDir);
   checkVersion(job, chosen.plan, null);
-  say(
+  printProgress(
     `${store.name} starts from the restored data on ${member.name}, and the other members clone it. Writes made after the target time will be missing`,
   );
   if (options.plan) return;
-  const folder = await prepareFolder(member, options.pgUser);
-  const restored = await carryOut(chosen, folder, options, signal);
-  await beginWithRestored({ ...restored, folder, member, runAs: options.pgUser }, signal);
+  const folder = await prepareDirectory(member, options.pgUser);
+  const restored = await executeRestore(chosen, folder, options, signal);
+  await bootstrapFromRestored({ ...restored, folder, member, runAs: options.pgUser }, signal);
   process.stdout.write(
     `${member.name} has ${store.name} as it was at ${until}. Start the agents of all regions, or let the other hosts join: ${member.name} becomes the first primary then, and the others copy it\n`,
   );

@@ -42,4 +42,4 @@ export interface RestoreJob {
 export type ArchiveOptions = Pick<Options, "topology" | "from" | "includeDeleted">;
 
 /** Where copies go. */
-export const usualFolder = "/var/lib/holdfast/restored";
+export const defaultDirectory = "/var/lib/holdfast/restored";

@@ -14,13 +14,13 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { secondOf } from "../../core/model/secrets.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
-import { complain, exit } from "../exit.ts";
-import { regionsHere } from "../regions-here.ts";
-import { besideIn } from "./beside.ts";
-import { say } from "./from-archive.ts";
+import { exit, reportError } from "../exit.ts";
+import { localRegions } from "../local-regions.ts";
+import { printProgress } from "./from-archive.ts";
 import type { Options } from "./options.ts";
+import { sideCopyIn } from "./side-copy.ts";
 
-export async function copyBack(
+export async function copyToPrimary(
   topology: Topology,
   store: DataStore,
   folder: string,
@@ -29,15 +29,16 @@ export async function copyBack(
 ): Promise<void> {
   const { table: names = [], schema, database, as, into, secretsDir } = options;
   if (into !== undefined && !(/^postgres(ql)?:/.test(into) && URL.canParse(into)))
-    return complain(
+    return reportError(
       "--into takes postgres://ROLE@HOST:PORT/DATABASE, with the password in PGPASSWORD",
       exit.usage,
     );
   if (as !== undefined && (names.length > 1 || schema !== undefined))
-    return complain("--as renames a single --table or a --database: nothing was done", exit.usage);
-  const server = besideIn(folder);
+    return reportError("--as renames a single --table or a --database: nothing was done", exit.usage);
+  const server = sideCopyIn(folder);
   // A relative time means another moment at each call, and the copy has its own.
-  if (options.to !== undefined) say(`--to is not used: the restored copy has the data of ${server.to}`);
+  if (options.to !== undefined)
+    printProgress(`--to is not used: the restored copy has the data of ${server.to}`);
   const named = (into && decodeURIComponent(new URL(into).pathname.slice(1))) || null;
   const waysTo = async (name: string, owners: Owners) => {
     const ways = into ? [into] : await waysThroughEdges(topology, store, owners, secretsDir);
@@ -54,7 +55,7 @@ export async function copyBack(
     const target = (schema === undefined ? as : named) ?? scope.database;
     const { tables, remarks, isPartial } = await copyScope(
       {
-        ...{ server, scope, folder, binDir: options.pgBin, onProgress: say },
+        ...{ server, scope, folder, binDir: options.pgBin, onProgress: printProgress },
         into: await waysTo(target, scope),
         createFrom: await waysTo(named !== null && named !== target ? named : "postgres", scope),
       },
@@ -73,7 +74,7 @@ export async function copyBack(
   const [first] = tables as [FoundTable];
   const other = tables.find((one) => one.database !== first.database);
   if (other)
-    return complain(
+    return reportError(
       `${first.title} and ${other.title} are in different databases, and one transaction covers one database: run the command once for each; nothing was done`,
       exit.usage,
     );
@@ -86,7 +87,10 @@ export async function copyBack(
 }
 
 function reportPartial(): void {
-  complain("the restore is committed, but incomplete: finish it with the steps above", exit.objectivesNotMet);
+  reportError(
+    "the restore is committed, but incomplete: finish it with the steps above",
+    exit.objectivesNotMet,
+  );
 }
 
 type Owners = Pick<FoundTable, "owner" | "databaseOwner">;
@@ -98,7 +102,7 @@ async function waysThroughEdges(
   { owner, databaseOwner }: Owners,
   secretsDir: string,
 ): Promise<readonly string[]> {
-  const here = await regionsHere(topology, secretsDir);
+  const here = await localRegions(topology, secretsDir);
   const addresses = topology.edges
     .toSorted((a, b) => Number(here?.has(hostOf(b)) ?? false) - Number(here?.has(hostOf(a)) ?? false))
     .flatMap(({ tcp, admin }) => {

@@ -3,22 +3,22 @@ import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
-import { openHere, say, whyNotHere } from "./from-archive.ts";
+import { openLocally, printProgress, unreachableReason } from "./from-archive.ts";
 import type { ArchiveOptions } from "./options.ts";
 
 export async function verify(store: DataStore, options: ArchiveOptions, signal: AbortSignal): Promise<void> {
   const { from } = options;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);
-  const hasOneHere = wanted.some((one) => whyNotHere(one, store, options) === "");
+  const hasOneHere = wanted.some((one) => unreachableReason(one, store, options) === "");
   for (const one of wanted) {
-    const elsewhere = hasOneHere ? whyNotHere(one, store, options) : "";
+    const elsewhere = hasOneHere ? unreachableReason(one, store, options) : "";
     if (elsewhere !== "") {
-      say(`not read: ${elsewhere}`);
+      printProgress(`not read: ${elsewhere}`);
       continue;
     }
-    const place = openHere(one, store, options);
-    const { backups, bytes, segments, damages, keyless } = await verifyArchive(place, say, signal);
+    const place = openLocally(one, store, options);
+    const { backups, bytes, segments, damages, keyless } = await verifyArchive(place, printProgress, signal);
     if (backups + damages.length + keyless.length === 0) {
       process.stdout.write(`${one.name}: NO BASE BACKUP, so nothing can be restored from it\n`);
       exitWith(exit.damaged);

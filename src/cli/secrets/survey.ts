@@ -34,7 +34,7 @@ export function numberOf(survey: Survey): number {
 }
 
 /** One sentence for each region or data store that does not go by the newest secrets yet. */
-export function whatLags(survey: Survey): readonly string[] {
+export function describeLagging(survey: Survey): readonly string[] {
   const number = numberOf(survey);
   const regions = survey.flatMap(({ region, view, because }) => {
     if (view === null) return [`${region}: ${because}`];
@@ -53,12 +53,12 @@ export function whatLags(survey: Survey): readonly string[] {
   ]);
 }
 
-/** Like `whatLags`, for a password: only a primary can change it in the database. */
-export function whatPasswordAwaits(survey: Survey): readonly string[] {
+/** Like `describeLagging`, for a password: only a primary can change it in the database. */
+export function describePendingPassword(survey: Survey): readonly string[] {
   const members = survey.flatMap(({ view }) => view?.members ?? []);
   const withoutPrimary = new Set(members.map(({ dataStore }) => dataStore));
   for (const { dataStore, isPrimary } of members) if (isPrimary) withoutPrimary.delete(dataStore);
-  return [...whatLags(survey), ...[...withoutPrimary].map((name) => `${name} has no primary`)];
+  return [...describeLagging(survey), ...[...withoutPrimary].map((name) => `${name} has no primary`)];
 }
 
 /** Regions by the secret that they have. */
@@ -111,7 +111,7 @@ export function renderSurvey(survey: Survey, now: number): string {
     const where = groups.map((regions) => regions.join(", ")).join("; another in ");
     return [name, age, where || "no region"];
   });
-  const lags = whatLags(survey);
+  const lags = describeLagging(survey);
   const also = stagedNames.filter((name) => survey.some(({ view }) => view?.alsoBefore.includes(name)));
   return [
     columns([["SECRET", "AGE", "THE SAME IN"], ...rows]).trimEnd(),

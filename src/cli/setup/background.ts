@@ -3,8 +3,8 @@ import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { poll } from "../../host/poll.ts";
-import { packageFolder } from "../../host/program-file.ts";
-import type { HostFolders } from "./host.ts";
+import { packageDirectory } from "../../host/program-file.ts";
+import type { HostDirectories } from "./host.ts";
 
 export const pidFile = (stateDir: string) => join(stateDir, "run.pid");
 
@@ -34,11 +34,11 @@ function wordsOf(pid: number): readonly string[] {
 }
 
 /** Returns its log file. */
-export function runInBackground({ configDir, stateDir }: HostFolders): string {
+export function runInBackground({ configDir, stateDir }: HostDirectories): string {
   const logFile = logFileIn(stateDir);
   const log = openSync(logFile, "a", 0o600);
   const place = ["--config-dir", configDir, "--state-dir", stateDir];
-  const child = spawn(process.execPath, [join(packageFolder, "bin", "holdfast.mjs"), "run", ...place], {
+  const child = spawn(process.execPath, [join(packageDirectory, "bin", "holdfast.mjs"), "run", ...place], {
     detached: true,
     stdio: ["ignore", log, log],
     cwd: "/",
@@ -54,7 +54,7 @@ export function runInBackground({ configDir, stateDir }: HostFolders): string {
 const endWithinMs = 60_000;
 
 /** Ends it with its PostgreSQL. Resolves with why not; empty: it has ended. */
-export async function endRunning(pid: number): Promise<string> {
+export async function stopRunning(pid: number): Promise<string> {
   process.kill(pid, "SIGTERM");
   // Ctrl-Z has stopped it, or a debugger: then it hears of nothing else.
   process.kill(pid, "SIGCONT");

@@ -14,31 +14,31 @@ import {
   type InitialState,
   stateSetting,
 } from "../../agent/process/etcd-settings.ts";
-import type { OwnMember } from "../../agent/process/own-member.ts";
+import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost, peerNetworks } from "../../host/network/nat.ts";
 import { etcdTlsSettings } from "./etcd-certificates.ts";
-import { filesIn, type HostFolders } from "./host.ts";
-import { whyInLog } from "./last-complaint.ts";
+import { filesIn, type HostDirectories } from "./host.ts";
+import { describeLastLogError } from "./last-log-error.ts";
 import { etcdVersionOf } from "./programs.ts";
 
 /** Another host may be joining at the same time. */
 const addWithinMs = 60_000;
 
 /** The first member is a cluster of its own, which the others join: so the first host works before there is a second one. */
-export function writeFirstMember(configDir: string, own: OwnMember): void {
+export function writeFirstMember(configDir: string, own: LocalEtcdMember): void {
   const { etcd } = filesIn(configDir);
   if (!existsSync(etcd)) writeSettings(etcd, own, [own], "new");
 }
 
 /** Adds this host to the cluster, without a vote until it has the data. */
 export async function joinCluster(
-  { configDir, stateDir }: HostFolders,
+  { configDir, stateDir }: HostDirectories,
   topology: Topology,
-  own: OwnMember,
+  own: LocalEtcdMember,
 ): Promise<void> {
   const { etcd } = filesIn(configDir);
   const isKnown = existsSync(etcd);
@@ -63,7 +63,11 @@ export async function joinCluster(
 }
 
 /** etcd never takes a member back. If nobody answers, this host may be the one that is missing. */
-async function checkIsMember(cluster: EtcdCluster, { peer }: OwnMember, stateDir: string): Promise<void> {
+async function checkIsMember(
+  cluster: EtcdCluster,
+  { peer }: LocalEtcdMember,
+  stateDir: string,
+): Promise<void> {
   const members = await cluster.members().catch(() => []);
   if (members.length === 0 || members.some(({ peerUrls }) => peerUrls.includes(peer))) return;
   throw new HoldfastError(
@@ -75,10 +79,10 @@ async function checkIsMember(cluster: EtcdCluster, { peer }: OwnMember, stateDir
 const lookEveryMs = 50;
 
 /** MEMBER-1. Rejects if etcd has no data by then, or not enough of it. */
-export async function giveVote(
-  host: HostFolders,
+export async function promoteLearner(
+  host: HostDirectories,
   topology: Topology,
-  own: OwnMember,
+  own: LocalEtcdMember,
   withinMs: number,
 ): Promise<void> {
   const until = performance.now() + withinMs;
@@ -86,7 +90,7 @@ export async function giveVote(
     if (until < performance.now())
       throw new HoldfastError(
         "HOLDFAST_STORE_UNREACHABLE",
-        `etcd of this host has not started within ${withinMs / 1000} s: ${whyInLog(host)}. Then run this command again`,
+        `etcd of this host has not started within ${withinMs / 1000} s: ${describeLastLogError(host)}. Then run this command again`,
       );
     await sleep(lookEveryMs);
   }
@@ -96,7 +100,7 @@ export async function giveVote(
 async function withCluster(
   configDir: string,
   { store }: Topology,
-  own: OwnMember,
+  own: LocalEtcdMember,
   act: (cluster: EtcdCluster) => Promise<void>,
 ): Promise<void> {
   const endpoints = store.kind === "etcd" ? store.endpoints.filter((one) => one !== own.client) : [];
@@ -109,7 +113,7 @@ async function withCluster(
   }
 }
 
-function writeSettings(path: string, own: OwnMember, all: InitialMembers, state: InitialState): void {
+function writeSettings(path: string, own: LocalEtcdMember, all: InitialMembers, state: InitialState): void {
   const lines = [
     "# This host's member of etcd, the control store of Holdfast. etcd reads these settings from its environment.",
     `ETCD_NAME=${own.name}`,

@@ -3,8 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { statusOf } from "../fetch-status.ts";
 import { progress } from "../output/print.ts";
-import { statusOf } from "../status-of.ts";
 
 const lookEveryMs = 300;
 

@@ -2,28 +2,28 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { nearestFolder, readAuthority, readTrust, trustFolderOf } from "../../adapters/adapters.ts";
-import { filesReadBy, whyNotShared } from "../../agent/prepared-edge.ts";
+import { nearestDirectory, readAuthority, readTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
+import { filesReadBy, sharingRefusal } from "../../agent/prepared-edge.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { findProgram } from "../../host/find-program.ts";
-import { edgeUser, unitFolder } from "../systemd-units.ts";
+import { edgeUser, unitDirectory } from "../systemd-units.ts";
 import {
+  chownTree,
+  defaultConfigDir,
   ensureUser,
   filesIn,
   findUser,
-  giveTree,
-  type HostFolders,
-  runnerOf,
-  usualConfigDir,
+  type HostDirectories,
+  serviceUserOf,
 } from "./host.ts";
-import { say } from "./say.ts";
+import { printStep } from "./print-step.ts";
 
 /** For `init` and `join`, on a new host. The host works without it, so an obstacle is only a warning. */
-export function hardenNewHost(topology: Topology, hostName: string, host: HostFolders): void {
+export function hardenNewHost(topology: Topology, hostName: string, host: HostDirectories): void {
   // As with the units, an installation in other folders leaves the system alone.
-  if (host.configDir !== usualConfigDir || runnerOf(host.stateDir) === null) return;
+  if (host.configDir !== defaultConfigDir || serviceUserOf(host.stateDir) === null) return;
   const obstacles = harden(topology, hostName, host);
   if (obstacles.length > 0)
     process.stderr.write(
@@ -32,7 +32,7 @@ export function hardenNewHost(topology: Topology, hostName: string, host: HostFo
 }
 
 /** Takes effect when the processes next start. Returns the obstacles, each with its fix; then only the account may have been created. */
-export function harden(topology: Topology, hostName: string, host: HostFolders): readonly string[] {
+export function harden(topology: Topology, hostName: string, host: HostDirectories): readonly string[] {
   const edges = topology.edges.filter((edge) => hostOf(edge) === hostName);
   const obstacles = edges.flatMap((edge) => findObstacles(topology, edge, host));
   if (edges.length > 1)
@@ -45,37 +45,38 @@ export function harden(topology: Topology, hostName: string, host: HostFolders):
     'This host runs with least privilege. To turn that off: "holdfast security harden --undo".\n',
     0o644,
   );
-  if (edges.length > 0) say("created", `the account ${edgeUser} for the edge, which cannot read the secrets`);
+  if (edges.length > 0)
+    printStep("created", `the account ${edgeUser} for the edge, which cannot read the secrets`);
   return [];
 }
 
 /** The edge must be stopped. Its account stays. */
-export function undoHardening(topology: Topology, hostName: string, host: HostFolders): void {
-  const [account, runner] = [findUser(edgeUser), runnerOf(host.stateDir)];
+export function undoHardening(topology: Topology, hostName: string, host: HostDirectories): void {
+  const [account, runner] = [findUser(edgeUser), serviceUserOf(host.stateDir)];
   if (account !== null && runner !== null)
     for (const edge of topology.edges.filter((one) => hostOf(one) === hostName))
-      giveTree(`${edge.stateDir}/.`, runner, account.uid);
+      chownTree(`${edge.stateDir}/.`, runner, account.uid);
   rmSync(filesIn(host.configDir).hardened, { force: true });
 }
 
 function findObstacles(
   topology: Topology,
   edge: Edge,
-  { configDir, stateDir }: HostFolders,
+  { configDir, stateDir }: HostDirectories,
 ): readonly string[] {
   const setpriv = findProgram("setpriv");
   if (setpriv === null) return ["this host lacks the program setpriv: install the package util-linux"];
   const { secrets } = filesIn(configDir);
-  const trust = trustFolderOf(secrets);
+  const trust = trustDirectoryOf(secrets);
   if (readTrust(trust).authorities !== null && readAuthority(trust) === null)
     return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets directory`];
-  const shared = whyNotShared(topology, edge, [stateDir, secrets]);
+  const shared = sharingRefusal(topology, edge, [stateDir, secrets]);
   if (shared !== "") return [shared];
   ensureUser(edgeUser, "/nonexistent");
   const asEdge = [`--reuid=${edgeUser}`, `--regid=${edgeUser}`, "--init-groups"];
   const can = (right: string, path: string) =>
     spawnSync(setpriv, [...asEdge, "test", right, path]).status === 0;
-  const folders = new Set([stateDir, nearestFolder(dirname(edge.stateDir)) ?? "/"]);
+  const folders = new Set([stateDir, nearestDirectory(dirname(edge.stateDir)) ?? "/"]);
   const keys = ["token", "holdfast.key", "postgres.json", "passwords.key", "trust/authority.key"].map(
     (name) => join(secrets, name),
   );
@@ -103,7 +104,7 @@ function findObstacles(
 }
 
 function overridesOfEdge(): readonly string[] {
-  const folder = join(unitFolder, "holdfast-edge.service.d");
+  const folder = join(unitDirectory, "holdfast-edge.service.d");
   const files = existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
   return files.filter(
     (file) => file.endsWith(".conf") && /^\s*(ExecStart|User)\s*=/m.test(readFileSync(file, "utf8")),

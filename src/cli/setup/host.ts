@@ -3,46 +3,46 @@ import { execFileSync } from "node:child_process";
 import { accessSync, chownSync, constants, existsSync, lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Option } from "commander";
-import { nearestFolder } from "../../adapters/adapters.ts";
+import { nearestDirectory } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
-import { fromHere } from "../place.ts";
+import { absolutePath } from "../host-options.ts";
 import { networkFile } from "../topology/host-network.ts";
 
-export interface HostFolders {
+export interface HostDirectories {
   readonly configDir: string;
   readonly stateDir: string;
 }
 
 /** As the command line gives them. */
-export interface GivenHost extends HostFolders {
+export interface HostArguments extends HostDirectories {
   readonly user?: string;
   /** Missing programs are installed. */
   readonly install?: true;
 }
 
-export interface HostOptions extends HostFolders {
+export interface HostOptions extends HostDirectories {
   readonly user: string;
 }
 
 /** The user that runs the processes of a host. */
-export interface Runner {
+export interface ServiceUser {
   readonly uid: number;
   readonly gid: number;
 }
 
-export const usualConfigDir = "/etc/holdfast";
+export const defaultConfigDir = "/etc/holdfast";
 
 export const hostOptions = {
   configDir: () =>
     new Option("--config-dir <dir>", "directory for holdfast.yaml, the region and the secrets of this host")
-      .argParser(fromHere)
-      .default(usualConfigDir),
+      .argParser(absolutePath)
+      .default(defaultConfigDir),
   stateDir: () =>
     new Option("--state-dir <dir>", "directory for data and state; the same on every host")
-      .argParser(fromHere)
+      .argParser(absolutePath)
       .default("/var/lib/holdfast"),
   user: () =>
     new Option(
@@ -80,14 +80,14 @@ export function regionOf(configDir: string): string | null {
 }
 
 /** With the state folder, where commands find the topology that was applied. */
-export function writeRegion({ configDir, stateDir }: HostFolders, region: string): void {
+export function writeRegion({ configDir, stateDir }: HostDirectories, region: string): void {
   replaceFile(filesIn(configDir).region, `REGION=${region}\nHOLDFAST_STATE_DIR="${stateDir}"\n`, 0o644);
 }
 
 export const isRoot = () => process.getuid?.() === 0;
 
 /** Why this user cannot set the host up, with advice; empty: it can. */
-export function whyUnwritable({ configDir, stateDir }: HostFolders): string {
+export function whyUnwritable({ configDir, stateDir }: HostDirectories): string {
   const closed = isRoot() ? undefined : [configDir, stateDir].find((folder) => !canWrite(folder));
   return closed === undefined
     ? ""
@@ -96,7 +96,7 @@ export function whyUnwritable({ configDir, stateDir }: HostFolders): string {
 
 function canWrite(folder: string): boolean {
   try {
-    accessSync(nearestFolder(folder) ?? "/", constants.W_OK);
+    accessSync(nearestDirectory(folder) ?? "/", constants.W_OK);
     return true;
   } catch {
     return false;
@@ -104,7 +104,7 @@ function canWrite(folder: string): boolean {
 }
 
 /** Why a host that was set up cannot run without its state folder, with advice; empty: it has it. */
-export function whyNoState({ stateDir }: Pick<HostFolders, "stateDir">): string {
+export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDir">): string {
   return existsSync(stateDir)
     ? ""
     : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
@@ -120,31 +120,31 @@ export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
   const owner = ensureUser(user, stateDir);
   // A disk of another host has its numbers of users. What belongs to root there is not ours: the folder may hold anything.
   const former = lstatSync(stateDir).uid;
-  if (former !== 0 && isOfElsewhere({ configDir, stateDir })) giveTree(stateDir, owner, former);
+  if (former !== 0 && isOfElsewhere({ configDir, stateDir })) chownTree(stateDir, owner, former);
   chownSync(stateDir, owner.uid, owner.gid);
 }
 
 /** To be called after root has written files: they belong to the owner of the state folder, who runs everything. */
-export function giveToRunner({ configDir, stateDir }: HostFolders): void {
-  const owner = runnerOf(stateDir);
+export function chownToServiceUser({ configDir, stateDir }: HostDirectories): void {
+  const owner = serviceUserOf(stateDir);
   if (owner === null) return;
   // Data folders belong to PostgreSQL's user already, and may be large.
-  for (const folder of [join(stateDir, "invitations"), configDir]) giveTree(folder, owner);
+  for (const folder of [join(stateDir, "invitations"), configDir]) chownTree(folder, owner);
 }
 
 /** `former`: only what belongs to that user; default: everything. */
-export function giveTree(path: string, owner: Runner, former?: number): void {
+export function chownTree(path: string, owner: ServiceUser, former?: number): void {
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined || found.isSymbolicLink()) return;
   if (found.uid !== owner.uid && (former ?? found.uid) === found.uid) chownSync(path, owner.uid, owner.gid);
-  if (found.isDirectory()) for (const name of readdirSync(path)) giveTree(join(path, name), owner, former);
+  if (found.isDirectory()) for (const name of readdirSync(path)) chownTree(join(path, name), owner, former);
 }
 
 /**
  * With the user who runs everything: on a host that is set up already, the one of then. PostgreSQL's own user can also run a cluster
  * that was there before.
  */
-export function withUser<T extends GivenHost>(options: T): T & HostOptions {
+export function withUser<T extends HostArguments>(options: T): T & HostOptions {
   const users = readAccounts();
   const isOfThisHost = existsSync(options.stateDir) && !isOfElsewhere(options);
   const owner = isOfThisHost ? lstatSync(options.stateDir).uid : 0;
@@ -154,16 +154,16 @@ export function withUser<T extends GivenHost>(options: T): T & HostOptions {
 }
 
 /** State without the configuration of its host: its disk, or its folder, was moved here. */
-function isOfElsewhere({ configDir, stateDir }: HostFolders): boolean {
+function isOfElsewhere({ configDir, stateDir }: HostDirectories): boolean {
   return existsSync(stateDir) && readdirSync(stateDir).length > 0 && !existsSync(filesIn(configDir).region);
 }
 
-export function findUser(wanted: string): Runner | null {
+export function findUser(wanted: string): ServiceUser | null {
   const found = readAccounts().find(({ name }) => name === wanted);
   return found ? { uid: found.uid, gid: found.gid } : null;
 }
 
-export function ensureUser(name: string, home: string): Runner {
+export function ensureUser(name: string, home: string): ServiceUser {
   const found = findUser(name);
   if (found !== null) return found;
   const args = [
@@ -184,11 +184,11 @@ export function ensureUser(name: string, home: string): Runner {
       error,
     );
   }
-  return findUser(name) as Runner;
+  return findUser(name) as ServiceUser;
 }
 
 /** The owner of the folder, who runs the processes of a host when root starts them; null: this user does. */
-export function runnerOf(stateDir: string): Runner | null {
+export function serviceUserOf(stateDir: string): ServiceUser | null {
   const { uid, gid } = lstatSync(stateDir);
   return isRoot() && uid !== 0 ? { uid, gid } : null;
 }

@@ -3,9 +3,9 @@
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { knock, loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../adapters/adapters.ts";
+import { loadOrMakeSecrets, makeTrust, probeListener, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
@@ -16,25 +16,24 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
-import { complain, exit, fail } from "../exit.ts";
-import { statusOf } from "../status-of.ts";
+import { exit, fail, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
-import { type AwaitPart, awaitParts } from "./await-part.ts";
-import { whyUsedBefore } from "./earlier.ts";
+import { type AwaitComponent, awaitComponents } from "./await-component.ts";
 import { makeEtcdAuthority, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
 import { absentAgents, follow, isProtected } from "./follow.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
+  chownToServiceUser,
   filesIn,
-  type GivenHost,
-  giveToRunner,
+  type HostArguments,
   type HostOptions,
   prepareHost,
   regionOf,
-  runnerOf,
+  serviceUserOf,
   whyUnwritable,
   withUser,
   writeRegion,
@@ -43,13 +42,14 @@ import { surveyAndInstall } from "./install.ts";
 import { invite } from "./invite.ts";
 import { bindingRequirements, readKit, unpackKit } from "./kit.ts";
 import { emptyStore, nextSteps } from "./next-steps.ts";
-import { ask, canAsk, whyApart } from "./questions.ts";
+import { previousInstallationProblem } from "./previous-installation.ts";
+import { printStep } from "./print-step.ts";
+import { ask, canAsk, incompatibleRegionsReason } from "./questions.ts";
 import { reportUnmet } from "./requirements.ts";
-import { say } from "./say.ts";
 import { startHost } from "./start.ts";
 import type { HostSurvey } from "./survey.ts";
 
-export interface GivenInit extends GivenHost {
+export interface InitArguments extends HostArguments {
   readonly name?: string;
   readonly region?: readonly StarterRegion[];
   readonly witness?: readonly StarterRegion[];
@@ -66,12 +66,12 @@ export interface GivenInit extends GivenHost {
 /** For the agent, the control store, the edge and the port for invited hosts together. */
 const answeredWithinMs = 60_000;
 
-type InitOptions = GivenInit & HostOptions;
+type InitOptions = InitArguments & HostOptions;
 
-export async function init(given: GivenInit): Promise<void> {
+export async function init(given: InitArguments): Promise<void> {
   const { configDir, stateDir } = given;
   const unwritable = whyUnwritable(given);
-  if (unwritable !== "") return complain(unwritable, exit.refused);
+  if (unwritable !== "") return reportError(unwritable, exit.refused);
   const files = filesIn(configDir);
   const isNew = !existsSync(files.topology);
   const regions = [...(given.region ?? []), ...(given.witness ?? [])];
@@ -79,10 +79,10 @@ export async function init(given: GivenInit): Promise<void> {
   const text = isNew ? (kit?.topology ?? (await compose(given))) : "";
   const topology = isNew
     ? requireValid(text, files.topology)
-    : topologyInForce(files.topology, stateDir).topology;
+    : effectiveTopology(files.topology, stateDir).topology;
   const other = isNew && !kit ? "" : whyOther(topology, given);
   if (other !== "")
-    return complain(
+    return reportError(
       kit
         ? `${given.kit} ${other}. Nothing was changed.`
         : `${files.topology} exists already, and ${other}. To change a running topology, edit what "holdfast config apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
@@ -94,7 +94,7 @@ export async function init(given: GivenInit): Promise<void> {
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || ![...topology.regions, ...hostsOf(topology)].some(({ name }) => name === region))
-    return complain(
+    return reportError(
       `none of the regions is this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here, or behind NAT add --listen ADVERTISED=LOCAL`,
       exit.usage,
     );
@@ -102,49 +102,49 @@ export async function init(given: GivenInit): Promise<void> {
     ? kit.secrets["etcd-ca.key"] !== undefined
     : isNew
       ? given.etcd === undefined
-      : hasOwnEtcd(files.secrets);
-  const member = isOurEtcd ? ownMember(topology, region) : null;
-  const usedBefore = isNew ? whyUsedBefore(given, topology, region, member) : "";
-  if (usedBefore !== "") return complain(`${usedBefore}. Nothing was changed.`, exit.refused);
+      : hasManagedEtcd(files.secrets);
+  const member = isOurEtcd ? localEtcdMember(topology, region) : null;
+  const usedBefore = isNew ? previousInstallationProblem(given, topology, region, member) : "";
+  if (usedBefore !== "") return reportError(`${usedBefore}. Nothing was changed.`, exit.refused);
   const { found, obstacles, clusters } = await surveyAndInstall(topology, region, member, given, {
     requirements: await bindingRequirements(kit),
   });
-  for (const line of found) say("found", line);
+  for (const line of found) printStep("found", line);
   if (obstacles.length > 0)
-    return complain(
+    return reportError(
       `${obstacles.join("\n")}\nThen run this command again. Nothing was changed.`,
       exit.refused,
     );
 
   const options = withUser(given);
   prepareHost(options);
-  if (kit) unpackKit(kit, files.secrets, runnerOf(options.stateDir));
+  if (kit) unpackKit(kit, files.secrets, serviceUserOf(options.stateDir));
   const hadSecrets = existsSync(files.token);
   loadOrMakeSecrets(files.secrets);
   if (isNew && !kit) loadOrMakeToken(join(files.secrets, passwordsKeyFile));
-  await makeTrust(trustFolderOf(files.secrets), topology.name);
+  await makeTrust(trustDirectoryOf(files.secrets), topology.name);
   if (isNew) hardenNewHost(topology, region, options);
   // Before the topology: a run that is interrupted in between must still know whose etcd it is.
   if (member !== null) await makeEtcdAuthority(files.secrets, topology);
-  if (!isNew) say("kept", files.topology);
+  if (!isNew) printStep("kept", files.topology);
   else {
     replaceFile(files.topology, text, 0o644);
-    say("written", `${files.topology}: regions, data and services, with comments`);
+    printStep("written", `${files.topology}: regions, data and services, with comments`);
   }
   writeRegion(options, region);
   saveHostNetwork(configDir);
-  say(hadSecrets ? "kept" : "created", `the secrets in ${files.secrets}`);
+  printStep(hadSecrets ? "kept" : "created", `the secrets in ${files.secrets}`);
   if (member !== null) {
     await makeEtcdCertificate(files.secrets, topology, region);
     writeFirstMember(configDir, member);
   }
-  giveToRunner(options);
+  chownToServiceUser(options);
   await reportUnmet(topology, region, kit ?? {}, member !== null, options);
-  if (options.start) say("started", startHost(topology, region, options));
+  if (options.start) printStep("started", startHost(topology, region, options));
   await inviteOthers(topology, region, clusters, options);
 }
 
-async function compose(options: GivenInit): Promise<string> {
+async function compose(options: InitArguments): Promise<string> {
   const given = [...(options.region ?? []), ...(options.witness ?? [])];
   const isComplete = given.length > 0 && options.name !== undefined;
   const { name, service } = options;
@@ -164,7 +164,7 @@ async function compose(options: GivenInit): Promise<string> {
       `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
       exit.usage,
     );
-  const apart = whyApart(regions);
+  const apart = incompatibleRegionsReason(regions);
   if (apart !== "") fail(apart, exit.usage);
   return starterText({
     ...answers,
@@ -175,7 +175,7 @@ async function compose(options: GivenInit): Promise<string> {
 }
 
 /** What the options say otherwise than the topology that this host keeps; empty: nothing. */
-function whyOther({ name, regions }: Topology, options: GivenInit): string {
+function whyOther({ name, regions }: Topology, options: InitArguments): string {
   if (options.name !== undefined && options.name !== name) return `describes ${name}, not ${options.name}`;
   for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {
     const known = hostNamed({ regions }, given.name) ?? regions.find((one) => one.name === given.name);
@@ -205,9 +205,9 @@ async function inviteOthers(
   options: InitOptions,
 ): Promise<void> {
   const { token } = filesIn(options.configDir);
-  const awaitPart = awaitParts({
+  const awaitPart = awaitComponents({
     ...{ withinMs: answeredWithinMs, host: options },
-    say: (text) => say("waiting", text),
+    say: (text) => printStep("waiting", text),
   });
   const view = options.start ? await untilUp(topology, own, token, awaitPart) : null;
   const others = votersOf(topology).filter(
@@ -223,7 +223,7 @@ async function inviteOthers(
   };
   if (first === undefined) return untilEdgesUp();
   for (const { name, port, isEmpty } of clusters)
-    say(
+    printStep(
       "found",
       isEmpty
         ? `PostgreSQL ${name} on port ${port}: it is empty, and nothing needs it ("pg_dropcluster --stop ${name.replace("/", " ")}")`
@@ -245,7 +245,9 @@ async function inviteOthers(
   await untilEdgesUp();
   if (!options.start || !canAsk()) return;
   process.stdout.write("Ctrl-C ends only this view of their progress.\n\n");
-  const end = await follow(topology, own, token, first.forMs, isProtected, (text) => say("waiting", text));
+  const end = await follow(topology, own, token, first.forMs, isProtected, (text) =>
+    printStep("waiting", text),
+  );
   if (end.view !== null) process.stdout.write(`\n${end.view.servedBy}\n`);
 }
 
@@ -254,7 +256,7 @@ async function untilUp(
   topology: Topology,
   own: string,
   token: string,
-  awaitPart: AwaitPart,
+  awaitPart: AwaitComponent,
 ): Promise<StatusView> {
   const address = hostNamed(topology, own)?.agent;
   if (address !== undefined) await untilAnswered("the agent of this host", address, awaitPart);
@@ -265,9 +267,9 @@ async function untilUp(
   });
 }
 
-async function untilAnswered(part: string, address: Address, awaitPart: AwaitPart): Promise<void> {
+async function untilAnswered(part: string, address: Address, awaitPart: AwaitComponent): Promise<void> {
   await awaitPart(`${part} (${formatAddress(address)})`, async () => {
-    const { ok } = await knock(address, "tcp", 1000);
+    const { ok } = await probeListener(address, "tcp", 1000);
     return ok || null;
   });
 }

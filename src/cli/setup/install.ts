@@ -3,13 +3,13 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { OwnMember } from "../../agent/process/own-member.ts";
+import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { findProgram } from "../../host/find-program.ts";
-import { askPerson } from "../input/prompt.ts";
-import { type GivenHost, isRoot, withUser } from "./host.ts";
+import { promptUser } from "../input/prompt.ts";
+import { type HostArguments, isRoot, withUser } from "./host.ts";
 import { canAsk } from "./questions.ts";
-import type { Existing } from "./requirements.ts";
+import type { ExistingInstallation } from "./requirements.ts";
 import { isHostRunning } from "./start.ts";
 import { type HostSurvey, hasSystemd, surveyHost } from "./survey.ts";
 
@@ -17,9 +17,9 @@ import { type HostSurvey, hasSystemd, surveyHost } from "./survey.ts";
 export async function surveyAndInstall(
   topology: Topology,
   hostName: string,
-  member: OwnMember | null,
-  given: GivenHost,
-  existing?: Existing,
+  member: LocalEtcdMember | null,
+  given: HostArguments,
+  existing?: ExistingInstallation,
 ): Promise<HostSurvey> {
   // PostgreSQL's package brings the user who runs everything.
   const look = () => surveyHost(topology, hostName, member, withUser(given), isHostRunning(given), existing);
@@ -35,7 +35,7 @@ export async function surveyAndInstall(
 
 async function wants(command: string): Promise<boolean> {
   if (!canAsk() || !isRoot()) return false;
-  const answer = await askPerson(`Programs are missing. Run "${command}"? [Y/n] `);
+  const answer = await promptUser(`Programs are missing. Run "${command}"? [Y/n] `);
   return answer !== null && /^(y|yes|)$/i.test(answer);
 }
 

@@ -1,19 +1,30 @@
 /** Makes invitations for other hosts. */
 
 import { bindToData } from "../../agent/process/etcd-settings.ts";
-import { invitationsIn, invitedForMs, writeInvitation } from "../../agent/process/join/invitations.ts";
+import {
+  invitationsIn,
+  invitationValidityMs,
+  writeInvitation,
+} from "../../agent/process/join/invitations.ts";
 import { inviterCertificate } from "../../agent/process/join/inviter-certificate.ts";
-import { timeOf } from "../../agent/process/join/welcome.ts";
-import { ownMember } from "../../agent/process/own-member.ts";
+import { timeOf } from "../../agent/process/join/join-server.ts";
+import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
-import { complain, exit } from "../exit.ts";
-import { statusOf } from "../status-of.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
-import { filesIn, giveToRunner, type HostFolders, regionOf, whyNoState, whyUnwritable } from "./host.ts";
+import { exit, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
+import {
+  chownToServiceUser,
+  filesIn,
+  type HostDirectories,
+  missingStateProblem,
+  regionOf,
+  whyUnwritable,
+} from "./host.ts";
 import { pinIn } from "./inviter.ts";
 import { makeSecret, writeToken } from "./token.ts";
 
@@ -21,51 +32,51 @@ import { makeSecret, writeToken } from "./token.ts";
 const portAfterAgent = 2;
 
 /** The command for the new host, until when it works, and where this host's agent answers it. */
-export async function invite(topology: Topology, region: string, own: string, options: HostFolders) {
+export async function invite(topology: Topology, region: string, own: string, options: HostDirectories) {
   const { stateDir } = options;
   const agent = hostNamed(topology, own)?.agent;
   if (agent === undefined) throw new Error(`${own} has no agent to respond to the new host`);
   const listen = { host: agent.host, port: agent.port + portAfterAgent };
   const secret = makeSecret();
   const pin = pinIn(await inviterCertificate(stateDir, topology.name, own));
-  const until = Date.now() + invitedForMs;
+  const until = Date.now() + invitationValidityMs;
   writeInvitation(invitationsIn(stateDir), secret, { region, listen, until });
-  const member = ownMember(topology, own);
+  const member = localEtcdMember(topology, own);
   if (member !== null) bindToData(filesIn(options.configDir).etcd, options.stateDir, member);
-  giveToRunner(options);
+  chownToServiceUser(options);
   return {
     command: `holdfast join ${writeToken({ address: listen, secret, pin })}`,
     until: timeOf(until),
-    forMs: invitedForMs,
+    forMs: invitationValidityMs,
     listen,
   };
 }
 
-export async function inviteOne(region: string, options: HostFolders): Promise<void> {
+export async function inviteOne(region: string, options: HostDirectories): Promise<void> {
   const unwritable = whyUnwritable(options);
-  if (unwritable !== "") return complain(unwritable, exit.refused);
+  if (unwritable !== "") return reportError(unwritable, exit.refused);
   const files = filesIn(options.configDir);
   const own = regionOf(options.configDir);
   if (own === null)
-    return complain(
+    return reportError(
       `Holdfast is not set up on this host, so it cannot invite others: run this command on a host that runs Holdfast, or "holdfast init" for a new installation`,
       exit.refused,
     );
-  const stateless = whyNoState(options);
-  if (stateless !== "") return complain(stateless, exit.refused);
-  const { topology } = topologyInForce(files.topology, options.stateDir);
+  const stateless = missingStateProblem(options);
+  if (stateless !== "") return reportError(stateless, exit.refused);
+  const { topology } = effectiveTopology(files.topology, options.stateDir);
   const voters = votersOf(topology);
-  if (!voters.includes(region)) return complain(whyNobody(topology, region), exit.invalid);
-  if (region === own) return complain(`this is the host of ${own}: name the other host`, exit.refused);
+  if (!voters.includes(region)) return reportError(whyNobody(topology, region), exit.invalid);
+  if (region === own) return reportError(`this is the host of ${own}: name the other host`, exit.refused);
   const lacking = isWitness(topology, region) ? "" : whyNoPasswords(files.secrets);
   if (lacking !== "")
-    return complain(
+    return reportError(
       `${lacking}, which ${region} needs: run this command on a host with a database`,
       exit.refused,
     );
   const view = await statusOf(topology, files.token);
   if (view && hostViews(view).find(({ name }) => name === region)?.agentAlive)
-    return complain(
+    return reportError(
       `${region} already has a running agent: stop that agent first if another host is to replace it`,
       exit.refused,
     );

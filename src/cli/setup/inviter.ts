@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
-import type { Answer, Question } from "../../agent/process/join/question.ts";
+import type { JoinRequest, JoinResponse } from "../../agent/process/join/protocol.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { version } from "../../core/model/version.ts";
@@ -17,8 +17,8 @@ export function pinIn(pem: string): string {
 const answersWithinMs = 10_000;
 
 /** Rejects with HOLDFAST_AGENT_UNREACHABLE or HOLDFAST_INVITER_UNKNOWN. Only the host that made the token gets the question. */
-export function askInviter(token: Token, asked: Omit<Question, "secret">): Promise<Answer> {
-  return ask(token, asked, async (response) => JSON.parse(await text(response)) as Answer);
+export function callInviter(token: Token, asked: Omit<JoinRequest, "secret">): Promise<JoinResponse> {
+  return ask(token, asked, async (response) => JSON.parse(await text(response)) as JoinResponse);
 }
 
 /** Bytes a second that arrive from there. It has said what is needed, so it knows the question. */
@@ -33,11 +33,11 @@ export function timeInviter(token: Token, guest: string): Promise<number> {
 
 function ask<T>(
   { address, pin, secret }: Token,
-  asked: Omit<Question, "secret">,
+  asked: Omit<JoinRequest, "secret">,
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
   const where = formatAddress(address);
-  const body = JSON.stringify({ version, ...asked, secret } satisfies Question);
+  const body = JSON.stringify({ version, ...asked, secret } satisfies JoinRequest);
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
       reject(

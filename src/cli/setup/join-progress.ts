@@ -1,16 +1,16 @@
 /** The end of `holdfast join`: waits until this host does its part, and reports what it waits for. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { knock } from "../../adapters/adapters.ts";
+import { probeListener } from "../../adapters/adapters.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
-import { livenessOf } from "../../core/model/life.ts";
+import { livenessOf } from "../../core/model/liveness.ts";
 import { copiesOf, hostViews, type StatusView } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { complain, exit } from "../exit.ts";
-import { statusAt } from "../status-of.ts";
+import { exit, reportError } from "../exit.ts";
+import { statusAt } from "../fetch-status.ts";
 import { absentAgents, isProtected } from "./follow.ts";
-import { filesIn, type HostFolders } from "./host.ts";
-import { whyInLog } from "./last-complaint.ts";
-import { say } from "./say.ts";
+import { filesIn, type HostDirectories } from "./host.ts";
+import { describeLastLogError } from "./last-log-error.ts";
+import { printStep } from "./print-step.ts";
 
 type View = Pick<StatusView, "dataStores" | "regions" | "servedBy">;
 
@@ -26,7 +26,7 @@ const failuresMax = 3;
 const pollMs = 300;
 const reportEveryMs = { changed: 2000, unchanged: 15_000 };
 
-export async function followJoin(topology: Topology, own: string, folders: HostFolders): Promise<void> {
+export async function followJoin(topology: Topology, own: string, folders: HostDirectories): Promise<void> {
   const agent = hostNamed(topology, own)?.agent;
   if (agent === undefined) return;
   const cloneReports = new Set<string>();
@@ -47,12 +47,12 @@ export async function followJoin(topology: Topology, own: string, folders: HostF
       deadline = now + stalledAfterMs;
     cloneReports.add(text);
     if (deadline < now)
-      return complain(
-        `this host has joined, but is not ready: ${text}. See "holdfast status". On this host: ${whyInLog(folders)}`,
+      return reportError(
+        `this host has joined, but is not ready: ${text}. See "holdfast status". On this host: ${describeLastLogError(folders)}`,
         exit.unknown,
       );
     if (reported.at + reportEveryMs[text === reported.text ? "unchanged" : "changed"] < now) {
-      say("waiting", text);
+      printStep("waiting", text);
       reported = { text, at: now };
     }
     await sleep(pollMs);
@@ -90,13 +90,13 @@ export function awaitedBy(own: string, view: View | null, down: readonly string[
 /** A missing heartbeat is not enough: it may only be late, as while etcd adds a member. */
 async function hostsDown(topology: Topology, view: View): Promise<readonly string[]> {
   const absent = hostsOf(topology).filter(({ name }) => absentAgents(view).includes(name));
-  const probes = await Promise.all(absent.map(({ agent }) => knock(agent, "tcp", 2000)));
+  const probes = await Promise.all(absent.map(({ agent }) => probeListener(agent, "tcp", 2000)));
   return absent.filter((_, index) => !probes[index]?.ok).map(({ name }) => name);
 }
 
 function reportJoined(view: View, down: readonly string[]): void {
   for (const host of hostViews(view).filter(({ name }) => down.includes(name)))
-    say(
+    printStep(
       "next",
       livenessOf(host) === "new"
         ? `${host.name} must join too: run the command that was printed for it there`

@@ -3,26 +3,25 @@
 import { existsSync, rmSync } from "node:fs";
 import { join as pathOf } from "node:path";
 import { makeId } from "../../adapters/adapters.ts";
-import { writeBaggage } from "../../agent/process/join/baggage.ts";
-import type { Answer } from "../../agent/process/join/question.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import type { JoinResponse } from "../../agent/process/join/protocol.ts";
+import { writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
+import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
-import { complain, exit, fail } from "../exit.ts";
-import { statusOf } from "../status-of.ts";
+import { exit, fail, reportError } from "../exit.ts";
+import { statusOf } from "../fetch-status.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
-import { setEarlierWalAside, whyUsedBefore } from "./earlier.ts";
 import { makeEtcdCertificate } from "./etcd-certificates.ts";
-import { giveVote, joinCluster } from "./etcd-member.ts";
+import { joinCluster, promoteLearner } from "./etcd-member.ts";
 import { hardenNewHost } from "./harden.ts";
 import {
+  chownToServiceUser,
   filesIn,
-  type GivenHost,
-  giveToRunner,
+  type HostArguments,
   prepareHost,
   regionOf,
   whyUnwritable,
@@ -30,15 +29,16 @@ import {
   writeRegion,
 } from "./host.ts";
 import { surveyAndInstall } from "./install.ts";
-import { askInviter } from "./inviter.ts";
+import { callInviter } from "./inviter.ts";
 import { followJoin } from "./join-progress.ts";
-import { closedPorts } from "./reach.ts";
-import { type Existing, reportUnmet } from "./requirements.ts";
-import { say } from "./say.ts";
+import { previousInstallationProblem, setEarlierWalAside } from "./previous-installation.ts";
+import { printStep } from "./print-step.ts";
+import { closedPorts } from "./reachability.ts";
+import { type ExistingInstallation, reportUnmet } from "./requirements.ts";
 import { startHost } from "./start.ts";
 import { readToken, type Token, wrongToken } from "./token.ts";
 
-export interface GivenJoin extends GivenHost {
+export interface JoinArguments extends HostArguments {
   readonly start: boolean;
 }
 
@@ -49,16 +49,16 @@ const quietMs = 1000;
 const repeatMs = 15_000;
 
 /** Without a token, on a host that has joined: starts what the topology has given it since, such as a member of etcd. */
-export async function join(text: string | undefined, given: GivenJoin): Promise<void> {
+export async function join(text: string | undefined, given: JoinArguments): Promise<void> {
   const token = text === undefined ? undefined : readToken(text);
-  if (token === null) return complain(wrongToken, exit.usage);
+  if (token === null) return reportError(wrongToken, exit.usage);
   const unwritable = whyUnwritable(given);
-  if (unwritable !== "") return complain(unwritable, exit.refused);
+  if (unwritable !== "") return reportError(unwritable, exit.refused);
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));
   if (!isKnown && !token)
-    return complain('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
+    return reportError('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
   const host = token && !isKnown ? await acceptInvitation(token, given) : await knownHost(token, given);
   const options = withUser(given);
   const { topology, region } = host;
@@ -66,33 +66,33 @@ export async function join(text: string | undefined, given: GivenJoin): Promise<
   if (!existsSync(stateDir)) prepareHost(options);
   saveHostNetwork(configDir);
 
-  const member = hasOwnEtcd(files.secrets) ? ownMember(topology, region) : null;
+  const member = hasManagedEtcd(files.secrets) ? localEtcdMember(topology, region) : null;
   await makeEtcdCertificate(files.secrets, topology, region);
   if (member !== null)
     await whileWaiting(
       "the other etcd members must accept this host",
       joinCluster(options, topology, member),
     );
-  giveToRunner(options);
+  chownToServiceUser(options);
   await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
     if (member !== null)
-      say(
+      printStep(
         "waiting",
         "etcd of this host becomes a voting member when you run this command again, without --no-start",
       );
     return;
   }
-  say("started", startHost(topology, region, options));
+  printStep("started", startHost(topology, region, options));
   if (member !== null) {
     const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
-    await whileWaiting(text, giveVote(options, topology, member, voteWithinMs));
-    giveToRunner(options);
+    await whileWaiting(text, promoteLearner(options, topology, member, voteWithinMs));
+    chownToServiceUser(options);
   }
   await followJoin(topology, region, options);
 }
 
-interface KnownHost extends Existing {
+interface KnownHost extends ExistingInstallation {
   readonly topology: Topology;
   readonly region: string;
 }
@@ -100,10 +100,10 @@ interface KnownHost extends Existing {
 /** It is there until this host has all that it was promised: its name for the one that invited it. */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
-async function knownHost(token: Token | undefined, given: GivenJoin): Promise<KnownHost> {
+async function knownHost(token: Token | undefined, given: JoinArguments): Promise<KnownHost> {
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
-  const { topology } = topologyInForce(files.topology, stateDir);
+  const { topology } = effectiveTopology(files.topology, stateDir);
   const region = regionOf(configDir);
   if (region === null)
     fail(
@@ -111,40 +111,40 @@ async function knownHost(token: Token | undefined, given: GivenJoin): Promise<Kn
       exit.refused,
     );
   // The host that made the token may be gone, and this one needs nothing more of it.
-  const seen = token && (await askInviter(token, { guest: makeId(), step: "look" }).catch(() => null));
+  const seen = token && (await callInviter(token, { guest: makeId(), step: "look" }).catch(() => null));
   if (seen?.kind === "seen" && seen.region !== region)
     fail(
       `this is the host of ${region}, and the token is for ${seen.region}: type the command on the host of ${seen.region}. Nothing was changed.`,
       exit.refused,
     );
-  say("kept", `${files.topology}: this host is ${region} of ${topology.name} already`);
+  printStep("kept", `${files.topology}: this host is ${region} of ${topology.name} already`);
   // The topology may have given it a member of etcd or PostgreSQL since.
   const requirements = (await statusOf(topology, files.token))?.requirements;
-  const member = hasOwnEtcd(files.secrets) ? ownMember(topology, region) : null;
+  const member = hasManagedEtcd(files.secrets) ? localEtcdMember(topology, region) : null;
   if (given.install) await surveyAndInstall(topology, region, member, given, { requirements });
   return { topology, region, requirements };
 }
 
 /** Uses up the invitation only if this host has all that it needs. */
-async function acceptInvitation(token: Token, given: GivenJoin): Promise<KnownHost> {
+async function acceptInvitation(token: Token, given: JoinArguments): Promise<KnownHost> {
   const { configDir } = given;
   const files = filesIn(configDir);
   const guest = existsSync(guestFile(configDir))
     ? readTextFile(guestFile(configDir)).trim()
     : makeId() + makeId();
-  const seen = await askInviter(token, { guest, step: "look" });
+  const seen = await callInviter(token, { guest, step: "look" });
   if (seen.kind !== "seen") return refused(seen);
   const { region } = seen;
   const topology = requireValid(seen.topology, files.topology);
   if (seen.version !== version)
     process.stderr.write(`warning: this is Holdfast ${version}, and the other host has ${seen.version}\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
-  const member = isOurEtcd ? ownMember(topology, region) : null;
-  const usedBefore = whyUsedBefore(given, topology, region, member);
+  const member = isOurEtcd ? localEtcdMember(topology, region) : null;
+  const usedBefore = previousInstallationProblem(given, topology, region, member);
   if (usedBefore !== "")
     fail(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);
   const { found, obstacles: own } = await surveyAndInstall(topology, region, member, given, seen);
-  for (const line of found) say("found", line);
+  for (const line of found) printStep("found", line);
   const obstacles = [...own, ...(await closedPorts(topology, region, token.address.host, isOurEtcd))];
   if (obstacles.length > 0)
     fail(
@@ -153,26 +153,29 @@ async function acceptInvitation(token: Token, given: GivenJoin): Promise<KnownHo
     );
   prepareHost(withUser(given));
   replaceFile(guestFile(configDir), `${guest}\n`);
-  const welcome = await askInviter(token, { guest, step: "take" });
+  const welcome = await callInviter(token, { guest, step: "take" });
   if (welcome.kind !== "welcome") return refused(welcome);
-  for (const moved of setEarlierWalAside(topology, region)) say("moved", moved);
-  writeBaggage(files.secrets, welcome.secrets);
+  for (const moved of setEarlierWalAside(topology, region)) printStep("moved", moved);
+  writeSecretsBundle(files.secrets, welcome.secrets);
   hardenNewHost(topology, region, given);
   writeRegion(given, region);
   replaceFile(files.topology, seen.topology, 0o644);
   rmSync(guestFile(configDir));
-  say("joined", `${topology.name} as ${region}, with its topology, secrets and certificates in ${configDir}`);
+  printStep(
+    "joined",
+    `${topology.name} as ${region}, with its topology, secrets and certificates in ${configDir}`,
+  );
   return { topology, region, requirements: seen.requirements };
 }
 
-function refused(answer: Answer): never {
+function refused(answer: JoinResponse): never {
   fail(answer.kind === "refused" ? answer.because : "the other host gave an unexpected answer", exit.refused);
 }
 
 /** Prints the text while the work takes long. */
 async function whileWaiting(text: string, work: Promise<void>): Promise<void> {
   const report = () => {
-    say("waiting", text);
+    printStep("waiting", text);
     timer = setTimeout(report, repeatMs);
   };
   let timer = setTimeout(report, quietMs);

@@ -7,7 +7,7 @@ import { chownSync, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { discover } from "../../adapters/adapters.ts";
 import { filesNamedIn } from "../../agent/prepared-edge.ts";
-import { readBaggage, writeBaggage } from "../../agent/process/join/baggage.ts";
+import { readSecretsBundle, writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
 import { compileTopology } from "../../core/config/spec.ts";
 import type { StarterRegion } from "../../core/config/starter.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -22,7 +22,7 @@ import { version } from "../../core/model/version.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
-import type { Runner } from "./host.ts";
+import type { ServiceUser } from "./host.ts";
 
 export interface Kit {
   readonly schema: 1;
@@ -62,14 +62,14 @@ export function makeKit(
     about: `everything that ${topology.name} needs, besides its archives, to be restored on new hosts: "holdfast init --kit FILE". Keep it as secret as a password`,
     by: version,
     topology: text,
-    secrets: readBaggage(secretsDir),
+    secrets: readSecretsBundle(secretsDir),
     files: Object.fromEntries(files.filter(([path]) => isElsewhere(path))),
     requirements,
   };
 }
 
 /** What new hosts need that the kit does not contain. */
-export function neededBesides(kit: Kit, topology: Topology, secretsDir: string): readonly string[] {
+export function otherRequirements(kit: Kit, topology: Topology, secretsDir: string): readonly string[] {
   const requirements = hostsOf(topology)
     .flatMap(({ name }) => requirementsOf(topology, name, kit.requirements ?? {}, false))
     .filter(({ kind }) => kind !== "file");
@@ -140,10 +140,10 @@ function withAddresses(text: string, regions: readonly StarterRegion[]): string 
 export function unpackKit(
   { secrets, files }: Pick<Kit, "secrets" | "files">,
   secretsDir: string,
-  runner: Runner | null,
+  runner: ServiceUser | null,
 ): void {
   const missing = Object.entries(secrets).filter(([name]) => !existsSync(join(secretsDir, name)));
-  writeBaggage(secretsDir, Object.fromEntries(missing));
+  writeSecretsBundle(secretsDir, Object.fromEntries(missing));
   for (const [path, text] of Object.entries(files)) {
     if (existsSync(path)) continue;
     mkdirSync(dirname(path), { recursive: true });

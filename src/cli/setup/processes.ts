@@ -3,15 +3,22 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { preparedConfigFile } from "../../agent/prepared-edge.ts";
-import { hasOwnEtcd, ownMember } from "../../agent/process/own-member.ts";
+import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
-import { packageFolder } from "../../host/program-file.ts";
+import { packageDirectory } from "../../host/program-file.ts";
 import { edgeArguments, edgeUser } from "../systemd-units.ts";
-import { filesIn, findUser, type HostFolders, isHardened, type Runner, runnerOf } from "./host.ts";
+import {
+  filesIn,
+  findUser,
+  type HostDirectories,
+  isHardened,
+  type ServiceUser,
+  serviceUserOf,
+} from "./host.ts";
 
 export const processNames = ["etcd", "fencer", "edge", "agent"] as const;
 export type ProcessName = (typeof processNames)[number];
@@ -25,7 +32,7 @@ export interface HostProcess {
   /** It is not started while this is false. */
   readonly isWanted?: () => boolean;
   /** Absent: the host's user. */
-  readonly account?: Runner;
+  readonly account?: ServiceUser;
   /** Runs before each start, which follows also if it fails. */
   readonly prepare?: HostProcess;
 }
@@ -46,7 +53,7 @@ export function processesIn(topology: Topology, region: string): readonly Exclud
 export function commandsOf(
   topology: Topology,
   region: string,
-  { configDir, stateDir }: HostFolders,
+  { configDir, stateDir }: HostDirectories,
 ): readonly HostProcess[] {
   const files = filesIn(configDir);
   const place = ["--topology", files.topology, "--region", region, "--state-dir", stateDir];
@@ -56,8 +63,8 @@ export function commandsOf(
     edge: ["edge", "run", ...place, ...secrets],
     agent: ["agent", ...place, ...secrets],
   };
-  const program = join(packageFolder, "bin", "holdfast.mjs");
-  const runner = isHardened(configDir) ? runnerOf(stateDir) : null;
+  const program = join(packageDirectory, "bin", "holdfast.mjs");
+  const runner = isHardened(configDir) ? serviceUserOf(stateDir) : null;
   const edge = findUser(edgeUser);
   // As in the sandboxed unit.
   const ownAccount: Partial<HostProcess> | null = runner &&
@@ -73,7 +80,7 @@ export function commandsOf(
       },
     };
   return [
-    ...(existsSync(files.etcd) || hasOwnEtcd(files.secrets)
+    ...(existsSync(files.etcd) || hasManagedEtcd(files.secrets)
       ? [
           {
             name: "etcd" as const,
@@ -83,7 +90,7 @@ export function commandsOf(
               if (existsSync(files.etcd)) return readEnvironment(files.etcd);
               throw new Error('this host has not joined yet: run "holdfast join" again');
             },
-            isWanted: () => existsSync(files.etcd) || ownMember(topology, region) !== null,
+            isWanted: () => existsSync(files.etcd) || localEtcdMember(topology, region) !== null,
           },
         ]
       : []),

@@ -42,7 +42,7 @@ export function hostIn(text: string): string | null {
 }
 
 /** Why these cannot be regions of one topology; empty: nothing is against it. All on one machine are a trial. */
-export function whyApart(regions: readonly StarterRegion[]): string {
+export function incompatibleRegionsReason(regions: readonly StarterRegion[]): string {
   const own = regions.filter(({ host }) => isLocal(host) || host === "localhost");
   const isTrial = own.length === regions.length && !own.some(({ host }) => isAnyAddress(host));
   const [first] = own;

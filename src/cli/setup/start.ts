@@ -6,28 +6,35 @@ import { setTiming } from "../../agent/process/etcd-settings.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import {
+  excludeFromNeedrestart,
   findInstalled,
   installUnit,
-  keepFromNeedrestart,
   makeUnits,
   type UnitName,
-  unitFolder,
+  unitDirectory,
 } from "../systemd-units.ts";
 import { runInBackground, runningIn } from "./background.ts";
-import { filesIn, type HostFolders, type HostOptions, isHardened, isRoot, usualConfigDir } from "./host.ts";
+import {
+  defaultConfigDir,
+  filesIn,
+  type HostDirectories,
+  type HostOptions,
+  isHardened,
+  isRoot,
+} from "./host.ts";
 import { processesIn } from "./processes.ts";
 import { hasSystemd } from "./survey.ts";
 
-export type Manager = "systemd" | "holdfast";
+export type ServiceManager = "systemd" | "holdfast";
 
 /** The units have the usual folder for the configuration. */
-export function managerOf(configDir: string): Manager {
-  return hasSystemd() && isRoot() && configDir === usualConfigDir ? "systemd" : "holdfast";
+export function serviceManagerOf(configDir: string): ServiceManager {
+  return hasSystemd() && isRoot() && configDir === defaultConfigDir ? "systemd" : "holdfast";
 }
 
-export function isHostRunning({ configDir, stateDir }: HostFolders): boolean {
+export function isHostRunning({ configDir, stateDir }: HostDirectories): boolean {
   if (runningIn(stateDir) !== null) return true;
-  return managerOf(configDir) === "systemd" && existsSync(`${unitFolder}/holdfast-agent.service`);
+  return serviceManagerOf(configDir) === "systemd" && existsSync(`${unitDirectory}/holdfast-agent.service`);
 }
 
 /** Leaves alone what runs. Returns a sentence that says how it was started. */
@@ -37,7 +44,7 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
     ...(existsSync(filesIn(host.configDir).etcd) ? (["etcd"] as const) : []),
     ...processesIn(topology, region),
   ];
-  if (managerOf(host.configDir) === "holdfast") {
+  if (serviceManagerOf(host.configDir) === "holdfast") {
     const pid = runningIn(host.stateDir);
     if (pid !== null) return `${names.join(", ")} run already (process ${pid})`;
     const log = runInBackground(host);
@@ -54,8 +61,8 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
     }),
   );
   for (const unit of units)
-    if (["absent", "outdated"].includes(findInstalled(unit, unitFolder))) installUnit(unit, unitFolder);
-  keepFromNeedrestart();
+    if (["absent", "outdated"].includes(findInstalled(unit, unitDirectory))) installUnit(unit, unitDirectory);
+  excludeFromNeedrestart();
   const files = units.map(({ file }) => file);
   systemctl("daemon-reload");
   // etcd's unit stays in its start until the member has reached the others. The caller waits for that, and reports it.

@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
-import type { Runner } from "./host.ts";
+import type { ServiceUser } from "./host.ts";
 import type { HostProcess } from "./processes.ts";
 
 /** Pauses between restarts, so that a process that cannot start does not use up the host. */
@@ -22,7 +22,7 @@ export interface Supervised {
   /** Data folders of the PostgreSQL members that the agent starts. */
   readonly dataDirs: readonly string[];
   /** The user that they run as; null: that of this process. */
-  readonly runner: Runner | null;
+  readonly runner: ServiceUser | null;
   readonly say: (text: string) => void;
 }
 

@@ -4,9 +4,9 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { canIssue, nearestFolder } from "../../adapters/adapters.ts";
-import { describeHidden, hiddenNames, ownAddresses } from "../../agent/process/addresses.ts";
-import type { OwnMember } from "../../agent/process/own-member.ts";
+import { canIssue, nearestDirectory } from "../../adapters/adapters.ts";
+import { describeUnreachable, ownAddresses, unreachableNames } from "../../agent/process/addresses.ts";
+import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
@@ -15,11 +15,11 @@ import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { localHost } from "../../host/network/nat.ts";
-import { findClosedFolder } from "../systemd-units.ts";
+import { findInaccessibleDirectory } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
 import { findEtcd, findPackages, findPostgres, remedyFor } from "./programs.ts";
-import { silentStore } from "./reach.ts";
-import { type Existing, unmetHere } from "./requirements.ts";
+import { silentStore } from "./reachability.ts";
+import { type ExistingInstallation, unmetOnThisHost } from "./requirements.ts";
 
 export interface HostSurvey {
   readonly found: readonly string[];
@@ -50,10 +50,10 @@ export const hasSystemd = () => existsSync("/run/systemd/system");
 export async function surveyHost(
   topology: Topology,
   hostName: string,
-  member: OwnMember | null,
+  member: LocalEtcdMember | null,
   { user, stateDir }: HostOptions,
   isRunning: boolean,
-  existing: Existing = {},
+  existing: ExistingInstallation = {},
 ): Promise<HostSurvey> {
   const hasData = membersIn(topology, hostName).length > 0;
   const data = existing.requirements ?? {};
@@ -71,7 +71,7 @@ export async function surveyHost(
     one.kind === "manual" ? [`${one.because}: ${one.steps}`] : [],
   );
   const installable = remedies.filter((one) => one.kind === "install");
-  const unmet = await unmetHere(topology, hostName, existing, member !== null);
+  const unmet = await unmetOnThisHost(topology, hostName, existing, member !== null);
   const wanted = installable.flatMap((one) => one.packages);
   // A host runs without etcdctl, so it is no obstacle. Other distributions have it in etcd's package.
   if (packages?.manager === "apt-get" && unmet.some(({ requirement }) => requirement.kind === "tool"))
@@ -91,7 +91,7 @@ export async function surveyHost(
     obstacles.push(
       "this installation of Holdfast cannot make certificates: install it again, without --omit=optional",
     );
-  const closed = isRoot() && user !== "root" ? findClosedFolder() : null;
+  const closed = isRoot() && user !== "root" ? findInaccessibleDirectory() : null;
   if (closed !== null)
     obstacles.push(
       `user ${user} cannot access ${closed}, where Node or Holdfast is: install both for all users, as root and outside of a home directory`,
@@ -101,7 +101,7 @@ export async function surveyHost(
   if (!isRunning) {
     obstacles.push(...(await findTaken(topology, hostName, member)));
     const neededMb = (hasData ? megabytes.postgres : 0) + (member === null ? 0 : megabytes.etcd);
-    const { bavail, bsize } = statfsSync(nearestFolder(stateDir) ?? "/");
+    const { bavail, bsize } = statfsSync(nearestDirectory(stateDir) ?? "/");
     const freeMb = Math.floor((bavail * bsize) / 1e6);
     if (freeMb < neededMb)
       obstacles.push(
@@ -117,7 +117,7 @@ const megabytes = { postgres: 100, etcd: 130 } as const;
 async function findTaken(
   topology: Topology,
   hostName: string,
-  member: OwnMember | null,
+  member: LocalEtcdMember | null,
 ): Promise<readonly string[]> {
   const wanted: readonly (readonly [string, Address])[] = [
     ...hostsOf(topology).flatMap(({ name, agent }) =>
@@ -137,8 +137,8 @@ async function findTaken(
       return ["etcd", { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port) }] as const;
     }),
   ];
-  const [hidden] = await hiddenNames(wanted.map(([, address]) => address.host));
-  if (hidden) return [describeHidden(hidden)];
+  const [hidden] = await unreachableNames(wanted.map(([, address]) => address.host));
+  if (hidden) return [describeUnreachable(hidden)];
   const taken: string[] = [];
   for (const [who, address] of wanted) {
     const why = await whyUnusable(address);

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
-import { hasOwnEtcd } from "../../agent/process/own-member.ts";
+import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { isAlive, needsFor, primariesIn } from "../../core/model/needed.ts";
 import { hostScope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -12,23 +12,23 @@ import type { Topology } from "../../core/model/topology.ts";
 import { electorateOf, isVoteQuorum } from "../../core/model/voters.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { connect } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
-import { describeFailure, orComplain } from "../failure.ts";
-import { askPerson } from "../input/prompt.ts";
+import { exit, reportError } from "../exit.ts";
+import { describeFailure, orReportError } from "../failure.ts";
+import { statusOfAll } from "../fetch-status.ts";
+import { promptUser } from "../input/prompt.ts";
 import { savedLogin } from "../login/login-file.ts";
 import { move } from "../maintenance.ts";
-import { statusOfAll } from "../status-of.ts";
-import { storeNeeds } from "../store-without.ts";
-import { installedPlaces, unitFolder } from "../systemd-units.ts";
-import { topologyInForce } from "../topology/topology-in-force.ts";
-import { endRunning, runningIn } from "./background.ts";
-import { type Belongings, belongingsOf, unitsOf } from "./belongings.ts";
-import { filesIn, type HostFolders, regionOf, usualConfigDir, whyUnwritable } from "./host.ts";
+import { storeQuorumProblem } from "../store-quorum.ts";
+import { installedPaths, unitDirectory } from "../systemd-units.ts";
+import { effectiveTopology } from "../topology/effective-topology.ts";
+import { runningIn, stopRunning } from "./background.ts";
+import { defaultConfigDir, filesIn, type HostDirectories, regionOf, whyUnwritable } from "./host.ts";
+import { type InstalledFiles, installedFilesOf, unitsOf } from "./installed-files.ts";
+import { printStep } from "./print-step.ts";
 import { canAsk } from "./questions.ts";
-import { say } from "./say.ts";
 import { hasSystemd } from "./survey.ts";
 
-export interface GivenUninstall {
+export interface UninstallArguments {
   readonly configDir: string;
   /** Default: that of the installed units. */
   readonly stateDir?: string;
@@ -43,33 +43,33 @@ export interface GivenUninstall {
 /** A planned change takes a second or two, and may wait for a standby first. A host that is given up waits no longer for others. */
 const handOverWithinMs = { usual: 90_000, forced: 15_000 } as const;
 
-export async function uninstall(given: GivenUninstall): Promise<void> {
+export async function uninstall(given: UninstallArguments): Promise<void> {
   const { configDir, purge, dryRun, purgeList } = given;
-  const installed = installedPlaces(unitFolder);
+  const installed = installedPaths(unitDirectory);
   // Its units may name a topology in another folder.
-  const own = configDir === usualConfigDir ? installed : {};
+  const own = configDir === defaultConfigDir ? installed : {};
   const host = { configDir, stateDir: given.stateDir ?? installed.stateDir ?? "/var/lib/holdfast" };
-  if (configDir !== usualConfigDir && host.stateDir === installed.stateDir)
-    return complain(
-      `${host.stateDir} belongs to the units of this host, whose directory is ${usualConfigDir}: name the state directory of ${configDir} with --state-dir`,
+  if (configDir !== defaultConfigDir && host.stateDir === installed.stateDir)
+    return reportError(
+      `${host.stateDir} belongs to the units of this host, whose directory is ${defaultConfigDir}: name the state directory of ${configDir} with --state-dir`,
       exit.invalid,
     );
   const unwritable = whyUnwritable(host);
-  if (unwritable !== "" && !dryRun) return complain(unwritable, exit.refused);
+  if (unwritable !== "" && !dryRun) return reportError(unwritable, exit.refused);
   const file = own.topology ?? filesIn(configDir).topology;
   const region = own.region ?? regionOf(configDir) ?? "";
   const topology = existsSync(file)
-    ? await orComplain(() => topologyInForce(file, host.stateDir).topology)
+    ? await orReportError(() => effectiveTopology(file, host.stateDir).topology)
     : null;
   // It may be unreadable: what runs ends all the same.
   process.exitCode = exit.ok;
   const units = inOrder(unitsOf(host));
-  const belongings = belongingsOf(host, topology, region);
+  const belongings = installedFilesOf(host, topology, region);
   const dataDirs = belongings.servers;
   if (topology !== null && !dryRun && canAsk()) {
     const what = `${region} of ${topology.name} stops on this host${purge ? ", and its secrets and state are removed" : ""}`;
-    const answer = await askPerson(`${what}. Go on? [y/N] `);
-    if (!/^y(es)?$/i.test(answer ?? "")) return complain("Nothing was changed.", exit.interrupted);
+    const answer = await promptUser(`${what}. Go on? [y/N] `);
+    if (!/^y(es)?$/i.test(answer ?? "")) return reportError("Nothing was changed.", exit.interrupted);
   }
   const view = topology === null ? null : await statusOfAll(topology, filesIn(configDir).token);
   const isForced = given.force === true;
@@ -90,7 +90,7 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   const mayLeave = runsHere && (quorums.length === 0 || isForced);
   const needs = mayLeave ? await handOver(view, region, host, file, isForced) : quorums;
   if (needs.length > 0 && !given.force)
-    return complain(
+    return reportError(
       `Nothing was stopped, since this host is needed: ${needs.join("; ")}. To stop it anyway: holdfast server uninstall --force`,
       exit.refused,
     );
@@ -98,9 +98,9 @@ export async function uninstall(given: GivenUninstall): Promise<void> {
   if (purgeList !== undefined) writeFileSync(purgeList, listFor(belongings), { mode: 0o600 });
   await endAll(units, dataDirs, host);
   if (purge && process.exitCode !== exit.ok)
-    return complain("Nothing was removed, since some processes are still running.", exit.failed);
+    return reportError("Nothing was removed, since some processes are still running.", exit.failed);
   if (purge) removeAll(belongings);
-  for (const { path, what } of belongings.kept) if (existsSync(path)) say("kept", `${path}: ${what}`);
+  for (const { path, what } of belongings.kept) if (existsSync(path)) printStep("kept", `${path}: ${what}`);
   if (topology !== null) process.stdout.write(`\n${whatIsLeft(topology, region, view)}\n`);
 }
 
@@ -139,14 +139,14 @@ async function quorumsNeeded(
   const scope = hostScope(view, region);
   const votes = needsFor({ ...view, dataStores: [] }, scope).map(({ because }) => because);
   const { secrets } = filesIn(configDir);
-  if (votes.length > 0 || !hasOwnEtcd(secrets)) return votes;
-  return [await storeNeeds(topology, view, scope, secrets)].filter(Boolean);
+  if (votes.length > 0 || !hasManagedEtcd(secrets)) return votes;
+  return [await storeQuorumProblem(topology, view, scope, secrets)].filter(Boolean);
 }
 
 function tellPlan(
   first: readonly string[],
   ends: readonly string[],
-  { made, kept }: Belongings,
+  { made, kept }: InstalledFiles,
   purge: boolean,
 ): void {
   const all = [
@@ -165,7 +165,7 @@ function tellPlan(
 async function handOver(
   view: StatusView,
   region: string,
-  { configDir }: HostFolders,
+  { configDir }: HostDirectories,
   file: string,
   force: boolean,
 ): Promise<readonly string[]> {
@@ -173,7 +173,7 @@ async function handOver(
   const needs: string[] = [];
   const led = primariesIn(view, hostScope(view, region));
   const connection =
-    led.length === 0 ? null : await orComplain(() => connect({ topology: file, tokenFile: token }));
+    led.length === 0 ? null : await orReportError(() => connect({ topology: file, tokenFile: token }));
   if (connection === null) return led.map(({ name }) => `no switchover of ${name} could be requested`);
   for (const { name } of led) {
     const wish = { kind: "switchover", dataStore: name, toRegion: null } as const;
@@ -186,7 +186,7 @@ async function handOver(
       move(connection, wish, "uninstall").catch(withLogin),
       sleep(handOverWithinMs[force ? "forced" : "usual"], "no member took over in time", { ref: false }),
     ]).catch((error: Error) => describeFailure(error)?.text.split("\n")[0] ?? error.message);
-    if (refused === "") say("moved", `${name}: its primary is on another host`);
+    if (refused === "") printStep("moved", `${name}: its primary is on another host`);
     else needs.push(`${name} has no other primary: ${refused}`);
   }
   return needs;
@@ -204,15 +204,15 @@ const isGuard = (unit: string) => !/-(backup|agent)\./.test(unit);
 async function endAll(
   units: readonly string[],
   dataDirs: readonly string[],
-  { stateDir }: HostFolders,
+  { stateDir }: HostDirectories,
 ): Promise<void> {
   const pid = runningIn(stateDir);
-  const because = pid === null ? "" : await endRunning(pid);
-  if (because !== "") complain(because, exit.failed);
-  else if (pid !== null) say("ended", "all background processes");
+  const because = pid === null ? "" : await stopRunning(pid);
+  if (because !== "") reportError(because, exit.failed);
+  else if (pid !== null) printStep("ended", "all background processes");
   end(units.filter((unit) => !isGuard(unit)));
   for (const dataDir of dataDirs)
-    if (await terminateServer(dataDir)) say("ended", `PostgreSQL in ${dataDir}`);
+    if (await terminateServer(dataDir)) printStep("ended", `PostgreSQL in ${dataDir}`);
   end(units.filter(isGuard));
 }
 
@@ -229,21 +229,21 @@ function end(units: readonly string[]): void {
   const asked = ["disable", ...(hasSystemd() ? ["--now"] : []), ...units];
   const { status, stderr } = spawnSync("systemctl", asked, { encoding: "utf8" });
   // The others end all the same.
-  if (status !== 0) complain(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
-  else if (living.length > 0) say("ended", living.join(", "));
+  if (status !== 0) reportError(`systemctl ${asked.join(" ")}: ${stderr.trim()}`, exit.failed);
+  else if (living.length > 0) printStep("ended", living.join(", "));
 }
 
-function removeAll({ made, folders }: Belongings): void {
+function removeAll({ made, folders }: InstalledFiles): void {
   for (const path of made) {
     // Not what somebody has mounted below it.
     const { stderr } = spawnSync("rm", ["-rf", "--one-file-system", "--", path], { encoding: "utf8" });
-    if (existsSync(path)) complain(`could not remove ${path}: ${stderr.trim()}`, exit.failed);
-    else say("removed", path);
+    if (existsSync(path)) reportError(`could not remove ${path}: ${stderr.trim()}`, exit.failed);
+    else printStep("removed", path);
   }
   for (const folder of folders)
     try {
       rmdirSync(folder);
-      say("removed", folder);
+      printStep("removed", folder);
     } catch {
       // It holds what stays, or is a mount.
     }
@@ -251,7 +251,7 @@ function removeAll({ made, folders }: Belongings): void {
 }
 
 /** Read by the package's `postrm`. */
-function listFor({ made, folders, kept }: Belongings): string {
+function listFor({ made, folders, kept }: InstalledFiles): string {
   const lines = [
     ...made.map((path) => ["made", path]),
     ...folders.map((path) => ["folder", path]),

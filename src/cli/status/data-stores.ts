@@ -3,9 +3,9 @@
 import { describeArchive } from "../../core/model/archive-text.ts";
 import { howToSettle } from "../../core/model/database/loss.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { reportingRegions } from "../../core/model/life.ts";
+import { reportingRegions } from "../../core/model/liveness.ts";
+import { memberDiagnostics } from "../../core/model/member-diagnostic.ts";
 import { describeSize, describeSpan, formatDuration } from "../../core/model/primitives/describe.ts";
-import { memberDiagnostics } from "../../core/model/remark.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { survivalText } from "../../core/model/survival.ts";

@@ -1,15 +1,15 @@
 /** The regions in `holdfast status`: their agents, drains, links and certificates. */
 
-import { livenessOf, livingOf } from "../../core/model/life.ts";
+import { livenessOf, livingOf } from "../../core/model/liveness.ts";
 import { isInMaintenance } from "../../core/model/needed.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { scopeViews } from "../../core/model/scope.ts";
 import type { RegionView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
-import { revocationListAdvice, tellRevocationList } from "../../core/review/conditions/people.ts";
-import { adviceOnSilent, tellAwaits } from "../../core/review/conditions/regions.ts";
+import { describeRevocationList, revocationListAdvice } from "../../core/review/conditions/access.ts";
+import { adviceOnSilent, describeAwaited } from "../../core/review/conditions/regions.ts";
 import { lateMs } from "../../host/trust/credentials.ts";
-import { tellDrain } from "../drains.ts";
+import { describeDrain } from "../drains.ts";
 import type { Paint } from "../output/paint.ts";
 import { firstOf, rowLines } from "../output/rows.ts";
 
@@ -30,13 +30,13 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
   ]);
   const warnings = [
     ...scopeViews(view).flatMap(({ name, drains = [] }) =>
-      drains.map((drain) => `${name}: ${tellDrain(drain)}`),
+      drains.map((drain) => `${name}: ${describeDrain(drain)}`),
     ),
     ...hostViews(view)
       .filter((region) => livenessOf(region) === "silent" && !isInMaintenance(region))
       .map(({ name, agent }) => `${name}: ${adviceOnSilent(agent)}`),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
-      Object.entries(awaits).map(([process, fields]) => tellAwaits(name, process, fields)),
+      Object.entries(awaits).map(([process, fields]) => describeAwaited(name, process, fields)),
     ),
     ...(view.links ?? [])
       .filter(({ isBad }) => isBad)
@@ -65,7 +65,7 @@ function certificateLines({ certificates = [], revocationLists = [] }: StatusVie
   for (const { authority, region, lateMs: leftMs } of revocationLists)
     if (leftMs !== undefined)
       lines.push(
-        `  ${paint(leftMs <= 0 ? "red" : "yellow", tellRevocationList(authority, leftMs, region))}; ${revocationListAdvice}`,
+        `  ${paint(leftMs <= 0 ? "red" : "yellow", describeRevocationList(authority, leftMs, region))}; ${revocationListAdvice}`,
       );
   return lines;
 }

@@ -1,8 +1,8 @@
 /** The services in `holdfast status`: where each is served from, and what its clients get. */
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import type { ServiceView, StatusView } from "../../core/model/status.ts";
-import { failsEverywhere, isOutOfSight } from "../../core/review/conditions/services.ts";
-import { tellResults } from "../../core/review/conditions/traffic.ts";
+import { failsEverywhere, isUnobservable } from "../../core/review/conditions/services.ts";
+import { describeResults } from "../../core/review/conditions/traffic.ts";
 import type { Paint } from "../output/paint.ts";
 import { type Row, rowLines } from "../output/rows.ts";
 
@@ -42,7 +42,7 @@ function serviceRow(
   const isWhole = level === 0 && mode === "rw" && down.length === 0 && !unled && !isFailing;
   const but = unled ? ` but ${unled.join(", ")} without a known primary` : "";
   const mark = `  ${isDown ? paint("red", "×") : isWhole ? paint("green", "●") : paint("yellow", "●")}`;
-  const unreached = down.flatMap(({ region }) => (!isDown && isOutOfSight(view, region) ? [region] : []));
+  const unreached = down.flatMap(({ region }) => (!isDown && isUnobservable(view, region) ? [region] : []));
   const failed = down.filter(({ region }) => !unreached.includes(region));
   // The routing table may still name a region that has failed.
   const serving = targets.filter((target) => !failed.some(({ region }) => region === target));
@@ -55,7 +55,7 @@ function serviceRow(
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
   const placed = placement ? `; ${placement.text}` : "";
-  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${placed}${results ? `; ${tellResults(results)}` : ""}`;
+  const where = `${mode}${but}, ${from}${tellDown(failed, isDown)}${unsure}${placed}${results ? `; ${describeResults(results)}` : ""}`;
   // An agent of the version before says nothing of levels.
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;

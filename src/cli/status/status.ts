@@ -2,11 +2,11 @@
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import { restText } from "../../core/review/account.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
+import { operatorActionText } from "../../core/review/situation.ts";
 import { verdictOf } from "../../core/review/verdict.ts";
-import type { Ink, Paint } from "../output/paint.ts";
-import { tellHalfDone } from "../upgrade/versions.ts";
+import type { Colour, Paint } from "../output/paint.ts";
+import { describePartialUpgrade } from "../upgrade/versions.ts";
 import { dataStoreLines, memberTable } from "./data-stores.ts";
 import { regionLines } from "./regions.ts";
 import { serviceLines } from "./services.ts";
@@ -35,7 +35,7 @@ const inks = {
   WARNING: "yellow",
   CRITICAL: "red",
   UNKNOWN: "yellow",
-} as const satisfies Readonly<Record<string, Ink>>;
+} as const satisfies Readonly<Record<string, Colour>>;
 
 function verdictLine(view: StatusView, paint: Paint): string {
   const conditions = conditionsOf(view);
@@ -58,7 +58,7 @@ function actionLines(view: StatusView, paint: Paint): readonly string[] {
   const { you, now, byItself, byMorning, until } = view.account;
   if (now.length + byItself.length + byMorning.length === 0) return [];
   return [
-    paint(you === "act" ? "red" : "yellow", restText(view, you)),
+    paint(you === "act" ? "red" : "yellow", operatorActionText(view, you)),
     ...labelled("do now", now.map(withAdvice)),
     ...labelled("automatic", byItself),
     ...labelled("by morning", byMorning.map(withAdvice)),
@@ -92,7 +92,7 @@ function accessLines({ breakGlass = [], proposals = [], runs = [] }: StatusView,
 
 function controlLines(view: StatusView, paint: Paint): readonly string[] {
   const { routing, unpublished } = view;
-  const halfDone = tellHalfDone(
+  const halfDone = describePartialUpgrade(
     view.regions.map(({ name, version = null, beside = {} }) => ({ region: name, agent: version, beside })),
   );
   return [

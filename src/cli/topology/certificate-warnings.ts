@@ -1,13 +1,13 @@
 /** Checks the edges' certificate files that exist on this host, as an edge and its clients would. */
 
-import type { Place, Problem } from "../../core/config/decoding/problem.ts";
+import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { doubtsWithoutKey, pairOf } from "../../host/certificate-pair.ts";
+import { pairOf, warningsWithoutKey } from "../../host/certificate-pair.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 
-export function certificateDoubts(read: {
+export function certificateWarnings(read: {
   readonly topology: Topology;
-  readonly places: ReadonlyMap<string, Place>;
+  readonly places: ReadonlyMap<string, SourceSpan>;
   readonly file: string;
 }): readonly Problem[] {
   const shown = read.topology.edges.flatMap(({ name, tls, tcpTls }) =>
@@ -25,7 +25,7 @@ export function certificateDoubts(read: {
     const told = { file: read.file, path, related: [], ...place };
     try {
       const now = Date.now();
-      const doubts = key ? pairOf(cert, key).doubts(now) : doubtsWithoutKey(cert, now);
+      const doubts = key ? pairOf(cert, key).doubts(now) : warningsWithoutKey(cert, now);
       return doubts.map((doubt): Problem => ({ severity: "warning", ...doubt, ...told }));
     } catch (error) {
       const message = `the edge cannot use the certificate ${certFile} with the key ${keyFile}`;

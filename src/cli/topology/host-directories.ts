@@ -7,10 +7,10 @@ import { loadHostNetwork } from "./host-network.ts";
 import { defaultFile, fileFor } from "./topology-file.ts";
 
 /** The state folder that was noted beside the topology in `configDir`; null: none was. */
-export const notedStateDir = (configDir: string) => noteIn(configDir).HOLDFAST_STATE_DIR || null;
+export const recordedStateDir = (configDir: string) => noteIn(configDir).HOLDFAST_STATE_DIR || null;
 
 /** The region of the host that has this topology file; null: none was noted beside it. */
-export const notedRegion = (file: string) => noteIn(dirname(resolve(fileFor(file)))).REGION || null;
+export const recordedRegion = (file: string) => noteIn(dirname(resolve(fileFor(file)))).REGION || null;
 
 function noteIn(configDir: string): Readonly<Record<string, string | undefined>> {
   try {
@@ -23,7 +23,7 @@ function noteIn(configDir: string): Readonly<Record<string, string | undefined>>
 }
 
 /** Applies the directories and NAT settings of the host whose topology or configuration the command uses. Options take precedence. */
-export function takeHostFolders(command: Command): void {
+export function applyHostDirectories(command: Command): void {
   const options = command.opts<{ topology?: string; configDir?: string }>();
   // `doctor` and `trust` take the topology as their argument.
   const at = command.registeredArguments.findIndex(({ defaultValue }) => defaultValue === defaultFile);
@@ -34,7 +34,7 @@ export function takeHostFolders(command: Command): void {
   } catch (error) {
     command.error(`error: ${(error as Error).message}`);
   }
-  const stateDir = configDir && notedStateDir(configDir);
+  const stateDir = configDir && recordedStateDir(configDir);
   if (!configDir || !stateDir) return;
   for (const [name, folder] of Object.entries({ stateDir, secretsDir: join(configDir, "secrets") }))
     if (command.getOptionValueSource(name) === "default")

@@ -1,26 +1,26 @@
 /** Size of a topology's routing table, compared with the largest value that the control store accepts. */
-import { encodeTable, tableBytesMax, whyNotPublishable } from "../../agent/store/table-text.ts";
-import type { Place, Problem } from "../../core/config/decoding/problem.ts";
+import { encodeTable, tableBytesMax, tableSizeProblem } from "../../agent/store/table-text.ts";
+import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
 import { firstTable } from "../../core/machine/routing.ts";
 import type { Topology } from "../../core/model/topology.ts";
 
 /** Share of the limit from which on `validate` warns. */
 const nearlyFull = 0.8;
 
-export interface TableRoom {
+export interface TableSize {
   readonly bytes: number;
   readonly bytesMax: number;
 }
 
 /** `digest`: SHA-256 of a text, hexadecimal. */
-export function tableDoubts(
+export function tableSizeWarnings(
   read: {
     readonly topology: Topology;
-    readonly places: ReadonlyMap<string, Place>;
+    readonly places: ReadonlyMap<string, SourceSpan>;
     readonly file: string;
   },
   digest: (text: string) => string,
-): { readonly room: TableRoom; readonly doubts: readonly Problem[] } {
+): { readonly room: TableSize; readonly doubts: readonly Problem[] } {
   const table = firstTable(read.topology, digest);
   // A key's id and a signature are as long as these.
   const text = encodeTable({ table, keyId: "0".repeat(16), signature: "0".repeat(88) });
@@ -32,7 +32,7 @@ export function tableDoubts(
     related: [],
     ...(read.places.get(path) ?? { line: 1, column: 1, length: 1 }),
   };
-  const because = whyNotPublishable(text);
+  const because = tableSizeProblem(text);
   if (because !== "") {
     const [message = "", hint = ""] = because.split(": ");
     return {
@@ -41,12 +41,12 @@ export function tableDoubts(
     };
   }
   if (room.bytes <= nearlyFull * room.bytesMax) return { room, doubts: [] };
-  const message = `the routing table takes ${describeRoom(room)}`;
+  const message = `the routing table takes ${describeTableSize(room)}`;
   const hint =
     "shorten the services' pages (levels.page.body) or split the topology before the table reaches the limit";
   return { room, doubts: [{ severity: "warning", message, hint, ...told }] };
 }
 
-export function describeRoom({ bytes, bytesMax }: TableRoom): string {
+export function describeTableSize({ bytes, bytesMax }: TableSize): string {
   return `${Math.ceil(bytes / 1024)} of ${bytesMax / 1024} KiB, the size limit of a value in the control store`;
 }

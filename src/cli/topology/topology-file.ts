@@ -1,21 +1,21 @@
 /** Loads and compiles a topology file, or prints its problems. */
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import type { Place, Problem } from "../../core/config/decoding/problem.ts";
+import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
 import { textMax } from "../../core/config/decoding/read.ts";
 import { compileTopology } from "../../core/config/spec.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { digest } from "../../host/digest.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import { decodeText } from "../../host/files/text-file.ts";
-import { packageFolder } from "../../host/program-file.ts";
+import { packageDirectory } from "../../host/program-file.ts";
 import { exit, fail } from "../exit.ts";
 import { frameProblem } from "../output/frame.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
-import { certificateDoubts } from "./certificate-warnings.ts";
-import { type TableRoom, tableDoubts } from "./table-size.ts";
-import { zoneFileDoubts } from "./zone-file-warnings.ts";
+import { certificateWarnings } from "./certificate-warnings.ts";
+import { type TableSize, tableSizeWarnings } from "./table-size.ts";
+import { zoneFileWarnings } from "./zone-file-warnings.ts";
 
 /** Default topology file of all commands. */
 export const defaultFile = "holdfast.yaml";
@@ -27,10 +27,10 @@ export type LoadedTopology =
       readonly kind: "valid";
       readonly topology: Topology;
       /** `DataStore/orders-db` -> where its name stands. */
-      readonly places: ReadonlyMap<string, Place>;
+      readonly places: ReadonlyMap<string, SourceSpan>;
       readonly doubts: readonly Problem[];
       /** Only where `isStrict` asked for it. */
-      readonly room?: TableRoom;
+      readonly room?: TableSize;
       readonly file: string;
       readonly text: string;
     }
@@ -126,11 +126,11 @@ export function requireValid(text: string, file: string): Topology {
 /** Adds problems that need more than the text: the size of the routing table, certificates and zone files. */
 function lookedInto(read: LoadedTopology): LoadedTopology {
   if (read.kind !== "valid") return read;
-  const { room, doubts } = tableDoubts(read, digest);
+  const { room, doubts } = tableSizeWarnings(read, digest);
   return {
     ...read,
     room,
-    doubts: [...read.doubts, ...certificateDoubts(read), ...zoneFileDoubts(read), ...doubts],
+    doubts: [...read.doubts, ...certificateWarnings(read), ...zoneFileWarnings(read), ...doubts],
   };
 }
 
@@ -139,7 +139,7 @@ function isError({ severity }: Problem): boolean {
 }
 
 /** Prints warnings to standard error, in the form of problems. */
-export function tellDoubts({
+export function printWarnings({
   doubts,
   text,
 }: {
@@ -151,7 +151,7 @@ export function tellDoubts({
 }
 
 /** Prints warnings in one line each, for the log of a process that starts despite them. */
-export function logDoubts({ doubts }: { readonly doubts: readonly Problem[] }): void {
+export function logWarnings({ doubts }: { readonly doubts: readonly Problem[] }): void {
   for (const { severity, file, line, column, message, hint } of doubts)
     process.stderr.write(`${severity}: ${file}:${line}:${column}: ${message}; ${hint}\n`);
 }
@@ -164,7 +164,7 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
   if (loaded.kind === "unreadable") {
     const hint =
       loaded.file === defaultFile && loaded.because === absent
-        ? `go to the directory that has it, or name another file. "holdfast init" writes a first one, and there are examples in ${join(packageFolder, "examples", "topologies")}`
+        ? `go to the directory that has it, or name another file. "holdfast init" writes a first one, and there are examples in ${join(packageDirectory, "examples", "topologies")}`
         : loaded.isUndecodable
           ? "open it in an editor that saves it as UTF-8, or copy it from another host"
           : loaded.because === folder

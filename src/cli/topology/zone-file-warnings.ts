@@ -1,12 +1,12 @@
 /** Checks the zone files that exist on this host, as the edges that answer from them would. */
 import { surveyZoneFile } from "../../adapters/client.ts";
-import type { Place, Problem } from "../../core/config/decoding/problem.ts";
+import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { zoneFileLine } from "./zone-file-lines.ts";
 
-export function zoneFileDoubts(read: {
+export function zoneFileWarnings(read: {
   readonly topology: Topology;
-  readonly places: ReadonlyMap<string, Place>;
+  readonly places: ReadonlyMap<string, SourceSpan>;
   readonly file: string;
 }): readonly Problem[] {
   return (read.topology.dnsZones ?? []).flatMap((zone): readonly Problem[] => {

@@ -10,7 +10,7 @@ import {
 } from "../../core/model/database/major-upgrade.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, orNotYet } from "../connect.ts";
-import { complain, exit } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { progressLines, resultText } from "./postgres-text.ts";
 
@@ -52,7 +52,7 @@ export function registerPostgres(upgrade: Command): void {
     .option("--json", "print the result as JSON")
     .action(async (dataStore: string, options: Options) => {
       if ((options.check || options.rehearse) && options.to === undefined)
-        return complain("--check and --rehearse need --to <major>", exit.usage);
+        return reportError("--check and --rehearse need --to <major>", exit.usage);
       await run(connect(options), dataStore, options);
     });
 }
@@ -87,19 +87,19 @@ async function run(connection: Connection, dataStore: string, options: Options):
     record = await connection.ask((client) => client.upgradeMajor(body));
   }
   if (!record)
-    return complain(`no upgrade of ${dataStore} is recorded: start with --to <major> --check`, exit.usage);
+    return reportError(`no upgrade of ${dataStore} is recorded: start with --to <major> --check`, exit.usage);
   const again = `"holdfast upgrade postgres ${dataStore}" follows the run, and --cancel stops it`;
   process.once("SIGINT", () => {
-    complain(`\nthe agents continue: ${again}`, exit.interrupted);
+    reportError(`\nthe agents continue: ${again}`, exit.interrupted);
     process.exit();
   });
   const result = await follow(record, read, options.json ? process.stderr : process.stdout);
-  if (!result) return complain(`no agent reports the run any more: ${again}`, exit.unknown);
+  if (!result) return reportError(`no agent reports the run any more: ${again}`, exit.unknown);
   if (options.json) process.stdout.write(`${JSON.stringify(result, null, 2)}\n`);
   if (result.failure !== "" && action !== "cancel")
-    complain(resultText(result), blockersOf(result).length > 0 ? exit.refused : exit.failed);
+    reportError(resultText(result), blockersOf(result).length > 0 ? exit.refused : exit.failed);
   else if (result.failure === "" && action === "cancel")
-    complain(`too late to cancel: ${resultText(result)}`, exit.refused);
+    reportError(`too late to cancel: ${resultText(result)}`, exit.refused);
   else if (!options.json) process.stdout.write(`${resultText(result)}\n`);
 }
 

@@ -9,7 +9,7 @@ import { hostScope, type Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import { firstVersion } from "../../core/model/version.ts";
-import type { EachAnswer } from "../connect.ts";
+import type { AgentResponse } from "../connect.ts";
 import type { RegionVersions } from "./versions.ts";
 
 export interface UpgradeRow extends RegionVersions {
@@ -36,7 +36,7 @@ export interface UpgradePlan {
 /** `view`: of any agent. `answers`: each agent knows its own version, but one of 0.1.0 knows no other's. */
 export function planUpgrade(
   view: StatusView,
-  answers: readonly EachAnswer<StatusView>[],
+  answers: readonly AgentResponse<StatusView>[],
   to: string,
 ): UpgradePlan {
   const regions = hostViews(view).map(({ name, agentAlive }): UpgradeRow => {
@@ -66,7 +66,7 @@ export function planUpgrade(
   return { to, regions, next: next.region, waitsFor: texts(false), lacks: texts(true) };
 }
 
-function versionsOf(region: string, answers: readonly EachAnswer<StatusView>[]): RegionVersions {
+function versionsOf(region: string, answers: readonly AgentResponse<StatusView>[]): RegionVersions {
   const own = answers.find((answer) => answer.region === region)?.answer;
   const told = [own, ...answers.map(({ answer }) => answer)].flatMap(
     (view) =>

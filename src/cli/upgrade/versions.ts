@@ -25,7 +25,7 @@ export function whereVersionsRun(regions: readonly RegionVersions[]): ReadonlyMa
 }
 
 /** Empty if all known processes run the same version. */
-export function tellHalfDone(regions: readonly RegionVersions[]): string {
+export function describePartialUpgrade(regions: readonly RegionVersions[]): string {
   const where = whereVersionsRun(regions);
   if (where.size < 2) return "";
   const each = [...where].map(([of, places]) => `${of} in ${places.join(", ")}`);

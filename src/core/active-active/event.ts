@@ -3,13 +3,13 @@
  *
  * EVENT-1. The same state of a row has the same `id` wherever it is sent from, and a later one a greater `sequence`.
  */
-import type { Seen } from "./version.ts";
+import type { VersionVector } from "./version.ts";
 
 export interface RowEvent {
   readonly dataStore: string;
   readonly table: string;
   readonly key: readonly string[];
-  readonly seen: Seen;
+  readonly seen: VersionVector;
   /** When it was written, as RFC 3339 has it. */
   readonly time: string;
   /** The row as JSON; null: it was removed. */

@@ -10,14 +10,14 @@
 
 import type { TableRule } from "../model/database/active-active.ts";
 import { isLarger, sumOf } from "./quantity.ts";
-import { isWhole, partOf, rest } from "./rule.ts";
-import { knows, newestOf, type Seen, together, type Version } from "./version.ts";
+import { defaultPart, isWholeRow, partOf } from "./rule.ts";
+import { includesVersion, mergeVectors, newestOf, type Version, type VersionVector } from "./version.ts";
 
 /** Column -> its text in PostgreSQL; null: NULL. Of a set: its elements as JSON, in the order of their letters. */
 export type Values = Readonly<Record<string, string | null>>;
 
 export interface Row {
-  readonly seen: Seen;
+  readonly seen: VersionVector;
   readonly isGone: boolean;
   readonly values: Values;
   /** Part -> the write that its value is from; absent: the newest. Of a `larger` column: the removal after which it began; absent: none. */
@@ -29,7 +29,7 @@ export interface Row {
 }
 
 /** A version that lost. */
-export interface Lost {
+export interface LosingVersion {
   /** `rest`: the row, or the columns without a rule of their own. */
   readonly part: string;
   readonly version: Version;
@@ -39,11 +39,11 @@ export interface Lost {
   readonly instead: Values | null;
 }
 
-export function join(
+export function mergeRows(
   rule: TableRule,
   mine: Row,
   theirs: Row,
-): { readonly row: Row; readonly lost: readonly Lost[] } {
+): { readonly row: Row; readonly lost: readonly LosingVersion[] } {
   const [newer, older] = newest(mine) < newest(theirs) ? [theirs, mine] : [mine, theirs];
   const values: Record<string, string | null> = {};
   const at: Record<string, Version> = {};
@@ -52,7 +52,7 @@ export function join(
   const winners = new Map<string, Row>();
   for (const column of Object.keys({ ...older.values, ...newer.values })) {
     const part = partOf(rule, column);
-    const kind = part === rest ? undefined : rule.columns[column];
+    const kind = part === defaultPart ? undefined : rule.columns[column];
     if (kind === "counter") {
       shares[column] = joinShares(column, newer, older);
       values[column] = sumOf(Object.values(shares[column]));
@@ -68,19 +68,26 @@ export function join(
       if (since !== undefined) at[part] = since;
     }
   }
-  const row = { seen: together(mine.seen, theirs.seen), isGone: newer.isGone, values, at, shares, members };
+  const row = {
+    seen: mergeVectors(mine.seen, theirs.seen),
+    isGone: newer.isGone,
+    values,
+    at,
+    shares,
+    members,
+  };
   return { row, lost: lostIn(rule, newer, older, winners) };
 }
 
 /** At least one. */
-export function joinAll(
+export function mergeAllRows(
   rule: TableRule,
   [first, ...others]: readonly Row[],
-): { readonly row: Row; readonly lost: readonly Lost[] } {
+): { readonly row: Row; readonly lost: readonly LosingVersion[] } {
   let row = first as Row;
-  const lost: Lost[] = [];
+  const lost: LosingVersion[] = [];
   for (const other of others) {
-    const both = join(rule, row, other);
+    const both = mergeRows(rule, row, other);
     row = both.row;
     lost.push(...both.lost);
   }
@@ -107,7 +114,7 @@ function winnerOf(rule: TableRule, part: string, column: string, newer: Row, old
         .sort(([one], [two]) => (one < two ? -1 : 1))
         .map(([name, value]) => [name, value === null ? "" : `=${value}`]),
     );
-  const decided = part === rest ? Object.keys(newer.values) : [column];
+  const decided = part === defaultPart ? Object.keys(newer.values) : [column];
   const isSame = decided.every((one) => newer.values[one] === older.values[one]);
   return !isSame && text(newer) < text(older) ? older : newer;
 }
@@ -132,8 +139,8 @@ function joinMembers(column: string, a: Row, b: Row): Row["members"][string] {
   const joined = Object.keys({ ...one, ...other }).map((element) => {
     const [mine = [], theirs = []] = [one[element], other[element]];
     const kept = [
-      ...mine.filter((write) => theirs.includes(write) || !knows(b.seen, write)),
-      ...theirs.filter((write) => !mine.includes(write) && !knows(a.seen, write)),
+      ...mine.filter((write) => theirs.includes(write) || !includesVersion(b.seen, write)),
+      ...theirs.filter((write) => !mine.includes(write) && !includesVersion(a.seen, write)),
     ];
     return [element, kept.sort((x, y) => x - y)] as const;
   });
@@ -146,14 +153,19 @@ function valuesOf(rule: TableRule, part: string, values: Values): Values {
   return Object.fromEntries(Object.entries(values).filter(([column]) => partOf(rule, column) === part));
 }
 
-function lostIn(rule: TableRule, newer: Row, older: Row, winners: ReadonlyMap<string, Row>): readonly Lost[] {
+function lostIn(
+  rule: TableRule,
+  newer: Row,
+  older: Row,
+  winners: ReadonlyMap<string, Row>,
+): readonly LosingVersion[] {
   if (newer.isGone && older.isGone) return [];
-  const lost: Lost[] = [];
+  const lost: LosingVersion[] = [];
   if (newer.isGone !== older.isGone) {
-    const writes = isWhole(rule) || older.isGone ? older.seen.slice(0, 1) : older.seen;
-    if (writes.some((write) => !knows(newer.seen, write)))
+    const writes = isWholeRow(rule) || older.isGone ? older.seen.slice(0, 1) : older.seen;
+    if (writes.some((write) => !includesVersion(newer.seen, write)))
       lost.push({
-        part: rest,
+        part: defaultPart,
         version: newest(older),
         values: older.isGone ? null : older.values,
         winner: newest(newer),
@@ -166,7 +178,8 @@ function lostIn(rule: TableRule, newer: Row, older: Row, winners: ReadonlyMap<st
     const version = valueAt(loser, part);
     const isTie = version === valueAt(winner, part);
     if (loser.isGone || rule.columns[part] === "larger") continue;
-    if (isTie ? !differs(rule, part, loser.values, winner.values) : knows(winner.seen, version)) continue;
+    if (isTie ? !differs(rule, part, loser.values, winner.values) : includesVersion(winner.seen, version))
+      continue;
     const [values, instead] = [valuesOf(rule, part, loser.values), valuesOf(rule, part, winner.values)];
     lost.push({ part, version, values, winner: valueAt(winner, part), instead });
   }

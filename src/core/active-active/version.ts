@@ -10,13 +10,13 @@ import type { WallMs } from "../model/time.ts";
 export type Version = number;
 
 /** The newest write of each region that wrote a row, the newest first: what somebody knew who wrote or joined it. */
-export type Seen = readonly Version[];
+export type VersionVector = readonly Version[];
 
 export const perTick = 32;
 export const beginsAtMs: WallMs = 1_577_836_800_000;
 
 /** CLOCK-1. */
-export function versionAfter(seen: Seen, at: WallMs, region: number): Version {
+export function versionAfter(seen: VersionVector, at: WallMs, region: number): Version {
   const ticks = Math.floor((at - beginsAtMs) * 100);
   return Math.max(ticks, Math.floor((seen[0] ?? 0) / perTick) + 1) * perTick + region;
 }
@@ -27,15 +27,15 @@ export const writtenAt = (version: Version): WallMs => beginsAtMs + Math.floor(v
 export const writerOf = (version: Version): number => version % perTick;
 
 /** Version 0 is what all regions began with. */
-export function knows(seen: Seen, version: Version): boolean {
+export function includesVersion(seen: VersionVector, version: Version): boolean {
   return version === 0 || seen.some((one) => writerOf(one) === writerOf(version) && version <= one);
 }
 
-export function newestOf(seen: Seen, region: number): Version {
+export function newestOf(seen: VersionVector, region: number): Version {
   return seen.find((one) => writerOf(one) === region) ?? 0;
 }
 
-export function together(a: Seen, b: Seen): Seen {
+export function mergeVectors(a: VersionVector, b: VersionVector): VersionVector {
   const newest = (one: Version) => !a.some((other) => one < other && writerOf(other) === writerOf(one));
   const missing = b.filter((one) => newest(one) && !a.includes(one));
   if (missing.length === 0) return a;

@@ -3,7 +3,7 @@
 import type { TableRule } from "../model/database/active-active.ts";
 import { isLarger, negated, sumOf } from "./quantity.ts";
 import { elementsText, type Row, type Values } from "./row.ts";
-import { partOf, rest } from "./rule.ts";
+import { defaultPart, partOf } from "./rule.ts";
 import { newestOf, type Version, writerOf } from "./version.ts";
 
 /** `before`: null where there is no trace of the row. `values`: null removes it. `version`: by `versionAfter`. */
@@ -16,10 +16,10 @@ export function write(rule: TableRule, before: Row | null, values: Values | null
   const at: Record<string, Version> = {};
   const shares: Record<string, Row["shares"][string]> = {};
   const members: Record<string, Row["members"][string]> = {};
-  const isParted = Object.keys(given).some((column) => partOf(rule, column) !== rest);
+  const isParted = Object.keys(given).some((column) => partOf(rule, column) !== defaultPart);
   for (const [column, value] of Object.entries(given)) {
     const part = partOf(rule, column);
-    switch (part === rest ? undefined : rule.columns[column]) {
+    switch (part === defaultPart ? undefined : rule.columns[column]) {
       case "counter": {
         given[column] = sumOf([value ?? "0"]);
         const others = othersOf(before?.shares[column], region);

@@ -5,7 +5,7 @@ import { describeSize, describeSpan } from "../model/primitives/describe.ts";
 import type { SpanMs } from "../model/time.ts";
 
 /** Of a small host with one disk, where nothing was restored yet. */
-export const usualRates: RestoreRates = { copy: 80e6, replay: 40e6 };
+export const defaultRates: RestoreRates = { copy: 80e6, replay: 40e6 };
 /** What no rate includes: finding the moment in the WAL, and a server that starts. */
 const startMs: SpanMs = 1000;
 /** Of less, the time is that of a thousand small files, or of the start of a server. */
@@ -25,8 +25,8 @@ export function ratesOf(
   took: RestoreSizes & { readonly copyMs: SpanMs; readonly recoveryMs: SpanMs },
 ): RestoreRates {
   return {
-    copy: rateOf(took.bytes, took.copyMs, usualRates.copy),
-    replay: rateOf(took.walBytes, took.recoveryMs, usualRates.replay),
+    copy: rateOf(took.bytes, took.copyMs, defaultRates.copy),
+    replay: rateOf(took.walBytes, took.recoveryMs, defaultRates.replay),
   };
 }
 

@@ -23,7 +23,7 @@ export function lineAfter(last: Link, draft: AuditDraft, digest: Digest): string
   return `${text.slice(0, -1)},"hash":"${digest(text)}"}`;
 }
 
-/** null: no entry, or not a whole one. Whether its hash is right: `isWhole`. */
+/** null: no entry, or not a whole one. Whether its hash is right: `isIntact`. */
 export function entryIn(line: string): AuditEntry | null {
   try {
     const entry = JSON.parse(line) as AuditEntry;
@@ -37,7 +37,7 @@ export function entryIn(line: string): AuditEntry | null {
 
 const seal = /,"hash":"([0-9a-f]{64})"\}$/;
 
-export function isWhole(line: string, digest: Digest): boolean {
+export function isIntact(line: string, digest: Digest): boolean {
   const found = seal.exec(line);
   return found !== null && digest(`${line.slice(0, found.index)}}`) === found[1];
 }
@@ -150,7 +150,7 @@ function flawsWithin({ region, lines }: Copy, digest: Digest): readonly Flaw[] {
   for (const line of lines) {
     const entry = entryIn(line);
     const at: number = entry?.n ?? (last?.n ?? 0) + 1;
-    const whole = entry !== null && isWhole(line, digest);
+    const whole = entry !== null && isIntact(line, digest);
     if (!whole) {
       const because = `entry ${at} was changed: its text does not match its hash`;
       flaws.push({ region, n: at, kind: "edited", because });

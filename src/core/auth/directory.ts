@@ -7,10 +7,10 @@
 import type {
   Account,
   AccountToken,
-  PeopleChange,
-  PeopleRecord,
-  PeopleView,
   Proposal,
+  UsersChange,
+  UsersRecord,
+  UsersView,
 } from "../model/access/users.ts";
 import type { WallMs } from "../model/time.ts";
 
@@ -28,24 +28,24 @@ export interface NewToken {
   readonly hash: string;
 }
 
-export type Changed =
-  | { readonly kind: "changed"; readonly record: PeopleRecord; readonly madeToken: boolean }
+export type ChangeResult =
+  | { readonly kind: "changed"; readonly record: UsersRecord; readonly madeToken: boolean }
   | { readonly kind: "refused"; readonly because: string };
 
 /** `token`: is used if the change makes one. */
-export function changePeople(
-  record: PeopleRecord,
-  change: PeopleChange,
+export function changeUsers(
+  record: UsersRecord,
+  change: UsersChange,
   token: NewToken,
   by: string,
   at: WallMs,
-): Changed {
-  const next = (changed: Partial<PeopleRecord>, madeToken = false): Changed => ({
+): ChangeResult {
+  const next = (changed: Partial<UsersRecord>, madeToken = false): ChangeResult => ({
     kind: "changed",
     record: { ...tidied(record, at), ...changed, number: record.number + 1 },
     madeToken,
   });
-  const refuse = (because: string): Changed => ({ kind: "refused", because });
+  const refuse = (because: string): ChangeResult => ({ kind: "refused", because });
   const { accounts } = record;
   if (locksOut(record, change, by))
     return refuse(
@@ -104,8 +104,8 @@ export function changePeople(
 
 /** Somebody else may take the last admin away, such as through an emergency access after a stolen token. */
 function locksOut(
-  { accounts, provider, sharedToken }: PeopleRecord,
-  change: PeopleChange,
+  { accounts, provider, sharedToken }: UsersRecord,
+  change: UsersChange,
   by: string,
 ): boolean {
   const gives = change.act === "remove" || (change.act === "add" && change.role !== "admin");
@@ -114,7 +114,7 @@ function locksOut(
   return admins.join() === by && !Object.values(provider?.groups ?? {}).includes("admin");
 }
 
-export function withProposal(record: PeopleRecord, proposal: Proposal, at: WallMs): Changed {
+export function withProposal(record: UsersRecord, proposal: Proposal, at: WallMs): ChangeResult {
   const { proposals } = tidied(record, at);
   if (proposalsMax <= proposals.length)
     return { kind: "refused", because: `${proposalsMax} actions are already waiting for a second user` };
@@ -125,12 +125,12 @@ export function withProposal(record: PeopleRecord, proposal: Proposal, at: WallM
   };
 }
 
-export function withoutProposal(record: PeopleRecord, id: string, at: WallMs): PeopleRecord {
+export function withoutProposal(record: UsersRecord, id: string, at: WallMs): UsersRecord {
   const proposals = tidied(record, at).proposals.filter((one) => one.id !== id);
   return { ...record, number: record.number + 1, proposals };
 }
 
-export function viewPeople(record: PeopleRecord, at: WallMs): PeopleView {
+export function viewUsers(record: UsersRecord, at: WallMs): UsersView {
   const { schema: _, ...rest } = tidied(record, at);
   return {
     ...rest,
@@ -150,7 +150,7 @@ export function viewPeople(record: PeopleRecord, at: WallMs): PeopleView {
   };
 }
 
-function tidied(record: PeopleRecord, at: WallMs): PeopleRecord {
+function tidied(record: UsersRecord, at: WallMs): UsersRecord {
   return { ...record, proposals: record.proposals.filter(({ until }) => at < until) };
 }
 
@@ -162,7 +162,7 @@ function tooMany(name: string): string {
   return `${name} has ${tokensMax} tokens: revoke one first ("holdfast auth users revoke")`;
 }
 
-function noAccount(name: string, { accounts }: PeopleRecord): string {
+function noAccount(name: string, { accounts }: UsersRecord): string {
   const known = accounts.map((one) => one.name).slice(0, 10);
   return `no account ${name}; ${known.length === 0 ? "there are none yet" : `known: ${known.join(", ")}`}`;
 }

@@ -11,10 +11,10 @@ import { type GuardedAct, type Guardrail, guardedActs } from "../model/access/gu
 import type { Actor, Role, Subject } from "../model/access/users.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import type { Topology } from "../model/topology.ts";
-import type { Act } from "./rules.ts";
+import type { Action } from "./rules.ts";
 
-export interface PlannedAct {
-  readonly act: Act;
+export interface PlannedAction {
+  readonly act: Action;
   readonly on: Subject;
   /** It only ends what another one has begun (GUARD-2). */
   readonly isEnd?: boolean;
@@ -27,7 +27,7 @@ export interface GuardFacts {
   readonly now: string;
 }
 
-export interface Guarded {
+export interface GuardrailResult {
   readonly guardrail: Guardrail;
   readonly because: string;
 }
@@ -36,9 +36,9 @@ export interface Guarded {
  * Judges every act by every guardrail; null if none objects. The result names all objections, and carries the guardrail that is
  * hardest to lift: a user who may lift that one may lift the others too.
  */
-export function judgeGuardrails(acts: readonly PlannedAct[], facts: GuardFacts): Guarded | null {
+export function checkGuardrails(acts: readonly PlannedAction[], facts: GuardFacts): GuardrailResult | null {
   const objections = (facts.topology.guardrails ?? [])
-    .toSorted((a, b) => liftersOf(a).length - liftersOf(b).length)
+    .toSorted((a, b) => overridersOf(a).length - overridersOf(b).length)
     .flatMap((guardrail) => {
       const why = acts
         .filter((planned) => !planned.isEnd && isAbout(guardrail, planned, facts))
@@ -53,13 +53,13 @@ export function judgeGuardrails(acts: readonly PlannedAct[], facts: GuardFacts):
 }
 
 /** Roles that may lift it; empty: nobody may. */
-export function liftersOf({ liftedBy }: Guardrail): readonly Role[] {
+export function overridersOf({ liftedBy }: Guardrail): readonly Role[] {
   return liftedBy === "approver" ? ["approver", "admin"] : liftedBy === "admin" ? ["admin"] : [];
 }
 
 /** An emergency access is for the day on which nobody can be asked. */
-export function isLifted({ guardrail }: Guarded, { how, confirmedAs }: Actor): boolean {
-  const lifters = liftersOf(guardrail);
+export function isOverridden({ guardrail }: GuardrailResult, { how, confirmedAs }: Actor): boolean {
+  const lifters = overridersOf(guardrail);
   return (
     lifters.length > 0 &&
     (how === "break-glass" || (confirmedAs !== undefined && lifters.includes(confirmedAs)))
@@ -68,7 +68,7 @@ export function isLifted({ guardrail }: Guarded, { how, confirmedAs }: Actor): b
 
 function isAbout(
   { acts, regions, services, dataStores }: Guardrail,
-  { act, on }: PlannedAct,
+  { act, on }: PlannedAction,
   { topology, view }: GuardFacts,
 ): boolean {
   const isGuarded =
@@ -97,7 +97,7 @@ function isAbout(
 }
 
 /** Empty: it passes. */
-function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAct, facts: GuardFacts): string {
+function whyRefused({ refuse }: Guardrail, { act, on }: PlannedAction, facts: GuardFacts): string {
   const { topology, view, now } = facts;
   switch (refuse.kind) {
     case "always":

@@ -11,11 +11,11 @@
 import type {
   Actor,
   Grant,
-  PeopleChange,
-  PeopleRecord,
   Proposal,
   Role,
   Subject,
+  UsersChange,
+  UsersRecord,
 } from "../model/access/users.ts";
 import type { Topology } from "../model/topology.ts";
 
@@ -120,23 +120,23 @@ export const rules = {
   process: { means: "call the routes that agents use among themselves", roles: [], processes: true },
 } as const satisfies Readonly<Record<string, Rule>>;
 
-export type Act = keyof typeof rules;
+export type Action = keyof typeof rules;
 
-export type Judgement =
+export type Authorization =
   | { readonly kind: "allowed" }
   | { readonly kind: "needs-second"; readonly because: string }
   | { readonly kind: "refused"; readonly because: string };
 
 /** `act`: what a route names. `services`: of the topology. */
-export function judgeAct(
+export function authorizeAction(
   actor: Actor,
-  act: Act,
+  act: Action,
   on: Subject,
-  sharedToken: PeopleRecord["sharedToken"],
+  sharedToken: UsersRecord["sharedToken"],
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
-): Judgement {
+): Authorization {
   const rule: Rule = rules[act];
-  const refuse = (because: string): Judgement => ({
+  const refuse = (because: string): Authorization => ({
     kind: "refused",
     because: `rule "${act}" (${rule.means}): ${because}`,
   });
@@ -187,10 +187,10 @@ function whyOutside(
 }
 
 /** PEOPLE-2. Empty: `actor` may be the second person. */
-export function whyNotSecond(
+export function confirmationRefusal(
   actor: Actor,
   { by, on, needs }: Pick<Proposal, "by" | "on" | "needs">,
-  { accounts }: Pick<PeopleRecord, "accounts">,
+  { accounts }: Pick<UsersRecord, "accounts">,
   services: readonly Pick<Topology["services"][number], "name" | "dataStores">[],
 ): string {
   if (actor.how === "shared-token") return "the regions' shared token is not a user: log in";
@@ -208,10 +208,10 @@ export function whyNotSecond(
  * Why `actor` may not give the approval of a plan that `starter` has begun; empty: they may. The regions' shared token and an emergency
  * access need nobody else.
  */
-export function whyNotOther(
+export function approvalRefusal(
   { name, how, grant }: Actor,
   starter: string,
-  { accounts }: Pick<PeopleRecord, "accounts">,
+  { accounts }: Pick<UsersRecord, "accounts">,
 ): string {
   if (how === "shared-token" || how === "break-glass") return "";
   const { means, roles }: Rule = rules["approve-step"];
@@ -226,8 +226,8 @@ export function whyNotOther(
 }
 
 /** Who could be the second person for `by`, from the accounts. */
-export function secondsFor(
-  { accounts }: PeopleRecord,
+export function confirmersFor(
+  { accounts }: UsersRecord,
   by: string,
   may: readonly Role[] = rules.confirm.roles,
 ): readonly string[] {
@@ -237,7 +237,7 @@ export function secondsFor(
 }
 
 /** An admin alone may add only those who cannot act: else one person could be both (PEOPLE-2). */
-export function actOfChange({ accounts }: PeopleRecord, change: PeopleChange): Act {
+export function actionOfChange({ accounts }: UsersRecord, change: UsersChange): Action {
   const isViewer = (name: string) => accounts.find((one) => one.name === name)?.role === "viewer";
   switch (change.act) {
     case "add":

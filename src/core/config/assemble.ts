@@ -21,7 +21,7 @@ import { assembleDnsZone } from "./fields/dns-zone.ts";
 import { assembleServing } from "./fields/edge.ts";
 import { assembleEndpoints } from "./fields/endpoints.ts";
 import { assembleFollowPrimary } from "./fields/follow-primary.ts";
-import { assemblePlace, writtenHost } from "./fields/hosts.ts";
+import { assemblePlacement, writtenHost } from "./fields/hosts.ts";
 import { assembleNotifier } from "./fields/notification.ts";
 import { assemblePostgres } from "./fields/postgres.ts";
 import { assembleRoute, withRoutedHost } from "./fields/routes.ts";
@@ -154,7 +154,7 @@ function dataStore(
     ...(readLagMax !== null && { readLagMaxMs: readLagMax }),
     ...(backups && {
       backups: {
-        ...assemblePlace(backups),
+        ...assemblePlacement(backups),
         folder: absolutePath(baseDir, backups.folder),
         maxAgeMs: backups.maxAge,
         testMaxAgeMs: backups.testMaxAge,
@@ -164,7 +164,7 @@ function dataStore(
     ...(walCopy && {
       walCopy: {
         name: walCopyName(nameOf(draft)),
-        ...assemblePlace(walCopy),
+        ...assemblePlacement(walCopy),
         host: draftHosts(regions).find(({ name }) => name === writtenHost(walCopy))?.agent?.host ?? "",
         folder: absolutePath(baseDir, walCopy.folder),
       },
@@ -174,7 +174,7 @@ function dataStore(
     ...assemblePostgres(postgres),
     members: members.map(({ standbyOf, host, ...member }) => ({
       ...member,
-      ...assemblePlace({ region: member.region, host }),
+      ...assemblePlacement({ region: member.region, host }),
       dataDir: absolutePath(baseDir, member.dataDir),
       ...(standbyOf !== null && { standbyOf }),
     })),
@@ -240,7 +240,7 @@ function edge(draft: Draft<"Edge">, baseDir: string): Edge {
   const serving = assembleServing(rest, baseDir);
   return {
     name: nameOf(draft),
-    ...assemblePlace({ region, host }),
+    ...assemblePlacement({ region, host }),
     http,
     admin,
     tcp,
@@ -254,14 +254,14 @@ function router(draft: Draft<"Router">, baseDir: string): ForeignRouter {
   const { kind, http, stateDir } = plane;
   return {
     name: nameOf(draft),
-    ...assemblePlace(place),
+    ...assemblePlacement(place),
     kind,
     http,
     stateDir: absolutePath(baseDir, stateDir),
   };
 }
 
-/** Asserts that a `Rough` value has no missing parts. */
+/** Asserts that a `PartiallyDecoded` value has no missing parts. */
 function whole<K extends KindName>(draft: Draft<K>): SpecOf<K> {
   return draft.spec as unknown as SpecOf<K>;
 }

@@ -2,7 +2,7 @@
 
 import type { Problem } from "./decoding/problem.ts";
 import type { Shape } from "./decoding/shape.ts";
-import { invisibles, oddSpaces, straighten } from "./decoding/suggestions.ts";
+import { invisibles, normalizePunctuation, oddSpaces } from "./decoding/suggestions.ts";
 import { kindNames, kinds } from "./language.ts";
 
 /** A text with one kind of slip repaired. The number of lines is the same. */
@@ -11,10 +11,10 @@ export interface Repair {
   /** Changed lines, counted from 0. The problem is reported at the first one. */
   readonly lines: readonly number[];
   /** null: the text has only one possible meaning, so there is nothing to report. */
-  readonly slip: Slip | null;
+  readonly slip: Typo | null;
 }
 
-export interface Slip {
+export interface Typo {
   readonly message: string;
   readonly hint: string;
   /** From 1; none: where the line's text begins. */
@@ -22,10 +22,10 @@ export interface Slip {
 }
 
 /** Candidates, the likeliest first. */
-export type Mend = (lines: readonly string[], problems: readonly Problem[]) => readonly Repair[];
+export type Correction = (lines: readonly string[], problems: readonly Problem[]) => readonly Repair[];
 
 /** Empty: nothing changed. */
-function changed(before: readonly string[], after: readonly string[], slip: Slip | null): readonly Repair[] {
+function changed(before: readonly string[], after: readonly string[], slip: Typo | null): readonly Repair[] {
   const lines = after.flatMap((line, at) => (line === before[at] ? [] : [at]));
   return lines.length === 0 ? [] : [{ text: after.join("\n"), lines, slip }];
 }
@@ -34,7 +34,7 @@ function changed(before: readonly string[], after: readonly string[], slip: Slip
  * Removes the marks of a code block in a chat or a page, and byte-order marks between files that were put together, and converts
  * the line ends of old Macs.
  */
-const wrapping: Mend = (lines) =>
+const wrapping: Correction = (lines) =>
   changed(
     lines,
     lines.map((written) => {
@@ -49,7 +49,7 @@ const wrapping: Mend = (lines) =>
   );
 
 /** Keeps the first version of each conflict that git has left in the text. */
-const conflicts: Mend = (lines) => {
+const conflicts: Correction = (lines) => {
   let isSecond = false;
   const after = lines.map((line) => {
     if (/^={7}\s*$|^\|{7}( |\s*$)/.test(line)) isSecond = true;
@@ -64,7 +64,7 @@ const conflicts: Mend = (lines) => {
 };
 
 /** Replaces invisible characters, which mean a space in the structure of a text. */
-const spaces: Mend = (lines) =>
+const spaces: Correction = (lines) =>
   changed(
     lines,
     lines.map((line) =>
@@ -77,7 +77,7 @@ const spaces: Mend = (lines) =>
   );
 
 /** `[2001:db8::5]:7400` is how addresses are written; to YAML the bracket begins a list. */
-const brackets: Mend = (lines) =>
+const brackets: Correction = (lines) =>
   changed(
     lines,
     lines.map((line) =>
@@ -89,17 +89,17 @@ const brackets: Mend = (lines) =>
     null,
   );
 
-const invisible: Mend = (lines) =>
+const invisible: Correction = (lines) =>
   changed(
     lines,
     lines.map((line) => line.replace(invisibles, "")),
     { message: "this line contains an invisible character", hint: "type the line again" },
   );
 
-const typography: Mend = (lines) =>
+const typography: Correction = (lines) =>
   changed(
     lines,
-    lines.map((line) => (/^[\u2010-\u2015\u2212-]+\s*$/.test(line) ? "---" : straighten(line))),
+    lines.map((line) => (/^[\u2010-\u2015\u2212-]+\s*$/.test(line) ? "---" : normalizePunctuation(line))),
     {
       message:
         "this line contains typographic quotes, dashes or colons, as web pages and office programs produce them",
@@ -107,7 +107,7 @@ const typography: Mend = (lines) =>
     },
   );
 
-const tabs: Mend = (lines) =>
+const tabs: Correction = (lines) =>
   changed(
     lines,
     lines.map((line) => line.replace(/^[ \t]*\t[ \t]*/, (indent) => indent.replaceAll("\t", "  "))),
@@ -131,7 +131,7 @@ function keysOf(shape: Shape): readonly string[] {
   return Object.entries(shape.fields).flatMap(([key, field]) => [key, ...keysOf(field.shape)]);
 }
 
-const colons: Mend = (lines) => {
+const colons: Correction = (lines) => {
   const spaced = (line: string) =>
     line.replace(/(?<=^\s*(?:- )?|[{,]\s*)([A-Za-z]+):(?=[^\s/:])/g, (found, key: string) =>
       words.has(key) ? `${found} ` : found,
@@ -146,7 +146,7 @@ const colons: Mend = (lines) => {
 };
 
 /** Writes the colon after a key that has another sign or none, near the first problem. */
-const signs: Mend = (lines, problems) =>
+const signs: Correction = (lines, problems) =>
   near(lines, problems).flatMap((at) => {
     const line = lines[at] as string;
     const [, start = "", key = "", sign = "", rest = ""] =
@@ -164,7 +164,7 @@ const signs: Mend = (lines, problems) =>
   });
 
 /** Begins an element of a list near the first problem, where two spaces stand in place of its dash. */
-const dashes: Mend = (lines, problems) =>
+const dashes: Correction = (lines, problems) =>
   [...near(lines, problems.slice(0, 1)), ...near(lines, problems)].flatMap((at) => {
     const line = lines[at] as string;
     const start = `${line.slice(0, Math.max(0, indentOf(line) - 2))}- `;
@@ -180,7 +180,7 @@ const dashes: Mend = (lines, problems) =>
   });
 
 /** Removes commas that end a line outside of brackets, as in JSON. */
-const commas: Mend = (lines, problems) => {
+const commas: Correction = (lines, problems) => {
   const bare = (line: string) => line.replace(/^(\s*(?:- )*[A-Za-z]+: .*[^,\s]),(?=\s*$)/, "$1");
   const slip = {
     message: "a comma ends this line",
@@ -193,7 +193,7 @@ const commas: Mend = (lines, problems) => {
 };
 
 /** Closes a quote or bracket that a line opens and does not close, near the first syntax error. */
-const closers: Mend = (lines, problems) =>
+const closers: Correction = (lines, problems) =>
   near(lines, problems).flatMap((at) => {
     const line = lines[at] as string;
     const quotes = [...line.matchAll(/(?<!\\)"/g)].map(({ index }) => index);
@@ -227,7 +227,7 @@ function unclosed(line: string): string {
 }
 
 /** Corrects a line with the wrong indentation, near the first syntax error. */
-const indents: Mend = (lines, problems) => {
+const indents: Correction = (lines, problems) => {
   const candidates = near(lines, problems).flatMap((at) => {
     const own = indentOf(lines[at] as string);
     const from = lines.slice(0, at).findLastIndex((each) => each.startsWith("---")) + 1;
@@ -264,7 +264,7 @@ export function indentOf(line: string): number {
 }
 
 /** All repairs in the order of the attempts. Those with only one possible meaning come first. */
-export const mends: readonly Mend[] = [
+export const corrections: readonly Correction[] = [
   wrapping,
   conflicts,
   spaces,

@@ -1,8 +1,8 @@
 /** Types for documents as far as they could be decoded, and for problems between them. */
 
-import type { Place } from "./decoding/problem.ts";
+import type { SourceSpan } from "./decoding/problem.ts";
 import type { Path } from "./decoding/read.ts";
-import type { Rough } from "./decoding/shape.ts";
+import type { PartiallyDecoded } from "./decoding/shape.ts";
 import type { KindName, SpecOf } from "./language.ts";
 
 /** One document, as far as it could be decoded. */
@@ -10,13 +10,13 @@ export interface Draft<K extends KindName> {
   readonly kind: K;
   /** undefined: it has no readable name. */
   readonly name: string | undefined;
-  readonly spec: Rough<SpecOf<K>>;
-  readonly at: (path: Path) => Place;
+  readonly spec: PartiallyDecoded<SpecOf<K>>;
+  readonly at: (path: Path) => SourceSpan;
 }
 
 export type Drafts = { readonly [K in KindName]: readonly Draft<K>[] };
 
-export interface Breach {
+export interface Violation {
   readonly draft: Draft<KindName>;
   readonly path: Path;
   readonly message: string;
@@ -25,7 +25,7 @@ export interface Breach {
 }
 
 /** See `warnings.ts`. */
-export interface Doubt extends Breach {
+export interface DraftWarning extends Violation {
   readonly severity: "error" | "warning";
   /** Doubts with the same text here have one cause, and are reported once, at the first place. */
   readonly cause: string;

@@ -67,7 +67,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
 }
 
 /** What gets worse: how long writes stop when a region falls silent, and objectives and copies as `holdfast check` finds them. */
-export function whatItCosts(before: Topology, after: Topology): readonly string[] {
+export function regressionsOf(before: Topology, after: Topology): readonly string[] {
   const [old, next] = [outlookOf(before), outlookOf(after)];
   const slower = `when a region stops responding, writes stop for ${describeSpan(next.recoverMs)} at worst, instead of ${describeSpan(old.recoverMs)}`;
   const worse = [...next.findings].flatMap(([key, text]) => (old.findings.has(key) ? [] : [text]));
@@ -85,7 +85,7 @@ function outlookOf(topology: Topology) {
 }
 
 /** What stays although the topology is taken back. */
-export function whatLasts(changes: readonly Change[]): readonly string[] {
+export function irreversibleChanges(changes: readonly Change[]): readonly string[] {
   const rules: readonly (readonly [RegExp, (change: Change) => boolean, string])[] = [
     [
       /^DataStore\/\S+ acknowledgements$/,

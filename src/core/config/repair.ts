@@ -3,7 +3,7 @@
  * repaired. If a repair removes the errors, the slip was their cause, and only the slip is reported, at its place. A valid text is never
  * changed.
  */
-import { indentOf, mends, type Repair, type Slip } from "./corrections.ts";
+import { corrections, indentOf, type Repair, type Typo } from "./corrections.ts";
 import { type Invalid, type Problem, sortProblems } from "./decoding/problem.ts";
 
 /** Each repair costs a compilation. Further slips are reported after the first ones are corrected. */
@@ -58,7 +58,7 @@ function mended<Valid extends { readonly kind: "valid" }>(
   let best: { readonly text: string; readonly compiled: Valid | Invalid } = { text, compiled: compile(text) };
   const slips: Problem[] = [];
   let left = Math.min(repairsMax, Math.max(2, Math.floor(charactersMax / Math.max(1, text.length))));
-  for (const mend of mends) {
+  for (const mend of corrections) {
     for (let isMended = true; isMended && best.compiled.kind === "invalid"; ) {
       const before = best;
       let chosen: Repair | null = null;
@@ -99,7 +99,7 @@ function problemOf(
   text: string,
   file: string,
   lines: readonly number[],
-  { message, hint, column: told }: Slip,
+  { message, hint, column: told }: Typo,
 ): Problem {
   const [first = 0, ...others] = lines;
   const line = text.split("\n")[first] ?? "";

@@ -7,7 +7,7 @@
 import { isMap, isNode, isScalar, isSeq, type Node } from "yaml";
 import type { ServiceName } from "../model/id.ts";
 import { type Problem, sortProblems } from "./decoding/problem.ts";
-import { type Range, type Reading, readText } from "./decoding/read.ts";
+import { type ParsedText, type Range, readText } from "./decoding/read.ts";
 import { repaired } from "./repair.ts";
 
 export interface SloImport {
@@ -176,7 +176,7 @@ function tellRest(spec: Node | undefined, tell: Tell): void {
     tell(policies as Node, "alert policies are not imported", instead.AlertPolicy as string);
 }
 
-function availabilitiesIn({ documents }: Reading): Known {
+function availabilitiesIn({ documents }: ParsedText): Known {
   return new Map(
     documents
       .filter(({ content }) => textOf(at(content, "kind")) === "Service")

@@ -2,27 +2,27 @@
 import type { Node } from "yaml";
 import type { Topology } from "../model/topology.ts";
 import { assemble } from "./assemble.ts";
-import { decode, type Misfit, nodesMax, type Scope } from "./decoding/decode.ts";
-import { type Invalid, type Place, type Problem, sortProblems } from "./decoding/problem.ts";
+import { type DecodeProblem, decode, nodesMax, type Scope } from "./decoding/decode.ts";
+import { type Invalid, type Problem, type SourceSpan, sortProblems } from "./decoding/problem.ts";
 import {
   formatPath,
+  type ParsedText,
   type Path,
   pairOf,
   type Range,
-  type Reading,
   rangeOf,
   readText,
   type TextDocument,
 } from "./decoding/read.ts";
-import { type Names, namePattern, offer, quote } from "./decoding/scalar.ts";
+import { type Names, namePattern, quote, suggestNames } from "./decoding/scalar.ts";
 import type { Referable } from "./decoding/shape.ts";
 import { nearest } from "./decoding/similar-word.ts";
 import { nameOf } from "./decoding/suggestions.ts";
-import type { Breach, Draft, Drafts } from "./draft.ts";
+import type { Draft, Drafts, Violation } from "./draft.ts";
 import { apiVersion, documentShape, type KindName, kindNames } from "./language.ts";
 import { repaired } from "./repair.ts";
-import { breaches } from "./validation/rules.ts";
-import { doubts } from "./warnings/warnings.ts";
+import { findViolations } from "./validation/rules.ts";
+import { findWarnings } from "./warnings/warnings.ts";
 
 export interface Source {
   readonly text: string;
@@ -37,7 +37,7 @@ export type Compiled =
       readonly kind: "valid";
       readonly topology: Topology;
       /** `DataStore/orders-db` -> where its name stands; `Edge/edge-west spec.tls.certificates[0]` -> where that is. */
-      readonly places: ReadonlyMap<string, Place>;
+      readonly places: ReadonlyMap<string, SourceSpan>;
       /** Errors for fields that cannot work although they are valid, and warnings for probable mistakes (`warnings.ts`). */
       readonly doubts: readonly Problem[];
     }
@@ -59,8 +59,8 @@ function compileText(source: Source, digest: (text: string) => string): Compiled
   const doubtful = written.flatMap((document) => decodeDocument(reading, document, names, found));
 
   const drafts = found as Drafts;
-  const tell = (breach: Breach) => reading.problems.push(problemOf(source.file, breach));
-  for (const breach of breaches(drafts, source.baseDir)) tell(breach);
+  const tell = (breach: Violation) => reading.problems.push(problemOf(source.file, breach));
+  for (const breach of findViolations(drafts, source.baseDir)) tell(breach);
   if (written.every((document) => isSound(document) && kindOf(document) !== null))
     tellAbsentKinds(reading, written);
   if (reading.problems.length > 0) return { kind: "invalid", problems: sortProblems(reading.problems) };
@@ -77,13 +77,16 @@ function compileText(source: Source, digest: (text: string) => string): Compiled
     ]),
     doubts: sortProblems([
       ...doubtful,
-      ...doubts(drafts).map((doubt) => ({ ...problemOf(source.file, doubt), severity: doubt.severity })),
+      ...findWarnings(drafts).map((doubt) => ({
+        ...problemOf(source.file, doubt),
+        severity: doubt.severity,
+      })),
     ]),
   };
 }
 
 /** Places of file names, for callers that can read and check the files. */
-function certificatePlaces(draft: Draft<"Edge">): readonly (readonly [string, Place])[] {
+function certificatePlaces(draft: Draft<"Edge">): readonly (readonly [string, SourceSpan])[] {
   return (["tls", "tcpTls"] as const).flatMap((part) =>
     (draft.spec[part]?.certificates ?? []).map((_, at) => {
       const path = ["spec", part, "certificates", at];
@@ -92,7 +95,7 @@ function certificatePlaces(draft: Draft<"Edge">): readonly (readonly [string, Pl
   );
 }
 
-function zoneFilePlace(draft: Draft<"DnsZone">): readonly [string, Place] {
+function zoneFilePlace(draft: Draft<"DnsZone">): readonly [string, SourceSpan] {
   return [`DnsZone/${draft.name} spec.file`, draft.at(["spec", "file"])];
 }
 
@@ -106,12 +109,12 @@ function isWritten(document: TextDocument): boolean {
 
 /** Adds the document to `found` and its errors to the reading; returns warnings. */
 function decodeDocument(
-  reading: Reading,
+  reading: ParsedText,
   document: TextDocument,
   names: Names,
   found: Found,
 ): readonly Problem[] {
-  const misfits: Misfit[] = [];
+  const misfits: DecodeProblem[] = [];
   const scope: Scope = { document, names, misfits, doubtful: [], nodesLeft: nodesMax };
   const at = rangeOf(document, []);
   const kind = kindOf(document);
@@ -135,7 +138,10 @@ function decodeDocument(
     });
   }
   const label = kind === null ? "" : `${kind.value}/${nameIn(document) ?? "?"} `;
-  const tell = ({ at: range, path, message, hint }: Misfit, severity: Problem["severity"]): Problem => {
+  const tell = (
+    { at: range, path, message, hint }: DecodeProblem,
+    severity: Problem["severity"],
+  ): Problem => {
     const where = `${label}${formatPath(path)}`.trimEnd();
     return { severity, file: reading.file, path: where, message, hint, related: [], ...reading.place(range) };
   };
@@ -148,16 +154,22 @@ function decodeDocument(
   return scope.doubtful.map((doubt) => tell(doubt, "warning"));
 }
 
-function kindMissing(document: TextDocument, at: Range): Misfit {
+function kindMissing(document: TextDocument, at: Range): DecodeProblem {
   const hint = `a document starts with "apiVersion: ${apiVersion}" and "kind: ", one of ${kindNames.join(", ")}`;
   const pair = pairOf(document, document.content, "kind");
   const message = pair === undefined ? "the document has no kind" : "the kind is not a word";
   return { at, path: ["kind"], message, hint, absent: true };
 }
 
-function kindUnknown(kind: { readonly value: string; readonly at: Range }): Misfit {
+function kindUnknown(kind: { readonly value: string; readonly at: Range }): DecodeProblem {
   const message = `unknown kind ${quote(kind.value)}`;
-  return { at: kind.at, path: ["kind"], message, hint: offer(kind.value, kindNames, "kind"), absent: false };
+  return {
+    at: kind.at,
+    path: ["kind"],
+    message,
+    hint: suggestNames(kind.value, kindNames, "kind"),
+    absent: false,
+  };
 }
 
 function kindOf(document: TextDocument): { readonly value: string; readonly at: Range } | null {
@@ -210,7 +222,7 @@ function isSound(document: TextDocument): boolean {
   return document.soundUntilLine === Number.POSITIVE_INFINITY;
 }
 
-function tellAbsentKinds(reading: Reading, documents: readonly TextDocument[]): void {
+function tellAbsentKinds(reading: ParsedText, documents: readonly TextDocument[]): void {
   const near = new Set(documents.map((document) => nearest(kindOf(document)?.value ?? "", kindNames)));
   for (const kind of ["Topology", "Region"] as const) {
     if (near.has(kind)) continue;
@@ -229,7 +241,7 @@ function tellAbsentKinds(reading: Reading, documents: readonly TextDocument[]): 
   }
 }
 
-function problemOf(file: string, { draft, path, message, hint, first }: Breach): Problem {
+function problemOf(file: string, { draft, path, message, hint, first }: Violation): Problem {
   const where = `${draft.kind}/${draft.name ?? "?"} ${formatPath(path)}`;
   const related = first ? [{ ...first.draft.at(first.path), label: first.label }] : [];
   return { severity: "error", file, path: where, message, hint, related, ...draft.at(path) };

@@ -14,9 +14,9 @@
  *   such a standby can be sealed and fetch the last commits that it missed (PROOF-8).
  */
 
-import type { Ask } from "../model/ask.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { Epoch, HostName, MemberName, RegionName, Revision } from "../model/id.ts";
+import type { PendingDecision } from "../model/pending-decision.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import { compareCandidates, hasMuchToReplay, isAvoided, placeRank } from "../model/promotion.ts";
 import type { MemberReport } from "../model/record.ts";
@@ -80,7 +80,7 @@ export type ClaimDecision =
       readonly kind: "hold";
       readonly because: string;
       readonly until: InstantMs | null;
-      readonly asks?: Ask;
+      readonly asks?: PendingDecision;
     };
 
 export function decideClaim(facts: ClaimFacts): ClaimDecision {
@@ -90,7 +90,12 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     because,
     until,
   });
-  const ask = (because: string, asks: Ask): ClaimDecision => ({ kind: "hold", because, until: null, asks });
+  const ask = (because: string, asks: PendingDecision): ClaimDecision => ({
+    kind: "hold",
+    because,
+    until: null,
+    asks,
+  });
 
   if (lease.phase === "released") return hold(lease.because);
   if (lease.phase === "unknown")

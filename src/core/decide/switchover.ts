@@ -2,6 +2,7 @@
 
 import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
+import { lacksGate, lacksGateText } from "../model/member-diagnostic.ts";
 import { describeSize } from "../model/primitives/describe.ts";
 import {
   type LeaseRecord,
@@ -9,7 +10,6 @@ import {
   type RequestRecord,
   replayLeftMaxBytes,
 } from "../model/record.ts";
-import { lacksGate, lacksGateText } from "../model/remark.ts";
 import { isInScope } from "../model/scope.ts";
 import { isTargetOf, publishedCopies, targetName } from "../model/survival.ts";
 import type { DataStore, Member, Region } from "../model/topology.ts";

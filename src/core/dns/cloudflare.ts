@@ -7,14 +7,14 @@
  */
 import { isSameIp } from "../model/traffic/network.ts";
 import {
-  type HeldRecord,
   isBelow,
   type Listing,
-  type ProviderAnswer,
   type ProviderApi,
+  type ProviderExchange,
+  type ProviderRecord,
+  type ProviderResponse,
   pagesMax,
   type SetChange,
-  type Talk,
   tooLong,
 } from "./provider-api.ts";
 
@@ -51,8 +51,8 @@ export function cloudflare(zoneId: string): ProviderApi {
   };
 }
 
-function* list(path: string, domain: string): Talk<Listing> {
-  const records: HeldRecord[] = [];
+function* list(path: string, domain: string): ProviderExchange<Listing> {
+  const records: ProviderRecord[] = [];
   for (let page = 1; page <= pagesMax; page++) {
     const query = `name.endswith=${encodeURIComponent(domain)}&per_page=${perPage}&page=${page}`;
     const answer = yield { method: "GET", path: `${path}?${query}`, body: "" };
@@ -80,7 +80,7 @@ interface CloudflareReply {
   readonly result_info?: { readonly total_pages?: number };
 }
 
-function recordOf({ id, name, type, content, ttl, proxied = false }: CloudflareRecord): HeldRecord {
+function recordOf({ id, name, type, content, ttl, proxied = false }: CloudflareRecord): ProviderRecord {
   return {
     name: name.toLowerCase(),
     type,
@@ -93,7 +93,7 @@ function recordOf({ id, name, type, content, ttl, proxied = false }: CloudflareR
 }
 
 function changesOf({ name, type, ttlSeconds, addresses, before }: SetChange) {
-  const isWanted = ({ text }: HeldRecord) => addresses.some((address) => isSameIp(address, text));
+  const isWanted = ({ text }: ProviderRecord) => addresses.some((address) => isSameIp(address, text));
   const kept = before.filter(isWanted);
   const spare = before.filter((record) => !isWanted(record));
   const missing = addresses.filter((address) => !kept.some(({ text }) => isSameIp(address, text)));
@@ -109,7 +109,7 @@ function changesOf({ name, type, ttlSeconds, addresses, before }: SetChange) {
   };
 }
 
-function readReply({ body }: ProviderAnswer): CloudflareReply {
+function readReply({ body }: ProviderResponse): CloudflareReply {
   try {
     return (JSON.parse(body) as CloudflareReply | null) ?? {};
   } catch {
@@ -117,7 +117,7 @@ function readReply({ body }: ProviderAnswer): CloudflareReply {
   }
 }
 
-function messageIn(answer: ProviderAnswer): string {
+function messageIn(answer: ProviderResponse): string {
   const { code, message } = readReply(answer).errors?.[0] ?? {};
   return message === undefined ? `status ${answer.status}` : `${message} (code ${code})`;
 }

@@ -71,15 +71,15 @@ export interface Resource {
 }
 
 /** `silence`: not even an error, since it is no question, or could begin a circle of them. */
-export type Reading =
+export type ParsedQuery =
   | { readonly kind: "query"; readonly query: Query }
   | { readonly kind: "error"; readonly code: number }
   | { readonly kind: "silence" };
 
-const malformed: Reading = { kind: "error", code: codes.malformed };
+const malformed: ParsedQuery = { kind: "error", code: codes.malformed };
 const recordsMax = 8;
 
-export function readQuery(message: string): Reading {
+export function readQuery(message: string): ParsedQuery {
   if (message.length < headerBytes) return { kind: "silence" };
   const flags = readU16(message, 2);
   if (flags & bits.response) return { kind: "silence" };
@@ -106,7 +106,7 @@ interface Head {
   readonly count: number;
 }
 
-function readRecords(message: string, end: number, { base, before, count }: Head): Reading {
+function readRecords(message: string, end: number, { base, before, count }: Head): ParsedQuery {
   let at = end;
   let edns: Edns | null = null;
   let tsig: Query["tsig"] = null;
@@ -220,14 +220,14 @@ export function opcodeOf(flags: number): number {
   return (flags >>> 11) & 15;
 }
 
-export interface Wish {
+export interface QueryOptions {
   /** Whether it is a resolver that shall find out, and not a server that should know. */
   readonly isForResolver?: boolean;
   readonly wantsProofs?: boolean;
 }
 
 /** A question of ours, to be sent. */
-export function writeQuestion(id: number, name: WireName, type: number, wish: Wish = {}): string {
+export function writeQuestion(id: number, name: WireName, type: number, wish: QueryOptions = {}): string {
   const flags = wish.isForResolver ? bits.recursion : 0;
   const edns = writeEdns(1232, 0, wish.wantsProofs ?? false, "");
   return `${u16(id)}${u16(flags)}${u16(1)}${u32(0)}${u16(1)}${name}${u16(type)}${u16(1)}${edns}`;

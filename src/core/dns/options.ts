@@ -6,7 +6,7 @@ import type { Client } from "./views.ts";
 const optionCodes = { serverName: 3, clientSubnet: 8, cookie: 10 } as const;
 
 /** Eight bytes that only who knows our secret can make of a text. */
-export type Seal = (text: string) => string;
+export type CookieMac = (text: string) => string;
 
 /** RFC 7871 section 6: null: none; `malformed`: the option is not valid. */
 export function readSubnet(
@@ -44,7 +44,7 @@ export function readCookie(
   options: readonly Option[],
   address: string,
   nowSeconds: number,
-  seal: Seal,
+  seal: CookieMac,
 ): Cookie {
   const value = options.find(({ code }) => code === optionCodes.cookie)?.value;
   if (value === undefined) return { kind: "none" };
@@ -59,7 +59,7 @@ export function readCookie(
 }
 
 /** Laid out as RFC 9018 has it, so that edges that share a secret know one another's. */
-function serverCookie(client: string, address: string, seconds: number, seal: Seal): string {
+function serverCookie(client: string, address: string, seconds: number, seal: CookieMac): string {
   const head = `\x01\0\0\0${u32(seconds)}`;
   return head + seal(client + head + address);
 }

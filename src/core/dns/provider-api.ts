@@ -12,15 +12,15 @@ export interface ProviderRequest {
   readonly body: string;
 }
 
-export interface ProviderAnswer {
+export interface ProviderResponse {
   readonly status: number;
   readonly body: string;
 }
 
-export type Talk<T> = Generator<ProviderRequest, T, ProviderAnswer>;
+export type ProviderExchange<T> = Generator<ProviderRequest, T, ProviderResponse>;
 
 /** A record as the provider lists it. */
-export interface HeldRecord {
+export interface ProviderRecord {
   /** Lower case, without a dot at its end. */
   readonly name: string;
   readonly type: string;
@@ -35,7 +35,7 @@ export interface HeldRecord {
 }
 
 export type Listing =
-  | { readonly kind: "found"; readonly records: readonly HeldRecord[] }
+  | { readonly kind: "found"; readonly records: readonly ProviderRecord[] }
   | { readonly kind: "failed"; readonly because: string };
 
 /** All addresses of one name and family, as they are to be. */
@@ -48,7 +48,7 @@ export interface AddressSet {
 }
 
 export interface SetChange extends AddressSet {
-  readonly before: readonly HeldRecord[];
+  readonly before: readonly ProviderRecord[];
 }
 
 /** The TXT record that names the routing table. */
@@ -57,7 +57,7 @@ export interface MarkChange {
   readonly ttlSeconds: number;
   readonly text: string;
   /** Must still be there, or the provider refuses the whole change. */
-  readonly before: readonly HeldRecord[];
+  readonly before: readonly ProviderRecord[];
 }
 
 export interface ProviderApi {
@@ -65,13 +65,13 @@ export interface ProviderApi {
   /** Shortest TTL that it accepts. */
   readonly leastTtlSeconds: number;
   /** Lists the domain's own records and all below it. */
-  list(domain: string): Talk<Listing>;
+  list(domain: string): ProviderExchange<Listing>;
   /** How much of one request a change takes, beside the mark: 1 is all that the provider allows. */
   shareOf(set: SetChange): number;
   /** One request, of which the provider does all or nothing. */
   write(mark: MarkChange, sets: readonly SetChange[]): ProviderRequest;
   /** Why the provider refused a change; empty: it is done. */
-  refusalIn(answer: ProviderAnswer): string;
+  refusalIn(answer: ProviderResponse): string;
 }
 
 /** Pages of a listing, of 300 records and more. */

@@ -12,9 +12,9 @@ import { type Body, bits, bodyOf, codes, type Query, readQuery, writeEdns } from
 import { lowerCase, parentOf, rootName, type WireName } from "./name.ts";
 import {
   type Cookie,
+  type CookieMac,
   readCookie,
   readSubnet,
-  type Seal,
   udpBytesFor,
   udpMaxBytes,
   writeServerName,
@@ -22,12 +22,12 @@ import {
 } from "./options.ts";
 import { RateLimit } from "./rate-limit.ts";
 import { types, u16 } from "./record.ts";
-import type { Sight, ZoneViews } from "./views.ts";
+import type { ScopedView, ZoneViews } from "./views.ts";
 
 export interface ResponderOptions {
   /** What NSID tells. */
   readonly name: string;
-  readonly seal: Seal;
+  readonly seal: CookieMac;
   /** Of UDP to one network without a cookie; 0: no limit. */
   readonly answersPerSecond: number;
   /** A question that is signed: judges it, and signs what `answer` tells. */
@@ -39,7 +39,7 @@ export interface ResponderOptions {
   ) => string | null;
 }
 
-export interface Asker {
+export interface QuerySource {
   readonly address: string;
   readonly isTcp: boolean;
   readonly now: InstantMs;
@@ -89,7 +89,7 @@ export class Responder {
   }
 
   /** null: silence is the best answer. */
-  answer(message: string, asker: Asker): string | null {
+  answer(message: string, asker: QuerySource): string | null {
     const kept = asker.isTcp ? undefined : this.#messages.get(message.slice(2));
     if (kept !== undefined) {
       const admission = this.#admit(asker, null);
@@ -107,7 +107,7 @@ export class Responder {
     return query.tsig ? this.#options.answerSigned(message, query, asker.nowSeconds, answer) : answer();
   }
 
-  #answerQuery(message: string, query: Query, asker: Asker): string | null {
+  #answerQuery(message: string, query: Query, asker: QuerySource): string | null {
     const { edns } = query;
     if (edns === null) {
       const admission = this.#admit(asker, null);
@@ -144,7 +144,7 @@ export class Responder {
     this.#messages.set(message.slice(2), { answer: answer.slice(2), truncate: truncate.slice(2) });
   }
 
-  #admit({ isTcp, address, now }: Asker, cookie: Cookie | null) {
+  #admit({ isTcp, address, now }: QuerySource, cookie: Cookie | null) {
     if (isTcp || (cookie?.kind === "shown" && cookie.isOurs)) return "answer";
     const admission = this.#limit.admit(address, now);
     if (admission !== "answer") this.told.limited++;
@@ -153,7 +153,7 @@ export class Responder {
 
   #bodyFor(
     { asked, question }: Query,
-    asker: Asker,
+    asker: QuerySource,
     withProofs: boolean,
     client: { readonly address: string; readonly bits: number } | null = null,
   ): { body: Body; scopeBits: number; isKept?: boolean } {
@@ -174,7 +174,7 @@ export class Responder {
     // Zones are fetched by those who may, over TCP: `transfer.ts`.
     if (type === types.AXFR || type === types.IXFR) return { body: empty(codes.refused), scopeBits: 0 };
     if (type === types.ANY && !asker.isTcp) return { body: truncated, scopeBits: 0 };
-    const sight: Sight = views.common
+    const sight: ScopedView = views.common
       ? { zone: views.common, scopeBits: 0 }
       : views.see(client ?? { address: asker.address, bits: 128 });
     const answer = answerFrom(sight.zone, name, type, withProofs);

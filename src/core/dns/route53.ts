@@ -5,12 +5,12 @@
  * makes Route 53 refuse a late writer.
  */
 import {
-  type HeldRecord,
   isBelow,
   type Listing,
   type ProviderApi,
+  type ProviderExchange,
+  type ProviderRecord,
   pagesMax,
-  type Talk,
   tooLong,
 } from "./provider-api.ts";
 
@@ -51,8 +51,8 @@ export function route53(zoneId: string): ProviderApi {
 }
 
 /** Route 53 lists records in the order of their names, a domain before all below it, and begins where it is asked to. */
-function* list(path: string, domain: string): Talk<Listing> {
-  const records: HeldRecord[] = [];
+function* list(path: string, domain: string): ProviderExchange<Listing> {
+  const records: ProviderRecord[] = [];
   let from = `name=${encodeURIComponent(domain)}`;
   for (let page = 0; page < pagesMax; page++) {
     const { status, body } = yield { method: "GET", path: `${path}?${from}`, body: "" };
@@ -74,7 +74,7 @@ function* list(path: string, domain: string): Talk<Listing> {
   return tooLong;
 }
 
-function recordsIn(set: string): readonly HeldRecord[] {
+function recordsIn(set: string): readonly ProviderRecord[] {
   const texts = elements(set, "Value");
   const isSpecial = /<(AliasTarget|SetIdentifier)>/.test(set);
   return (texts.length > 0 ? texts : [""]).map((text) => ({
@@ -109,8 +109,8 @@ function change(action: string, { name, type, ttlSeconds, texts }: WrittenSet): 
   return `<Change><Action>${action}</Action><ResourceRecordSet>${set}</ResourceRecordSet></Change>`;
 }
 
-function deletion(records: readonly HeldRecord[]): string {
-  const [first] = records as readonly [HeldRecord];
+function deletion(records: readonly ProviderRecord[]): string {
+  const [first] = records as readonly [ProviderRecord];
   return change("DELETE", { ...first, texts: records.map(({ text }) => text) });
 }
 

@@ -58,7 +58,7 @@ export function signMessage(
   return { message: withRecord(message, key.name, algorithmOf(key), timers, mac, error), mac };
 }
 
-export type Proof =
+export type TsigVerification =
   | { readonly kind: "valid"; readonly key: TsigKey; readonly mac: string }
   /** `answer`: what to say instead of an answer. */
   | { readonly kind: "invalid"; readonly answer: (message: string) => string };
@@ -70,9 +70,9 @@ export function verifyQuery(
   keys: readonly TsigKey[],
   nowSeconds: number,
   hmac: Mac,
-): Proof {
+): TsigVerification {
   const read = tsig && readTsig(tsig);
-  const invalid = (error: number): Proof => ({
+  const invalid = (error: number): TsigVerification => ({
     kind: "invalid",
     answer: (told) =>
       withRecord(
@@ -100,7 +100,7 @@ export function verifyQuery(
 }
 
 /** Whether an answer is signed by who has the key, for the question that bore `mac`. `at`: where its TSIG record begins. */
-export function isProven(
+export function hasValidSignature(
   answer: string,
   tsig: Resource & { readonly at: number },
   key: TsigKey,

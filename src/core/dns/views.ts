@@ -26,7 +26,7 @@ export interface Client {
   readonly bits: number;
 }
 
-export interface Sight {
+export interface ScopedView {
   readonly zone: Zone;
   /** For how much of the client's address the answer holds; 0: for everybody. */
   readonly scopeBits: number;
@@ -38,7 +38,7 @@ export interface ZoneViews {
   readonly plain: Zone;
   /** What everybody sees, where nothing makes a difference; else null. */
   readonly common: Zone | null;
-  see(client: Client): Sight;
+  see(client: Client): ScopedView;
 }
 
 /** Shares are as exact as one in so many; each is a zone of its own. */
@@ -66,7 +66,7 @@ export function viewsOf(
   const kept = new Map<string, Zone>();
   let asked = 0;
 
-  const see = ({ address, bits }: Client): Sight => {
+  const see = ({ address, bits }: Client): ScopedView => {
     const words = parseIp(address);
     if (words === null) return { zone: usual, scopeBits: 0 };
     const offset = address.includes(":") ? 0 : 96;

@@ -9,14 +9,14 @@
  */
 import type { RegionName } from "../model/id.ts";
 import { majorityOf } from "../model/voters.ts";
-import type { Sight } from "../observe/window.ts";
+import type { Observation } from "../observe/window.ts";
 
 export interface Vantage {
   readonly region: RegionName;
   /** Heard from within the time that a living agent beats in. */
   readonly fresh: boolean;
   /** Target -> what it sees. */
-  readonly sees: Readonly<Record<string, Sight>>;
+  readonly sees: Readonly<Record<string, Observation>>;
   /** What it sees of all other targets. Absent: nothing, or there are no others. */
   readonly unlisted?: "up";
 }
@@ -27,11 +27,11 @@ export interface Verdict {
 }
 
 export function judge(target: string, vantages: readonly Vantage[]): Verdict {
-  return judgeBy(target, believed(vantages), vantages.length);
+  return judgeBy(target, credibleVantages(vantages), vantages.length);
 }
 
 /** Those of `vantages` that can be believed at all: for who judges many targets, and finds them once. */
-export function believed(vantages: readonly Vantage[]): readonly Vantage[] {
+export function credibleVantages(vantages: readonly Vantage[]): readonly Vantage[] {
   return vantages.filter((vantage) => vantage.fresh && !isCutOff(vantage));
 }
 

@@ -24,7 +24,7 @@ export interface Delays {
 }
 
 /** As it is kept from one start of an agent to the next. */
-export interface KeptDelays extends Omit<Delays, "since"> {
+export interface StoredDelays extends Omit<Delays, "since"> {
   /** Age of the hour that has begun. */
   readonly ranMs: SpanMs;
 }
@@ -44,12 +44,12 @@ const margin = 4;
 /** A host that gets busy is late by little before it is late by much. */
 const marginLately = 6;
 
-export function delaysFrom(kept: KeptDelays | undefined, at: InstantMs): Delays {
+export function delaysFrom(kept: StoredDelays | undefined, at: InstantMs): Delays {
   if (kept === undefined) return { hours: [], longestMs: 0, since: at };
   return { hours: kept.hours, longestMs: kept.longestMs, since: at - kept.ranMs };
 }
 
-export function keptFrom({ hours, longestMs, since }: Delays, at: InstantMs): KeptDelays {
+export function toStoredDelays({ hours, longestMs, since }: Delays, at: InstantMs): StoredDelays {
   return { hours, longestMs, ranMs: Math.min(at - since, hourMs) };
 }
 

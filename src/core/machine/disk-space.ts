@@ -8,8 +8,8 @@
 
 import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
+import { lacksGate } from "../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
-import { lacksGate } from "../model/remark.ts";
 import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
 

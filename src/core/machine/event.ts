@@ -11,7 +11,7 @@ import type { LossyLinks } from "../model/status.ts";
 import type { InstantMs, WallMs } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import type { Sight } from "../observe/window.ts";
+import type { Observation } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
 
@@ -70,7 +70,7 @@ export type AgentEventBody =
    */
   | {
       readonly kind: "sighted";
-      readonly sees: Readonly<Record<string, Sight>>;
+      readonly sees: Readonly<Record<string, Observation>>;
       readonly unlisted?: "up";
     }
   /** One sample of a service in a region. Only recordings of 0.1.0 have these events. */

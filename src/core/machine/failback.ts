@@ -12,8 +12,8 @@
 
 import { everyAgentReads } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
+import { lacksGate, lacksGateText } from "../model/member-diagnostic.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
-import { lacksGate, lacksGateText } from "../model/remark.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
 import { publishedCopies } from "../model/survival.ts";

@@ -2,9 +2,9 @@
 
 import { fit } from "../lease/fit.ts";
 import { expiresAt, inForce } from "../lease/lease.ts";
-import type { Ask } from "../model/ask.ts";
-import { toldOfVersions } from "../model/formats.ts";
+import { reportedVersions } from "../model/formats.ts";
 import type { MemberInspection } from "../model/inspection.ts";
+import type { PendingDecision } from "../model/pending-decision.ts";
 import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
@@ -145,7 +145,7 @@ function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
   const unledMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
   const holding: Record<string, string> = {};
-  const asks: Record<string, Ask> = {};
+  const asks: Record<string, PendingDecision> = {};
   for (const current of Object.values(turn.state.dataStores)) {
     const { name } = current.dataStore;
     if (current.voted !== null && current.voted === current.lease?.revision) expired[name] = current.voted;
@@ -169,7 +169,7 @@ function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
     ...reportedObservations(turn),
     applied: turn.state.routing.applied,
     storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
-    ...(speaks && toldOfVersions(speaks, neighbours, edges)),
+    ...(speaks && reportedVersions(speaks, neighbours, edges)),
     ...(roundTripMs && { roundTripMs }),
     ...(silentPlanes && { silentPlanes }),
     topology: turn.state.topology.digest,

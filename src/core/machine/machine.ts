@@ -19,7 +19,7 @@ import { publishedCopies } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import { observe, unseen } from "../observe/window.ts";
+import { emptyWindow, observe } from "../observe/window.ts";
 import type { Command } from "./command.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
 import { adaptTiming, measureLateness } from "./fitting.ts";
@@ -137,7 +137,7 @@ function handleEvent(turn: Transition, event: AgentEvent): void {
       return recordObservations(turn, event.sees, event.unlisted) ? touchHealth(turn) : undefined;
     case "probed": {
       const target = `${event.service}/${event.region}`;
-      const window = observe(turn.state.windows[target] ?? unseen, event.ok);
+      const window = observe(turn.state.windows[target] ?? emptyWindow, event.ok);
       turn.state.windows = { ...turn.state.windows, [target]: window };
       return recordObservations(turn, { [target]: window.sight }) ? touchHealth(turn) : undefined;
     }

@@ -10,7 +10,7 @@ import type { RegionName } from "../model/id.ts";
 import type { AgentRecord } from "../model/record.ts";
 import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
-import type { Sight } from "../observe/window.ts";
+import type { Observation } from "../observe/window.ts";
 import { countTargets, outgrowsFirstVersion } from "../traffic/size.ts";
 import type { AgentState } from "./state.ts";
 import { isAlive, type Transition } from "./turn.ts";
@@ -23,7 +23,7 @@ interface Observations {
 /** Stores new observations. Returns whether any target's health changed. */
 export function recordObservations(
   turn: Transition,
-  told: Readonly<Record<string, Sight>>,
+  told: Readonly<Record<string, Observation>>,
   unlisted?: "up",
 ): boolean {
   const { state } = turn;

@@ -1,6 +1,6 @@
 /** Compiles and publishes the routing table, and delivers it to the local data planes. */
 
-import { believed, judgeBy } from "../judge/judge.ts";
+import { credibleVantages, judgeBy } from "../judge/judge.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
@@ -253,9 +253,9 @@ function factsOf(turn: Transition): RoutingFacts {
   const vantages = electorateOf(topology).flatMap((hosts) => {
     // One host reports for each region, so that a large region cannot outvote the others (VOTER-5).
     const all = hosts.map((name) => vantageOf(turn, name));
-    return believed(all)[0] ?? all.slice(0, 1);
+    return credibleVantages(all)[0] ?? all.slice(0, 1);
   });
-  const trusted = believed(vantages);
+  const trusted = credibleVantages(vantages);
   const doubted = new Set(
     trusted.flatMap(({ sees }) => Object.keys(sees).filter((target) => sees[target] !== "up")),
   );

@@ -7,9 +7,8 @@ import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { FetchedWal } from "../decide/proof.ts";
 import type { StorageHold } from "../decide/storage.ts";
-import { type Delays, delaysFrom, type KeptDelays } from "../lease/fit.ts";
+import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { SeenLease } from "../lease/lease.ts";
-import type { Ask } from "../model/ask.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
@@ -26,6 +25,7 @@ import type {
   StoreName,
 } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
+import type { PendingDecision } from "../model/pending-decision.ts";
 import type {
   AgentRecord,
   CopyRef,
@@ -40,9 +40,9 @@ import { type InstantMs, NEVER, type SpanMs } from "../model/time.ts";
 import { copiesIn, type DataStore, type Topology } from "../model/topology.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import type { Speaks } from "../model/version.ts";
+import type { VersionInfo } from "../model/version.ts";
 import type { StorageWatch } from "../observe/storage.ts";
-import type { Sight, Window } from "../observe/window.ts";
+import type { Observation, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
 import { type Timing, timing } from "./timing.ts";
@@ -53,7 +53,7 @@ export interface AgentState {
   /** Identifies this agent process; changes at each start. */
   readonly boot: string;
   /** This agent's version and supported formats (`model/formats.ts`). Absent in 0.1.0. */
-  readonly speaks?: Speaks;
+  readonly speaks?: VersionInfo;
   /** The latest reports of the local edges and fencers. Absent until one responds. */
   readonly neighbours?: Neighbours;
   /** Local edges and routers that do not respond. */
@@ -91,7 +91,7 @@ export interface AgentState {
   /** Health check samples from `probed` events, by target. */
   readonly windows: Readonly<Record<string, Window>>;
   /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
-  readonly sees: Readonly<Record<string, Sight>>;
+  readonly sees: Readonly<Record<string, Observation>>;
   /** Health of every target of the topology that `sees` does not name. Absent: the agent has not probed all of them yet. */
   readonly unlisted?: "up";
   readonly own: OwnRecord;
@@ -201,7 +201,7 @@ export interface DataStoreState {
   /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
   readonly holding: string;
   /** The operator action that would end the wait. Valid only while `holding` equals `because`. */
-  readonly asked?: { readonly because: string; readonly ask: Ask } | undefined;
+  readonly asked?: { readonly because: string; readonly ask: PendingDecision } | undefined;
   readonly wakeAt: InstantMs;
   readonly incident: OpenIncident | null;
 }
@@ -358,13 +358,13 @@ export interface OpenIncident {
 export function initialState(options: {
   readonly self: HostName;
   readonly boot: string;
-  readonly speaks?: Speaks;
+  readonly speaks?: VersionInfo;
   readonly topology: Topology;
   readonly at: InstantMs;
   /** Overrides the control store timeout derived from the lease profile. */
   readonly storeTimeoutMs?: SpanMs;
   /** Delays measured before this start. */
-  readonly delays?: KeptDelays;
+  readonly delays?: StoredDelays;
   readonly alignsRenewals?: boolean;
 }): AgentState {
   const { self, boot, speaks, topology, at } = options;

@@ -13,7 +13,7 @@
 import type { HostName, Revision } from "./id.ts";
 import type { AgentRecord } from "./record.ts";
 import type { Region } from "./topology.ts";
-import { firstVersion, isOlder, newest, type Speaks, version } from "./version.ts";
+import { firstVersion, isOlder, newest, type VersionInfo, version } from "./version.ts";
 import { votersOf } from "./voters.ts";
 
 /** Format -> the first version that reads it. `docs/reference/state-and-formats.md` describes each. A name is never reused. */
@@ -69,7 +69,7 @@ export const ownCertificates = "certificates";
 export type FormatName = keyof typeof formats;
 
 /** What a process of this version reports about itself. */
-export const speaks: Speaks = { version, reads: Object.keys(formats) };
+export const ownVersionInfo: VersionInfo = { version, reads: Object.keys(formats) };
 
 /** The formats that the cluster has enabled. `features/feature-level/` maintains this record. */
 export interface FeatureLevel {
@@ -141,14 +141,14 @@ export function isTlsRequired(readers: Readers, wasRequired: boolean): boolean {
 }
 
 /** The processes that run alongside an agent, by name: `edge edge-west`, `fencer pg-west`. */
-export type Neighbours = Readonly<Record<string, Speaks>>;
+export type Neighbours = Readonly<Record<string, VersionInfo>>;
 
 /**
  * The versions and formats that an agent reports for its host. `edges`: the edges to which it sends tables. An edge that has not
  * responded yet may run any version.
  */
-export function toldOfVersions(
-  own: Speaks,
+export function reportedVersions(
+  own: VersionInfo,
   neighbours: Neighbours,
   edges: readonly string[],
 ): Partial<AgentRecord> {

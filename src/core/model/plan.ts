@@ -251,7 +251,7 @@ export interface PlanCheck {
 }
 
 /** A step that would fail. */
-export interface PlanTrouble {
+export interface PlanProblem {
   /** In the status: without the region that it would be run for. */
   readonly plan: string;
   readonly step: string;

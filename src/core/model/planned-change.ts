@@ -1,5 +1,5 @@
 /** Lists what a switchover would lose, such as logical replication slots. */
-import { memberDiagnostics } from "./remark.ts";
+import { memberDiagnostics } from "./member-diagnostic.ts";
 import type { DataStoreView } from "./status.ts";
 
 /** Sentences; empty: nothing is lost. */

@@ -3,11 +3,10 @@
  * An optional field is absent if it does not apply, or if an older version wrote the record.
  */
 
-import type { Ask } from "./ask.ts";
 import type { SharedReport } from "./database/active-active.ts";
 import type { DivergedWrites } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
-import type { ConnectionCount, CoupledReport, EarlyCommits, PendingSetting } from "./database/postgres.ts";
+import type { AsyncCommits, ConnectionCount, CoupledReport, PendingSetting } from "./database/postgres.ts";
 import type { StorageMove, StorageReport } from "./database/storage.ts";
 import type {
   Epoch,
@@ -20,7 +19,8 @@ import type {
   ServiceName,
   StoreName,
 } from "./id.ts";
-import type { Remark } from "./remark.ts";
+import type { MemberDiagnostic } from "./member-diagnostic.ts";
+import type { PendingDecision } from "./pending-decision.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /**
@@ -196,7 +196,7 @@ export interface AgentRecord {
   /** Why the agent is waiting instead of acting, by data store. */
   readonly holding: Readonly<Record<StoreName, string>>;
   /** The operator action that would end each wait. */
-  readonly asks?: Readonly<Record<StoreName, Ask>> | undefined;
+  readonly asks?: Readonly<Record<StoreName, PendingDecision>> | undefined;
   /** The reason for the length of the agent's fitted leases. */
   readonly fit?: string | undefined;
 }
@@ -234,11 +234,11 @@ export interface MemberFacts {
   readonly pending?: readonly PendingSetting[] | undefined;
   readonly coupled?: CoupledReport | undefined;
   /** On a primary: roles, databases and subscriptions whose commits bypass synchronous replication. */
-  readonly early?: readonly EarlyCommits[] | undefined;
+  readonly early?: readonly AsyncCommits[] | undefined;
   /** The five newest sets of diverged writes that were saved when the member rejoined. */
   readonly aside?: readonly DivergedWrites[] | undefined;
   /** Further diagnostics for operators. */
-  readonly remarks?: readonly Remark[] | undefined;
+  readonly remarks?: readonly MemberDiagnostic[] | undefined;
   /** The progress of active-active replication. */
   readonly shared?: SharedReport | undefined;
   /** Logical replication slots that are on this member alone, ten at most. Absent: none is known. */
@@ -410,7 +410,7 @@ export const recordKeys = {
   people: "people",
   /** An entry of the audit trail, by its number: see `audit.ts`. Read by `features/auth/` alone. */
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
-  /** The latest alert: see `notice.ts`. Read only by `features/alerts/controller.ts`. */
+  /** The latest alert: see `notification.ts`. Read only by `features/alerts/controller.ts`. */
   alarm: "alarm",
   /** A region's evidence about an alert, and its review: see `review.ts`. Read only by `agent/history/reviews.ts`. */
   evidence: (alarm: string, region: RegionName) => `evidence/${alarm}/${region}`,

@@ -4,24 +4,24 @@
  */
 
 import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
-import type { AccountView } from "./account.ts";
 import type { ArchiveView } from "./archive.ts";
-import type { Ask } from "./ask.ts";
 import type { SharedReport } from "./database/active-active.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
 import type { HostCheck, RequirementsByStore } from "./host-requirements.ts";
 import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
-import type { PlanTrouble } from "./plan.ts";
+import type { DiagnosticFields, MemberDiagnostic } from "./member-diagnostic.ts";
+import type { PendingDecision } from "./pending-decision.ts";
+import type { PlanProblem } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget } from "./record.ts";
-import type { Remark, RemarkFields } from "./remark.ts";
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
 import type { InForceView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunBrief } from "./run.ts";
+import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { Placed, PolicyMode } from "./topology.ts";
 import type { LevelOrder } from "./traffic/degradation.ts";
@@ -85,7 +85,7 @@ export interface StatusView {
   /** Actions that await a second user's confirmation. */
   readonly proposals?: readonly ProposalView[];
   /** The open alert. */
-  readonly alarm?: AlarmView;
+  readonly alarm?: AlertView;
   /** One sentence for each notifier to which delivery fails. */
   readonly unsent?: readonly string[];
   /** The names of those notifiers, in the same order. */
@@ -107,9 +107,9 @@ export interface StatusView {
   /** When the agent produced this status, by its wall clock. */
   readonly saidAt?: WallMs;
   /** The summary for the on-call operator. */
-  readonly account?: AccountView;
+  readonly account?: SituationView;
   /** Steps of user-defined plans that failed this agent's daily dry run. */
-  readonly planTroubles?: readonly PlanTrouble[];
+  readonly planTroubles?: readonly PlanProblem[];
   /** Absent, like `hostChecks`: the agent is older than 0.5.0. */
   readonly requirements?: RequirementsByStore;
   /** Of the hosts whose agent runs. */
@@ -129,7 +129,7 @@ export interface JourneyView {
   readonly problem: string;
 }
 
-export interface AlarmView {
+export interface AlertView {
   readonly id: string;
   readonly openedAt: WallMs;
   /** Null until an operator acknowledges the alert. */
@@ -222,7 +222,7 @@ export interface DataStoreView {
   /** Why the agents are waiting instead of acting. Empty if there is nothing to do. */
   readonly holding: string;
   /** The operator action that would unblock a failover. */
-  readonly asks?: Ask;
+  readonly asks?: PendingDecision;
 }
 
 /** The members and the WAL copy. */
@@ -267,7 +267,7 @@ export interface TakeoverView {
 }
 
 /** A member's status, including the separate diagnostic fields of 0.2.0. */
-export interface MemberView extends RemarkFields, Placed {
+export interface MemberView extends DiagnosticFields, Placed {
   readonly name: MemberName;
   readonly state: MemberState;
   readonly role: "primary" | "standby" | "none";
@@ -280,7 +280,7 @@ export interface MemberView extends RemarkFields, Placed {
   /** Whether `because` describes a failure, rather than work in progress. */
   readonly isFailing?: boolean;
   /** Diagnostics, most important first. Read them with `memberDiagnostics`, because agents of 0.2.0 omit this field. */
-  readonly remarks?: readonly Remark[];
+  readonly remarks?: readonly MemberDiagnostic[];
   /** Usable free disk space, 0 to 100, or null if unknown. */
   readonly freePercent: number | null;
   /** Average time of a sync on its WAL volume. Absent: it does not run, or a version before 0.4.0 reports it. */

@@ -5,7 +5,7 @@ import type { TableRule } from "./database/active-active.ts";
 import type { PostgresConfig } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
-import type { Notifier } from "./notice.ts";
+import type { Notifier } from "./notification.ts";
 import type { DataCheck, WrittenPlan } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
@@ -137,7 +137,7 @@ export interface DataStore extends PostgresConfig {
   readonly jurisdictions: readonly string[];
   /** The rate limit for seeding a standby, in 10^6 bytes per second. Unlimited if absent. */
   readonly seedMegabytesPerSecondMax?: number;
-  /** The maximum staleness of reads from a standby. Default: `readLagMaxMs` in `core/traffic/copy-lag.ts`. */
+  /** The maximum staleness of reads from a standby. Default: `readLagMaxMs` in `core/traffic/standby-lag.ts`. */
   readonly readLagMaxMs?: SpanMs;
   /** Absent: busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
@@ -231,16 +231,16 @@ export interface ArchivePolicy {
   /** Absolute path. Absent: nothing is encrypted. */
   readonly keyFile?: string;
   /** The archive destinations; at least one. */
-  readonly places: readonly ArchivePlace[];
+  readonly places: readonly ArchiveDestination[];
 }
 
-export interface ArchivePlace {
+export interface ArchiveDestination {
   /** Unique within the data store. */
   readonly name: string;
-  readonly to: ArchiveFolder | ArchiveBucket;
+  readonly to: ArchiveDirectory | ArchiveBucket;
 }
 
-export interface ArchiveFolder extends Placed {
+export interface ArchiveDirectory extends Placed {
   readonly kind: "folder";
   /** The region of the member whose host has the directory. */
   readonly region: RegionName;
@@ -264,7 +264,11 @@ export interface ArchiveBucket {
 }
 
 /** Whether the destination is a directory on another host, while `host` has its own destination at the same path. */
-export function hasSameLocalPath(host: HostName, { to }: ArchivePlace, { archive }: DataStore): boolean {
+export function hasSameLocalPath(
+  host: HostName,
+  { to }: ArchiveDestination,
+  { archive }: DataStore,
+): boolean {
   return (
     to.kind === "folder" &&
     (to.hostName ?? to.region) !== host &&
@@ -488,7 +492,7 @@ export interface DnsZone {
   /** Third-party DNS servers that receive dynamic updates. */
   readonly updates?: readonly UpdatedServer[];
   /** DNS providers that are updated through an HTTP API. */
-  readonly providers?: readonly NameProvider[];
+  readonly providers?: readonly DnsProvider[];
 }
 
 export interface NameServer {
@@ -528,7 +532,7 @@ export interface UpdatedServer {
 }
 
 /** A zone at a provider with an HTTP interface of its own. */
-export interface NameProvider {
+export interface DnsProvider {
   readonly kind: "route53" | "cloudflare";
   /** As the provider names the zone. */
   readonly zoneId: string;

@@ -2,7 +2,7 @@
 export const version = "0.5.0";
 
 /** What a process reports about itself: its version, and the formats that it reads beyond those of 0.1.0 (`formats.ts`). */
-export interface Speaks {
+export interface VersionInfo {
   readonly version: string;
   readonly reads: readonly string[];
   /** Edges only: changed topology fields that take effect at the next restart. */

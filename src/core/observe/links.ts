@@ -11,14 +11,14 @@ import type { LinkView } from "../model/status.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** One direction, as its listener measures it. */
-export interface Hearing {
+export interface LinkMeasurement {
   readonly lostPercent: number;
   /** There and back; null: not known yet. */
   readonly roundTripMs: SpanMs | null;
 }
 
 /** Sender -> what is heard of it. Who was never heard is not in it: a firewall is no broken link. */
-export type Hearings = Readonly<Record<RegionName, Hearing>>;
+export type LinkMeasurements = Readonly<Record<RegionName, LinkMeasurement>>;
 
 /** A fifth lost costs TCP most of its speed; one in twenty is a bad day. In between a link stays what it was. */
 const badFromPercent = 20;
@@ -26,7 +26,7 @@ const goodUpToPercent = 5;
 
 /** `rows`: listener -> its hearings, of those that were heard of lately. `before`: links that were bad so far, as `linkName`. */
 export function judgeLinks(
-  rows: ReadonlyMap<RegionName, Hearings>,
+  rows: ReadonlyMap<RegionName, LinkMeasurements>,
   before: ReadonlySet<string> = new Set(),
 ): readonly LinkView[] {
   const all = [...rows].flatMap(([to, hearings]) =>
@@ -34,7 +34,7 @@ export function judgeLinks(
   );
   return all.map((link) => {
     const limit = before.has(linkName(link)) ? goodUpToPercent : badFromPercent - 1;
-    const isBetter = ({ lostPercent }: Hearing) =>
+    const isBetter = ({ lostPercent }: LinkMeasurement) =>
       lostPercent < badFromPercent && lostPercent <= link.lostPercent / 2;
     const isHeard = all.some((other) => other.from === link.from && other.to !== link.to && isBetter(other));
     const hears = all.some((other) => other.to === link.to && other.from !== link.from && isBetter(other));
@@ -68,7 +68,7 @@ export interface Beacon {
   readonly roundTripMs: SpanMs | null;
 }
 
-export function hear(trace: Trace | null, { boot, number, at, roundTripMs }: Beacon): Trace {
+export function recordBeacon(trace: Trace | null, { boot, number, at, roundTripMs }: Beacon): Trace {
   const known = trace?.boot === boot ? trace : null;
   if (known?.numbers.includes(number)) return known;
   const numbers = [...(known?.numbers ?? []), number].sort((a, b) => a - b);
@@ -84,7 +84,10 @@ export function hear(trace: Trace | null, { boot, number, at, roundTripMs }: Bea
 }
 
 /** A sender that is late is not lossy: only numbers that are missing count, and silence since the last one. */
-export function hearingOf({ first, numbers, lastAt, roundTripsMs }: Trace, now: InstantMs): Hearing {
+export function measureLink(
+  { first, numbers, lastAt, roundTripsMs }: Trace,
+  now: InstantMs,
+): LinkMeasurement {
   const last = numbers.at(-1) ?? first;
   const silent = Math.max(0, Math.floor((now - lastAt) / beaconEveryMs) - 1);
   const expected = Math.min(window, last - first + 1 + silent);

@@ -6,20 +6,20 @@
  */
 
 export interface Window {
-  readonly sight: Sight;
+  readonly sight: Observation;
   /** Failures in a row, or successes in a row since the last failure. */
   readonly failures: number;
   readonly successes: number;
 }
 
-export type Sight = "up" | "suspected" | "down";
+export type Observation = "up" | "suspected" | "down";
 
 /** Three losses in a row at 1 % loss: once in 12 days at one sample a second. Two: every 3 hours. */
 const downAfter = 3;
 const upAfter = 5;
 
 /** What nobody has looked at yet is not accused. */
-export const unseen: Window = { sight: "up", failures: 0, successes: 0 };
+export const emptyWindow: Window = { sight: "up", failures: 0, successes: 0 };
 
 export function observe(window: Window, ok: boolean): Window {
   if (!ok) {

@@ -6,7 +6,7 @@ import type { Assumption } from "../model/review/readiness.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
-import { ofTraffic } from "./conditions/traffic.ts";
+import { trafficConditions } from "./conditions/traffic.ts";
 import { peakDemand } from "./demand.ts";
 import { crashesIn, silencesIn, unaidedMs } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
@@ -172,7 +172,7 @@ function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
 /** The forecasts assume that each region serves as well as the others. */
 function traffic({ topology, view }: AssumedFacts): readonly Assumption[] {
   const what = "regions serve users equally well";
-  const found = ofTraffic(view).map(({ text, advice }) => ({
+  const found = trafficConditions(view).map(({ text, advice }) => ({
     what,
     says: "yes",
     is: text,

@@ -6,7 +6,7 @@
  */
 import { compareSeverity, type Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
-import type { Urgency } from "../model/notice.ts";
+import type { Urgency } from "../model/notification.ts";
 import { copiesOf, type StatusView } from "../model/status.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { isCovered } from "./conditions/services.ts";

@@ -6,29 +6,39 @@
 
 import { bySeverity, type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { StatusView } from "../model/status.ts";
-import { ofArchives, ofMember, ofStore, ofWalCopy } from "./conditions/data.ts";
-import { ofPeople, ofTrust } from "./conditions/people.ts";
-import { ofControl, ofRegions } from "./conditions/regions.ts";
-import { ofClientCertificates, ofDependencies, ofJourneys, ofServices } from "./conditions/services.ts";
-import { ofTraffic } from "./conditions/traffic.ts";
+import { operatorConditions, trustConditions } from "./conditions/access.ts";
+import {
+  archiveConditions,
+  memberConditions,
+  storeConditions,
+  walCopyConditions,
+} from "./conditions/data.ts";
+import { controlPlaneConditions, regionConditions } from "./conditions/regions.ts";
+import {
+  clientCertificateConditions,
+  dependencyConditions,
+  serviceConditions,
+  syntheticCheckConditions,
+} from "./conditions/services.ts";
+import { trafficConditions } from "./conditions/traffic.ts";
 
 export function conditionsOf(view: StatusView): readonly Diagnostic[] {
   return bySeverity([
     ...view.dataStores.flatMap((store) => [
-      ...ofStore(store, view),
-      ...store.members.flatMap((member) => ofMember(member, store, view)),
-      ...ofWalCopy(store, view),
+      ...storeConditions(store, view),
+      ...store.members.flatMap((member) => memberConditions(member, store, view)),
+      ...walCopyConditions(store, view),
     ]),
-    ...ofServices(view),
-    ...ofTraffic(view),
-    ...ofJourneys(view),
-    ...ofClientCertificates(view),
-    ...ofDependencies(view),
-    ...ofArchives(view),
-    ...ofRegions(view),
-    ...ofControl(view),
-    ...ofPeople(view),
-    ...ofTrust(view),
+    ...serviceConditions(view),
+    ...trafficConditions(view),
+    ...syntheticCheckConditions(view),
+    ...clientCertificateConditions(view),
+    ...dependencyConditions(view),
+    ...archiveConditions(view),
+    ...regionConditions(view),
+    ...controlPlaneConditions(view),
+    ...operatorConditions(view),
+    ...trustConditions(view),
     ...ofHosts(view),
   ]);
 }

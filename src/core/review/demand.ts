@@ -86,7 +86,10 @@ export function steady(last: readonly DemandHour[], newest: DemandHour): DemandH
 const newsRatio = 1.05;
 
 /** `known`: of the hour that was written last. */
-export function isNews({ at, away, asked, carried, wrote }: DemandHour, known: DemandHour): boolean {
+export function isWorthRecording(
+  { at, away, asked, carried, wrote }: DemandHour,
+  known: DemandHour,
+): boolean {
   const isMore = (now: Rates, before: Rates) =>
     Object.entries(now).some(([name, rate]) => (before[name] ?? 0) * newsRatio < rate);
   return (

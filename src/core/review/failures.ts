@@ -139,14 +139,14 @@ export const failureKinds: readonly FailureKind[] = [
   },
 ];
 
-export interface Rehearsed {
+export interface DrillCoverage {
   readonly kind: FailureKind;
   /** The newest drill that proves something; null: there is none. */
   readonly last: DrillRecord | null;
 }
 
 /** What was never rehearsed comes first, then what was not for the longest time. Scenarios that a team wrote itself are a kind of their own. */
-export function rehearsedOf(drills: readonly DrillRecord[]): readonly Rehearsed[] {
+export function drillCoverageOf(drills: readonly DrillRecord[]): readonly DrillCoverage[] {
   const proving = drills.filter(({ outcome }) => outcome !== "unproven");
   const known = new Set(failureKinds.flatMap(({ faults, scenarios }) => [...faults, ...scenarios]));
   const own = [...new Set(proving.map(({ failure }) => failure))].filter((failure) => !known.has(failure));
@@ -164,10 +164,10 @@ export function rehearsedOf(drills: readonly DrillRecord[]): readonly Rehearsed[
 }
 
 /** One drill a month (`docs/guide/drills.md`), plus a few days of grace. */
-export const rehearsedForMs = 35 * 86_400_000;
+export const drillValidityMs = 35 * 86_400_000;
 
-export function isDue({ last }: Rehearsed, now: WallMs): boolean {
-  return last === null || rehearsedForMs < now - last.at;
+export function isDue({ last }: DrillCoverage, now: WallMs): boolean {
+  return last === null || drillValidityMs < now - last.at;
 }
 
 /** Runs a drill, and files what came of it. `;`, because one that misses its objectives is worth filing too. */

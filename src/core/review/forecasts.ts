@@ -1,6 +1,6 @@
 /** What one failure would bring now: how long writes pause, what is lost, what is left to the others, and when that was shown last. */
 
-import type { PeopleRecord } from "../model/access/users.ts";
+import type { UsersRecord } from "../model/access/users.ts";
 import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
@@ -17,23 +17,36 @@ import type { Computed } from "./assumptions.ts";
 import { mostCarried, peakDemand } from "./demand.ts";
 import { crashesIn, type IncidentRecord, isSilence, measured, silencesIn, unaidedMs } from "./incident.ts";
 import { latencyAfterLoss } from "./latency-forecast.ts";
-import { departure, isOld, type Proof, type ProofFacts, proofText, recentMax, rehearsal } from "./proofs.ts";
+import {
+  drillProof,
+  failoverProof,
+  isOld,
+  type Proof,
+  type ProofFacts,
+  proofText,
+  recentMax,
+} from "./proofs.ts";
 
 export interface ForecastFacts extends ProofFacts {
   readonly view: StatusView;
   /** What would happen without these regions. */
   readonly outlook: (lost: readonly RegionName[]) => RegionOutlook;
-  readonly people: Pick<PeopleRecord, "provider" | "accounts">;
+  readonly people: Pick<UsersRecord, "provider" | "accounts">;
   readonly computed: Computed;
 }
 
-export type Judged = Omit<Forecast, "grade"> & { readonly findings: readonly Diagnostic[] };
+export type GradedForecast = Omit<Forecast, "grade"> & { readonly findings: readonly Diagnostic[] };
 
 /** As much more than ever before may still be an ordinary day. */
 const loadMax = 1.2;
 
 /** `name`: of the region, or of what several regions share. */
-export function lossOf(facts: ForecastFacts, key: string, name: string, lost: readonly RegionName[]): Judged {
+export function lossOf(
+  facts: ForecastFacts,
+  key: string,
+  name: string,
+  lost: readonly RegionName[],
+): GradedForecast {
   const { severity, effects, writesWithinMs, needsApproval } = facts.outlook(lost);
   // A neighbour that took over proves nothing about the loss of a region.
   const copies = { members: facts.topology.dataStores.flatMap((store) => store.members) };
@@ -47,7 +60,7 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   );
   const isStop = severity === "down" || severity === "gone";
   const led = facts.view.dataStores.filter(
-    (store) => isLed(store) && lost.includes(store.primary?.region ?? ""),
+    (store) => hasPrimary(store) && lost.includes(store.primary?.region ?? ""),
   );
   const pauses = led.map(
     (store) => pauseOf(silences, store.name, facts.topology) ?? { medianMs: writesWithinMs ?? 0, of: 0 },
@@ -56,9 +69,9 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
   const count = led.length === 0 ? 0 : Math.min(...pauses.map(({ of }) => of));
   const { loadRps, load } = loadWithout(facts, lost);
   const percent = `${Math.round((load ?? 0) * 100)} % of the highest load that they have served`;
-  const rehearsed = rehearsal(facts, "region", silences);
+  const rehearsed = drillProof(facts, "region", silences);
   const drill = rehearsed.drill && { drill: rehearsed.drill };
-  const proofs = [rehearsed, ...led.map((store) => departure(facts, store.name, lost))];
+  const proofs = [rehearsed, ...led.map((store) => failoverProof(facts, store.name, lost))];
   const provenAt = Math.min(...proofs.map(({ at }) => at));
   const wasLost = copies.members.some(
     (member) => lost.includes(member.region) && silences.some(({ from }) => from === member.name),
@@ -121,12 +134,12 @@ export function lossOf(facts: ForecastFacts, key: string, name: string, lost: re
 export function nearLossesOf(
   facts: ForecastFacts,
   { name, survival = [] }: DataStoreView,
-): readonly Judged[] {
+): readonly GradedForecast[] {
   return survival
     .filter(({ scope }) => scope !== "region")
     .map((loss) => {
       const [key, text] = [`${loss.scope}/${name}`, `${name}, ${survivalText(loss)}`];
-      const proof = rehearsal(facts, "region", silencesIn(facts.incidents, facts.topology));
+      const proof = drillProof(facts, "region", silencesIn(facts.incidents, facts.topology));
       const judged = { ...judgedBy(facts, key, proof, text), pauseMs: loss.downtimeMs };
       if (loss.needs !== "repair") return judged;
       return {
@@ -140,7 +153,7 @@ export function nearLossesOf(
 }
 
 /** What happens to the primary of a data store while its region lives. */
-export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly Judged[] {
+export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly GradedForecast[] {
   const crashes = crashesIn(facts.incidents, facts.topology);
   const moves = facts.incidents.filter(
     ({ kind, isRestore }) => !isRestore && (kind === "switchover" || kind === "failback"),
@@ -152,7 +165,7 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
   const crash = pauseOf(crashes, name, facts.topology) ?? { medianMs: facts.computed.crashMs, of: 0 };
   const move = pauseOf(moves, name, facts.topology);
   return [
-    told("crash", `PostgreSQL of ${name} crashes now`, crash, rehearsal(facts, "database", crashes)),
+    told("crash", `PostgreSQL of ${name} crashes now`, crash, drillProof(facts, "database", crashes)),
     // Nothing computes how long one would take.
     ...(move
       ? [
@@ -160,7 +173,7 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
             "switchover",
             `${name} moved${primary ? ` away from ${primary.region}` : ""} on purpose`,
             move,
-            departure(facts, name, [primary?.region ?? ""]),
+            failoverProof(facts, name, [primary?.region ?? ""]),
           ),
         ]
       : []),
@@ -169,22 +182,22 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
 
 const unmeasured = { pauseMs: 0, measured: 0, loadRps: null, load: null } as const;
 
-function judgedBy(facts: ForecastFacts, key: string, proof: Proof, what: string): Judged {
+function judgedBy(facts: ForecastFacts, key: string, proof: Proof, what: string): GradedForecast {
   const { at, lacks, drill } = proof;
   const text = `${what}, ${proofText(facts, proof)}`;
   return { ...unmeasured, key, provenAt: at || null, text, findings: lacks, ...(drill && { drill }) };
 }
 
 /** Shown while a live drill of it is recent. It fails requests of users, so readiness does not demand one. */
-export function grayFailures(facts: ForecastFacts): readonly Judged[] {
-  const proof = rehearsal(facts, "gray", []);
+export function grayFailures(facts: ForecastFacts): readonly GradedForecast[] {
+  const proof = drillProof(facts, "gray", []);
   if (proof.at === 0 || isOld(facts, proof.at)) return [];
   const what = proof.lacks.length === 0 ? "its traffic moves" : "its traffic did not move in time";
   return [judgedBy(facts, "gray-failure", proof, `a region fails or delays requests: ${what}`)];
 }
 
 /** What regions share with one another, and need only for some things. */
-export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
+export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
     ? "writes continue"
     : "writes that have stopped do not resume";
@@ -192,16 +205,16 @@ export function outsideLosses(facts: ForecastFacts): readonly Judged[] {
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
   const names = `DNS servers lost now: hosts keep using cached addresses${domains && `, customers find ${domains} only until its TTL expires`}`;
   return [
-    judgedBy(facts, "control-store", rehearsal(facts, "control-store", []), store),
+    judgedBy(facts, "control-store", drillProof(facts, "control-store", []), store),
     ...(usesNames(facts.topology)
-      ? [judgedBy(facts, "names", rehearsal(facts, "surroundings", [], "names-"), names)]
+      ? [judgedBy(facts, "names", drillProof(facts, "surroundings", [], "names-"), names)]
       : []),
     ...(facts.people.provider === null ? [] : [providerLoss(facts)]),
   ];
 }
 
 /** People with a token of their own need nobody else to log in. */
-function providerLoss({ people: { accounts }, now }: ForecastFacts): Judged {
+function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForecast {
   const able = accounts.filter(
     ({ kind, role, tokens }) =>
       kind === "person" && role !== "viewer" && tokens.some(({ until }) => now < until),
@@ -237,7 +250,7 @@ function unanswered({ dnsZones = [], edges }: Topology, lost: readonly RegionNam
   );
 }
 
-export const isLed = ({ primary, partOf }: DataStoreView) => primary !== null && partOf === undefined;
+export const hasPrimary = ({ primary, partOf }: DataStoreView) => primary !== null && partOf === undefined;
 
 function loadWithout(
   { topology, demand, now }: ForecastFacts,

@@ -160,7 +160,7 @@ function isTelling({ name, outcome }: Pick<IncidentStep, "name" | "outcome">): b
 }
 
 /** Without what was tried again at once and failed again. */
-export function tellingSteps(steps: readonly IncidentStep[]): readonly IncidentStep[] {
+export function significantSteps(steps: readonly IncidentStep[]): readonly IncidentStep[] {
   return steps.filter(isTelling).filter(({ name, outcome }, at, all) => {
     const before = all[at - 1];
     return outcome !== "failed" || before?.name !== name || before.outcome !== outcome;

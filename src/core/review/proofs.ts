@@ -10,7 +10,7 @@ import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
 import type { Extent } from "./demand.ts";
-import { drillCommand, rehearsedForMs, rehearsedOf } from "./failures.ts";
+import { drillCommand, drillCoverageOf, drillValidityMs } from "./failures.ts";
 import type { IncidentRecord } from "./incident.ts";
 
 export interface ProofFacts {
@@ -47,7 +47,7 @@ const sameEventMs: SpanMs = 60_000;
  * `kind`: of `failureKinds`. `real`: failures of this kind that the installation has met. `only`: how the drills that count begin.
  * A simulated drill counts only for a failure that cannot be drilled on the installation.
  */
-export function rehearsal(
+export function drillProof(
   facts: ProofFacts,
   kind: string,
   real: readonly IncidentRecord[],
@@ -55,7 +55,7 @@ export function rehearsal(
 ): Proof {
   const drills = facts.drills.filter(({ failure }) => failure.startsWith(only));
   const [found, live] = [drills, drills.filter((one) => !isSimulated(one))].map((some) =>
-    rehearsedOf(some).find((one) => one.kind.name === kind),
+    drillCoverageOf(some).find((one) => one.kind.name === kind),
   );
   if (found === undefined) return { at: 0, lacks: [] };
   const { title, faults, scenarios } = found.kind;
@@ -86,7 +86,7 @@ function canLosePrimary({ mode, dataStores }: Topology, kind: string): boolean {
 }
 
 /** That others can take its writes: here, and not on another machine. */
-export function departure(facts: ProofFacts, name: StoreName, lost: readonly RegionName[]): Proof {
+export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly RegionName[]): Proof {
   const store = facts.topology.dataStores.find((one) => one.name === name);
   const isLost = (member: string | null) => lost.includes((store && member && regionOf(store, member)) || "");
   const left = facts.incidents.filter((one) => one.dataStore === name && isLost(one.from) && !isLost(one.to));
@@ -127,7 +127,7 @@ export function proofText(
 
 export function isOld(facts: ProofFacts, at: WallMs): boolean {
   const change = changeAfter(facts, at);
-  return rehearsedForMs < facts.now - at || (change !== undefined && afterChangeMs < facts.now - change.at);
+  return drillValidityMs < facts.now - at || (change !== undefined && afterChangeMs < facts.now - change.at);
 }
 
 /** The first one: later changes do not give a proof more time. */

@@ -9,8 +9,8 @@
 import { compareSeverity, type Diagnostic, diagnostic, worstOf } from "../model/diagnostic.ts";
 import { readinessJson, severityNames } from "../model/diagnostic-json.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
+import { memberDiagnostics, unfencedRolesKey } from "../model/member-diagnostic.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { memberDiagnostics, unfencedRolesKey } from "../model/remark.ts";
 import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
@@ -21,14 +21,14 @@ import {
   changesOf,
   type ForecastFacts,
   grayFailures,
-  isLed,
+  hasPrimary,
   lossOf,
   nearLossesOf,
   outsideLosses,
 } from "./forecasts.ts";
 import { type StandbyFacts, standbysOf } from "./standbys.ts";
 import { unprotectedIn } from "./unprotected.ts";
-import { isHurting } from "./verdict.ts";
+import { affectsCustomers } from "./verdict.ts";
 
 export interface ReadinessFacts extends Omit<ForecastFacts & AssumedFacts & StandbyFacts, "extents"> {
   /** With less time left, a certificate should have been renewed. */
@@ -44,7 +44,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
       lossOf(facts, `${kind}/${name}`, `${kind} ${name} with ${describeNames(regions)}`, regions),
     ),
     ...view.dataStores
-      .filter(isLed)
+      .filter(hasPrimary)
       .flatMap((store) => [...nearLossesOf(facts, store), ...changesOf(facts, store)]),
     ...grayFailures(facts),
     ...outsideLosses(facts),
@@ -136,7 +136,7 @@ function standing({ view, certificateLateMs, now }: ReadinessFacts): readonly Di
     ...conditions.map(
       (one): Diagnostic => ({
         ...one,
-        severity: isHurting(one.key) ? "error" : "warning",
+        severity: affectsCustomers(one.key) ? "error" : "warning",
         advice: one.advice || "holdfast status",
       }),
     ),

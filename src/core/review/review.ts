@@ -1,7 +1,7 @@
 /** Evidence of the regions in, one story out: as data for the console, and as Markdown for the author of the review. */
 
 import type { RegionName } from "../model/id.ts";
-import type { Acknowledgement, AlarmRecord } from "../model/notice.ts";
+import type { Acknowledgement, AlertRecord } from "../model/notification.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
 import {
@@ -15,12 +15,12 @@ import {
 } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { acknowledgementsOf, beginningOf, timesOf } from "./alarm.ts";
-import { headlineOf } from "./alarm-text.ts";
+import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
+import { headlineOf } from "./alert-text.ts";
 import { gatheredChanges } from "./causes.ts";
-import { type IncidentRecord, stepText, tellingSteps, titleOf } from "./incident.ts";
+import { type IncidentRecord, significantSteps, stepText, titleOf } from "./incident.ts";
 import { summaryOf } from "./summary.ts";
-import { budgetUsed, hurtMsOf } from "./trends.ts";
+import { budgetUsed, impactMsOf } from "./trends.ts";
 
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
@@ -61,7 +61,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
     alarm ? beginningOf(alarm) : Number.POSITIVE_INFINITY,
   );
   const ends = incidents.map(({ impactAt, chronicle }) => impactAt + (chronicle.t8Mitigated ?? 0));
-  const hurtMs = hurtMsOf(alarm, incidents, now);
+  const hurtMs = impactMsOf(alarm, incidents, now);
   const withoutWrites = stopsOf(alarm, incidents, now);
   const counted = evidence.flatMap(({ requests }) => requests ?? []);
   const heard = new Set(evidence.map(({ region }) => region));
@@ -119,7 +119,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
 
 /** How long writes stopped, each time. They may come back without a change of primary, or not yet; a change is measured more exactly. */
 function stopsOf(
-  alarm: AlarmRecord | undefined,
+  alarm: AlertRecord | undefined,
   incidents: readonly IncidentRecord[],
   now: WallMs,
 ): readonly SpanMs[] {
@@ -141,7 +141,7 @@ function rolesNow(roles: readonly ReviewRole[]): readonly ReviewRole[] {
 }
 
 /** When its last trouble ended: an alarm closes only after a time of calm. */
-function endOf({ closedAt, conditions }: AlarmRecord): WallMs | null {
+function endOf({ closedAt, conditions }: AlertRecord): WallMs | null {
   const ends = Object.values(conditions).map(({ until }) => until ?? closedAt ?? Number.NaN);
   if (ends.length === 0 || ends.some(Number.isNaN)) return closedAt;
   return Math.min(closedAt ?? Number.POSITIVE_INFINITY, Math.max(...ends));
@@ -234,7 +234,7 @@ function sightingsIn(evidence: readonly EvidenceRecord[]): readonly Sighting[] {
 }
 
 function stepLines({ impactAt, steps, writtenBy, dataStore }: IncidentRecord): readonly Line[] {
-  return tellingSteps(steps).map((step) => ({
+  return significantSteps(steps).map((step) => ({
     at: impactAt + step.at,
     text: `${dataStore}: ${stepText(step)}${step.because && ` (${step.because})`}`,
     kind: "happened",

@@ -1,12 +1,12 @@
 /** Who takes the writes, and who would: a sentence for all data stores of which the same is true. */
 
 import { hostOf } from "../model/hosts.ts";
-import { livenessOf } from "../model/life.ts";
+import { livenessOf } from "../model/liveness.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import { type DataStoreView, isBlocked, type StatusView } from "../model/status.ts";
-import { hearsMajority } from "./conditions/condition.ts";
-import { ledInSilence } from "./verdict.ts";
+import { reachesMajority } from "./conditions/condition.ts";
+import { withSilentPrimary } from "./verdict.ts";
 
 /** `isNextTold`: something else says already what one more loss would mean. */
 export function servedText(view: StatusView, isNextTold: boolean): readonly string[] {
@@ -18,10 +18,10 @@ export function servedText(view: StatusView, isNextTold: boolean): readonly stri
     const { primary, frozen, takeover, stalled } = store;
     const names = describeNames(stores.map(({ name }) => name));
     if (primary === null)
-      return view.isStoreLost || !hearsMajority(view)
+      return view.isStoreLost || !reachesMajority(view)
         ? `This agent does not know which member accepts writes to ${names}`
         : stillServed(view, stores.length < view.dataStores.length ? ` to ${names}` : "");
-    if (ledInSilence(view).includes(store))
+    if (withSilentPrimary(view).includes(store))
       return `Writes to ${names} went to ${hostOf(primary)}, which is silent`;
     if (isBlocked(store)) return `Writes to ${names} do not complete at ${primary.region}: ${stalled}`;
     const flow = stalled ? "may wait at" : frozen ? "wait at" : "go to";

@@ -16,7 +16,7 @@ export interface StandbyFacts extends ProofFacts {
   readonly planNames: readonly string[];
 }
 
-export interface JudgedStandby {
+export interface GradedStandby {
   readonly standby: StandbyView;
   readonly findings: readonly Diagnostic[];
 }
@@ -33,7 +33,7 @@ interface Part {
 }
 
 /** `pauseMs`: of writes, when the region of a primary is lost; null: they stop until a person acts. */
-export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonly JudgedStandby[] {
+export function standbysOf(facts: StandbyFacts, pauseMs: SpanMs | null): readonly GradedStandby[] {
   const all = facts.topology.regions.map((region) => {
     const mode = modeOf(facts, region);
     const parts = [

@@ -1,13 +1,13 @@
 /** The first paragraph of a review: what customers noticed, what changed, and how soon somebody knew. */
 
-import type { AlarmRecord } from "../model/notice.ts";
+import type { AlertRecord } from "../model/notification.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import type { RequestRecord } from "../model/record.ts";
 import type { RequestCounts, ReviewView } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs } from "../model/time.ts";
-import { acknowledgementsOf } from "./alarm.ts";
+import { acknowledgementsOf } from "./alert.ts";
 import { type IncidentRecord, titleOf } from "./incident.ts";
 import { describeBudget, noticedMsOf } from "./trends.ts";
 
@@ -18,7 +18,7 @@ interface Facts extends Pick<ReviewView, "withoutWritesMs" | "requests" | "ackno
   readonly asked: readonly RequestRecord[];
   /** Plans that were carried out meanwhile. */
   readonly runs: readonly Run[];
-  readonly alarm: AlarmRecord | null;
+  readonly alarm: AlertRecord | null;
   /** How often writes stopped. */
   readonly stops: number;
   /** How long customers were hurt. */
@@ -107,7 +107,7 @@ function requestsText({ answered, failed, held, late = 0 }: RequestCounts): stri
   return `${[all, ...others].join("; ")}. Requests that clients abandoned, or that reached no edge, are not counted.`;
 }
 
-function acknowledgedText(alarm: AlarmRecord, afterMs: SpanMs | null): string {
+function acknowledgedText(alarm: AlertRecord, afterMs: SpanMs | null): string {
   const [acknowledged] = acknowledgementsOf(alarm);
   return acknowledged === undefined || afterMs === null
     ? "The alert was not acknowledged."

@@ -9,9 +9,9 @@ import type { DrillRecord } from "../model/review/drill.ts";
 import type { EvidenceRecord } from "../model/review/review.ts";
 import type { Spread, TrendMonth, TrendsView } from "../model/review/trends.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { acknowledgementsOf, beginningOf, timesOf } from "./alarm.ts";
+import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
 import { type IncidentRecord, measured } from "./incident.ts";
-import { isHurting } from "./verdict.ts";
+import { affectsCustomers } from "./verdict.ts";
 
 /** What came just before the first message belongs to its alarm. */
 const beforeAlarmMs: SpanMs = 60_000;
@@ -79,7 +79,7 @@ export function budgetUsed(hurtMs: SpanMs, availabilities: readonly number[]): n
 }
 
 /** All times in which customers were hurt, each moment once: one alarm may have several outages. */
-export function hurtMsOf(
+export function impactMsOf(
   alarm: EvidenceRecord["alarm"] | undefined,
   changes: readonly IncidentRecord[],
   now: WallMs,
@@ -87,7 +87,7 @@ export function hurtMsOf(
   const times = [
     ...changes.map(({ impactAt, chronicle }) => [impactAt, impactAt + (chronicle.t5Writable ?? 0)] as const),
     ...Object.entries(alarm?.conditions ?? {}).flatMap(([key, one]) =>
-      isHurting(key) ? timesOf(one, now) : [],
+      affectsCustomers(key) ? timesOf(one, now) : [],
     ),
   ];
   let [sum, counted] = [0, Number.NEGATIVE_INFINITY];
@@ -143,7 +143,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
     changesDuring(alarm, incidents, now).filter(({ kind }) => kind !== "bootstrap");
   const told = [...alarms.values()].map((alarm): Incident => {
     const changes = during(alarm);
-    const hurt = Object.entries(alarm.conditions).filter(([key]) => isHurting(key));
+    const hurt = Object.entries(alarm.conditions).filter(([key]) => affectsCustomers(key));
     const at = Math.min(beginningOf(alarm), ...changes.map(({ impactAt }) => impactAt));
     const ends = hurt.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => measured(chronicle));
@@ -154,7 +154,7 @@ function incidentsOf({ incidents, evidence, now }: TrendFacts): readonly Inciden
       detectedMs: noticedMsOf(alarm, changes),
       acknowledgedMs: acknowledged ? acknowledged.at - at : null,
       recoveredMs: most([...times.map(({ writableMs }) => writableMs), ...ends]),
-      hurtMs: hurtMsOf(alarm, changes, now),
+      hurtMs: impactMsOf(alarm, changes, now),
       failedRequests: failed.reduce((sum, { requests }) => sum + (requests?.failed ?? 0), 0),
     };
   });

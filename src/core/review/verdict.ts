@@ -1,19 +1,19 @@
 /** The first sentence of the console: whether customers are served, as far as the agent that says so can know. */
 
-import type { Verdict } from "../model/account.ts";
 import { type Diagnostic, worstOf } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
-import { livenessOf } from "../model/life.ts";
+import { livenessOf } from "../model/liveness.ts";
 import { describeNames } from "../model/primitives/describe.ts";
+import type { Verdict } from "../model/situation.ts";
 import type { DataStoreView, StatusView } from "../model/status.ts";
 import { hostViews } from "../model/status.ts";
-import { hearsMajority } from "./conditions/condition.ts";
+import { reachesMajority } from "./conditions/condition.ts";
 
 /** What customers notice: no writes, a service that answers nobody, a journey that fails. */
 const hurting = /^((writes-stopped|writes-held|commits-blocked|journey|region-worse)\/|service-down\/[^/]+$)/;
 
 /** `key`: of a condition. */
-export function isHurting(key: string): boolean {
+export function affectsCustomers(key: string): boolean {
   return hurting.test(key);
 }
 
@@ -28,16 +28,16 @@ export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): 
 
 function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const { region, dataStores, storeSeenMsAgo } = view;
-  const hurt = conditions.filter(({ key }) => isHurting(key));
+  const hurt = conditions.filter(({ key }) => affectsCustomers(key));
   if (hurt.length > 0) {
     const isProbed = ({ key }: Diagnostic) =>
       view.services.some(({ name, isDown }) => isDown && key === `service-down/${name}`);
-    const isUnsure = view.isStoreLost || !hearsMajority(view) || hurt.every(isProbed);
+    const isUnsure = view.isStoreLost || !reachesMajority(view) || hurt.every(isProbed);
     return { tone: "bad", text: headline(hurt), served: isUnsure ? "unknown" : "no" };
   }
   if (storeSeenMsAgo === null)
     return unsure(`The agent of ${region} does not know yet whether customers are served`);
-  const silent = ledInSilence(view);
+  const silent = withSilentPrimary(view);
   const slow = dataStores.filter((store) => store.stalled || silent.includes(store));
   if (slow.length > 0) return unsure(`Writes to ${describeNames(slow.map(({ name }) => name))} may wait`);
   const failing = conditions.find(({ code }) => code === "requests-failing" || code === "requests-differ");
@@ -73,7 +73,7 @@ function unsure(text: string): Verdict {
 }
 
 /** Data stores whose primary is in a region that has fallen silent: whether it serves shows only when its lease has ended. */
-export function ledInSilence({ dataStores, regions }: StatusView): readonly DataStoreView[] {
+export function withSilentPrimary({ dataStores, regions }: StatusView): readonly DataStoreView[] {
   const silent = hostViews({ regions }).filter((region) => ["silent", "new"].includes(livenessOf(region)));
   return dataStores.filter(({ primary }) => primary && silent.some(({ name }) => name === hostOf(primary)));
 }

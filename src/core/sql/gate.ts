@@ -39,7 +39,7 @@ export type GateOutcome =
   /** `cutSessions`: sessions of the lower epoch end now (SAFE-4). */
   | { readonly kind: "obeyed"; readonly state: GateState; readonly cutSessions: boolean };
 
-export function obey(state: GateState, command: GateCommand): GateOutcome {
+export function applyCommand(state: GateState, command: GateCommand): GateOutcome {
   if (command.epoch < state.epoch)
     return { kind: "refused", because: `epoch ${command.epoch} is below ${state.epoch}, which was seen` };
   const risen = state.epoch < command.epoch;
@@ -65,7 +65,7 @@ export function isRenewal(state: GateState, command: GateCommand, now: InstantMs
 }
 
 /** Takes an epoch from a table or another gate. A gate with a lower one closes (SAFE-5). */
-export function seeEpoch(state: GateState, epoch: Epoch): GateState {
+export function observeEpoch(state: GateState, epoch: Epoch): GateState {
   return epoch <= state.epoch ? state : { ...closedGate, epoch };
 }
 

@@ -1,10 +1,10 @@
 /** The key that keeps a request on its upstream; null: the request has none, and may go to any upstream. */
 import type { AffinityRules } from "../model/traffic/traffic.ts";
-import type { MarkedRequest } from "./sovereignty.ts";
+import type { RequestAttributes } from "./sovereignty.ts";
 
 export function affinityKey(
   rules: AffinityRules,
-  { headers, client }: Pick<MarkedRequest, "headers" | "client">,
+  { headers, client }: Pick<RequestAttributes, "headers" | "client">,
 ): string | null {
   switch (rules.kind) {
     case "client":

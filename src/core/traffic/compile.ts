@@ -31,7 +31,7 @@ import { sitesOf } from "./distance/sites.ts";
 import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
-import { capacityOf, type Place, placesOf } from "./share.ts";
+import { capacityOf, type SharedCapacity, sharedCapacitiesOf } from "./share.ts";
 import { outgrowsFirstVersion } from "./size.ts";
 import { servesLess, tryVersions } from "./trial.ts";
 
@@ -87,7 +87,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     topology.dataStores.map((store) => [store.name, storeRoute(store, facts, regions, previous)]),
   );
   const plan = new Map(topology.regions.map(({ name }, index) => [name, index]));
-  const places = placesOf(topology);
+  const places = sharedCapacitiesOf(topology);
   const placementFacts = { topology, regions, stores, places, roundTripOf: facts.roundTripOf ?? (() => 0) };
   /** The same object if its preference is unchanged. */
   const withPreference = (service: Service, route: ServiceRoute): ServiceRoute => {
@@ -254,7 +254,7 @@ function serviceRoute(
   regions: Readonly<Record<RegionName, RegionState>>,
   drained: DrainFacts,
   plan: ReadonlyMap<RegionName, number>,
-  places: ReadonlyMap<RegionName, Place>,
+  places: ReadonlyMap<RegionName, SharedCapacity>,
 ): ServiceRoute {
   const { level, step } = orderOf(service, facts);
   const mode = stricter(facts.modes[service.name] ?? "rw", step?.mode ?? "rw");
@@ -294,7 +294,7 @@ function orderOf(service: Service, facts: RoutingFacts) {
 }
 
 /** Omits undeclared classes and levels, so that such tables are the same as before levels existed. */
-function degradationOf(places: ReadonlyMap<RegionName, Place>, service: Service, level: number) {
+function degradationOf(places: ReadonlyMap<RegionName, SharedCapacity>, service: Service, level: number) {
   const { classes, levels } = service;
   const capacity = levels && levels.automatic > 0 ? capacityOf(places, service) : [];
   return {

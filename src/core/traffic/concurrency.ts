@@ -57,7 +57,7 @@ export const concurrencyRules: ConcurrencyRules = { least: 3, most: 512, toleran
 /** Below this it grows by half with each window without a queue: who was slow for a moment is soon asked for more. */
 const quicklyUpTo = 32;
 
-export const firstLimit: ConcurrencyLimit = {
+export const initialLimit: ConcurrencyLimit = {
   limit: 64,
   usualMs: 0,
   knownAt: 0,
@@ -93,7 +93,7 @@ const trialShare = 0.4;
 /** A trial with a lower limit would show little. */
 const trialLeast = 8;
 
-export interface Answered {
+export interface ResponseSample {
   readonly now: InstantMs;
   readonly tookMs: SpanMs;
   /** Requests under way when this one began, itself included. */
@@ -102,9 +102,9 @@ export interface Answered {
   readonly dropped: boolean;
 }
 
-export function afterAnswer(
+export function afterResponse(
   before: ConcurrencyLimit,
-  answered: Answered,
+  answered: ResponseSample,
   rules: ConcurrencyRules,
 ): ConcurrencyLimit {
   const { now, tookMs, inFlight } = answered;
@@ -158,7 +158,11 @@ function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: Concurrenc
 }
 
 /** A trial lasts twice as long as requests for it may begin. Otherwise it would see only the fast answers. */
-function inTrial(trial: ConcurrencyLimit, answered: Answered, rules: ConcurrencyRules): ConcurrencyLimit {
+function inTrial(
+  trial: ConcurrencyLimit,
+  answered: ResponseSample,
+  rules: ConcurrencyRules,
+): ConcurrencyLimit {
   const { now, tookMs, inFlight, dropped } = answered;
   const began = now - tookMs;
   // Requests from before the trial waited behind a longer queue, so they do not count.

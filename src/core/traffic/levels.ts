@@ -127,10 +127,10 @@ function sum(values: readonly number[]): number {
 }
 
 /** Random numbers in [0, 1). Called only if there is a choice. */
-export type Chance = () => number;
+export type RandomSource = () => number;
 
 /** null: there is no upstream. */
-export function draw<T>({ levels }: Arrangement<T>, chance: Chance): T | null {
+export function draw<T>({ levels }: Arrangement<T>, chance: RandomSource): T | null {
   const level = drawLevel(levels, chance);
   return level === null ? null : drawFrom(level, chance);
 }
@@ -138,7 +138,7 @@ export function draw<T>({ levels }: Arrangement<T>, chance: Chance): T | null {
 /** PLACE-3. Draws two upstreams by weight and takes the cheaper one, so that requests do not all go to the fastest. */
 export function drawCheaper<T>(
   { levels }: Arrangement<T>,
-  chance: Chance,
+  chance: RandomSource,
   cost: (who: T) => number,
 ): T | null {
   const level = drawLevel(levels, chance);
@@ -148,7 +148,7 @@ export function drawCheaper<T>(
   return one !== other && cost(other) < cost(one) ? other : one;
 }
 
-function drawLevel<T>(levels: readonly Level<T>[], chance: Chance): Level<T> | null {
+function drawLevel<T>(levels: readonly Level<T>[], chance: RandomSource): Level<T> | null {
   const { length } = levels;
   if (length <= 1) return levels[0] ?? null;
   const point = chance();
@@ -159,7 +159,7 @@ function drawLevel<T>(levels: readonly Level<T>[], chance: Chance): Level<T> | n
   return levels[length - 1] as Level<T>;
 }
 
-function drawFrom<T>({ who, weightsUpTo }: Level<T>, chance: Chance): T {
+function drawFrom<T>({ who, weightsUpTo }: Level<T>, chance: RandomSource): T {
   const last = who.length - 1;
   if (last === 0) return who[0] as T;
   const point = chance() * (weightsUpTo[last] as number);

@@ -9,7 +9,7 @@
 const step = 0.05;
 
 /** 0: nothing is known yet. */
-export function afterValue(estimate: number, value: number, share: number): number {
+export function updatePercentile(estimate: number, value: number, share: number): number {
   if (estimate === 0) return value;
   return value > estimate ? estimate * (1 + step * share) : estimate * (1 - step * (1 - share));
 }

@@ -4,7 +4,7 @@ import type { RegionCapacity } from "../model/routing.ts";
 import type { Service, Topology } from "../model/topology.ts";
 
 /** The shared capacity of a region. */
-export interface Place {
+export interface SharedCapacity {
   readonly capacityRps: number;
   readonly edges: number;
   /** Services that run there. */
@@ -15,8 +15,12 @@ export interface Place {
 }
 
 /** Computed once for all services, since each would otherwise have to search all others. */
-export function placesOf({ regions, edges, services }: Topology): ReadonlyMap<RegionName, Place> {
-  const places = new Map<RegionName, Place>(
+export function sharedCapacitiesOf({
+  regions,
+  edges,
+  services,
+}: Topology): ReadonlyMap<RegionName, SharedCapacity> {
+  const places = new Map<RegionName, SharedCapacity>(
     regions.map(({ name, capacityRps }) => [
       name,
       {
@@ -47,7 +51,7 @@ export function placesOf({ regions, edges, services }: Topology): ReadonlyMap<Re
  * a shortage only by their own measurements.
  */
 export function capacityOf(
-  places: ReadonlyMap<RegionName, Place>,
+  places: ReadonlyMap<RegionName, SharedCapacity>,
   { endpoints, allow, demandRps }: Service,
 ): readonly RegionCapacity[] {
   const shares = endpoints

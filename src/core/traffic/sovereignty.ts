@@ -12,7 +12,7 @@ import type { RequestMark, RequestSovereignty } from "../model/traffic/traffic.t
 export type AllowedRegions = ReadonlySet<RegionName>;
 
 /** The parts of a request that limits use. */
-export interface MarkedRequest {
+export interface RequestAttributes {
   readonly host: string;
   readonly path: string;
   /** Names and values in turn. */
@@ -22,7 +22,7 @@ export interface MarkedRequest {
 }
 
 /** null: no limit matches, and none is required. The same limits return the same set, so that it can serve as a key. */
-export type LimitOf = (request: MarkedRequest) => AllowedRegions | null;
+export type LimitOf = (request: RequestAttributes) => AllowedRegions | null;
 
 /** Number of combinations of limits whose sets are cached, so that clients cannot fill the memory. */
 const combinationsMax = 256;
@@ -57,7 +57,7 @@ function meet(one: AllowedRegions, other: AllowedRegions): AllowedRegions {
   return new Set([...one].filter((region) => other.has(region)));
 }
 
-function matcherOf(mark: RequestMark): (request: MarkedRequest) => boolean {
+function matcherOf(mark: RequestMark): (request: RequestAttributes) => boolean {
   switch (mark.kind) {
     case "header": {
       const name = fieldName(mark.name);

@@ -31,7 +31,7 @@ export interface ResponseFacts {
   readonly age?: readonly string[];
 }
 
-export interface Keeping {
+export interface StalePolicy {
   /** How long it is fresh after its creation. */
   readonly freshForMs: SpanMs;
   /** Age on arrival, since other caches may have kept it before. */
@@ -44,7 +44,7 @@ export interface Keeping {
 const keptStatuses: ReadonlySet<number> = new Set([200, 203, 301, 404, 410]);
 
 /** null: the edge must not keep it, or could never serve it. */
-export function mayKeep(facts: ResponseFacts, staleMaxMs: SpanMs): Keeping | null {
+export function stalePolicyOf(facts: ResponseFacts, staleMaxMs: SpanMs): StalePolicy | null {
   const { cacheControl: said } = facts;
   if (staleMaxMs <= 0 || !keptStatuses.has(facts.status) || facts.vary.includes("*")) return null;
   // STALE-1.
@@ -74,7 +74,7 @@ export type StaleVerdict =
   | { readonly kind: "refuse"; readonly because: string };
 
 export function mayServe(
-  keeping: Keeping,
+  keeping: StalePolicy,
   keptAt: InstantMs,
   now: InstantMs,
   asked: Directives,

@@ -29,7 +29,7 @@ const plainBulkhead: UpstreamBulkhead = {
 };
 
 /** The defaults. */
-export const plainRules: UpstreamRules = {
+export const defaultUpstreamRules: UpstreamRules = {
   breaker: breakerLimits,
   counts: null,
   checks: null,
@@ -39,7 +39,10 @@ export const plainRules: UpstreamRules = {
 };
 
 export function mergeRules(asked: readonly (TrafficRules | undefined)[]): UpstreamRules {
-  return asked.reduce<UpstreamRules>((rules, traffic) => (traffic ? add(rules, traffic) : rules), plainRules);
+  return asked.reduce<UpstreamRules>(
+    (rules, traffic) => (traffic ? add(rules, traffic) : rules),
+    defaultUpstreamRules,
+  );
 }
 
 function add(rules: UpstreamRules, { outliers, checks, bulkhead, slowStartMs, balance }: TrafficRules) {

@@ -6,8 +6,8 @@ import { createPrivateKey, type KeyObject, sign, X509Certificate } from "node:cr
 import { setTimeout as pause } from "node:timers/promises";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { isOfUnknownAuthority, sayWhyOfService } from "../../host/network/certificate-authorities.ts";
-import { type WayOut, wayOutTo } from "../../host/network/outbound.ts";
+import { describeServiceError, isUnknownCaError } from "../../host/network/certificate-authorities.ts";
+import { type OutboundRoute, outboundRouteTo } from "../../host/network/outbound.ts";
 import { retryAfterMsIn } from "../../host/network/retry-after.ts";
 import { request } from "../../host/network/undici.ts";
 import { publicJwk } from "./account.ts";
@@ -41,7 +41,10 @@ export async function orderCertificate(
   key: KeyObject,
   signal: AbortSignal,
 ): Promise<string> {
-  const outbound = wayOutTo(options.directory, { root: options.root, maxResponseSize: responseMaxBytes });
+  const outbound = outboundRouteTo(options.directory, {
+    root: options.root,
+    maxResponseSize: responseMaxBytes,
+  });
   try {
     return await new AcmeClient({ ...options, directory: outbound.url }, outbound, signal).order(key);
   } finally {
@@ -73,7 +76,7 @@ interface Resource {
 
 class AcmeClient {
   readonly #options: OrderOptions;
-  readonly #outbound: WayOut;
+  readonly #outbound: OutboundRoute;
   readonly #signal: AbortSignal;
   readonly #key: KeyObject;
   /** Deadline of the current order. */
@@ -83,7 +86,7 @@ class AcmeClient {
   /** URL of the account, once it is known. */
   #accountUrl = "";
 
-  constructor(options: OrderOptions, outbound: WayOut, signal: AbortSignal) {
+  constructor(options: OrderOptions, outbound: OutboundRoute, signal: AbortSignal) {
     this.#options = options;
     this.#outbound = outbound;
     this.#signal = signal;
@@ -222,13 +225,13 @@ class AcmeClient {
       dispatcher: this.#outbound.dispatcher,
       signal: AbortSignal.any([this.#signal, AbortSignal.timeout(responseTimeoutMs)]),
     }).catch((error: Error) => {
-      const hint = isOfUnknownAuthority(error)
+      const hint = isUnknownCaError(error)
         ? "; for a private CA, name its root certificate with authorityFile"
         : "";
       const because =
         hint && this.#options.root !== undefined
           ? "its certificate lacks its chain, or is not from the root certificate in authorityFile"
-          : `${sayWhyOfService(error, responseTimeoutMs)}${hint}`;
+          : `${describeServiceError(error, responseTimeoutMs)}${hint}`;
       throw new Error(`the CA is unreachable${this.#outbound.by}: ${because}`, { cause: error });
     });
     const field = (name: string) => String(response.headers[name] ?? "");

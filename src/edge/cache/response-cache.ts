@@ -9,10 +9,10 @@ import { type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshn
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import {
   type Directives,
-  type Keeping,
-  mayKeep,
   mayServe,
   parseCacheControl,
+  type StalePolicy,
+  stalePolicyOf,
 } from "../../core/traffic/stale.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { copyStrings, listOf, valuesOf, without } from "../clients/fields.ts";
@@ -45,7 +45,7 @@ export interface CacheEntry {
   readonly body: Buffer | null;
   readonly region: string;
   /** How long the response may replace an error; null: never. */
-  readonly stalePolicy: Keeping | null;
+  readonly stalePolicy: StalePolicy | null;
   /** How long the response counts as fresh; null: never. */
   readonly freshness: Freshness | null;
   readonly storedAt: number;
@@ -151,7 +151,7 @@ export class ResponseCache {
       lastModified: valuesOf(headers, "last-modified"),
       age: valuesOf(headers, "age"),
     };
-    const stalePolicy = mayKeep(facts, staleMaxMs);
+    const stalePolicy = stalePolicyOf(facts, staleMaxMs);
     const freshness = this.#servesFresh ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
     if (stalePolicy === null && freshness === null) return null;
     const storedHeaders = copyStrings(without(headers, "age"));

@@ -4,7 +4,7 @@
  * If the edge and the client parsed a head differently, one response could hide another. So the edge rejects folded lines,
  * duplicate Content-Length, Content-Length with Transfer-Encoding, and codings other than `chunked`.
  */
-import type { RetryHint } from "../../core/traffic/repeat.ts";
+import type { RetryHint } from "../../core/traffic/retry.ts";
 import {
   fieldValuePattern,
   isServiceField,

@@ -23,7 +23,7 @@ const zone = z.strictObject({
     .array(z.strictObject({ address, keyFile: z.string(), zone: z.string().optional() }))
     .readonly()
     .default([]),
-  /** DNS providers whose records the edge updates over HTTP: see `NameProvider`. */
+  /** DNS providers whose records the edge updates over HTTP: see `DnsProvider`. */
   providers: z
     .array(
       z.strictObject({

@@ -3,7 +3,7 @@ import { writeQuestion } from "../../core/dns/message.ts";
 import { formatName, type WireName } from "../../core/dns/name.ts";
 import { types } from "../../core/dns/record.ts";
 import { type Reply, readReply } from "../../core/dns/reply.ts";
-import { isProven, signMessage, type TsigKey } from "../../core/dns/tsig.ts";
+import { hasValidSignature, signMessage, type TsigKey } from "../../core/dns/tsig.ts";
 import {
   compareMarks,
   markNameOf,
@@ -15,7 +15,7 @@ import {
 } from "../../core/dns/update.ts";
 import type { Zone } from "../../core/dns/zone.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { askOverStream } from "../../host/network/dns-stream.ts";
+import { queryOverTcp } from "../../host/network/dns-stream.ts";
 import { hmac } from "./keys.ts";
 import type { UpdateTarget } from "./updater.ts";
 
@@ -105,13 +105,13 @@ export class DynamicUpdates implements UpdateTarget {
     const id = this.#nextId++ & 0xffff;
     const { message, mac } = signMessage(write(id), key, Math.floor(Date.now() / 1000), hmac);
     const from = this.server;
-    const response = await askOverStream(server, message, exchangeWithinMs).catch((error: Error) => {
+    const response = await queryOverTcp(server, message, exchangeWithinMs).catch((error: Error) => {
       throw new Error(`${from} does not answer: ${error.message}`, { cause: error });
     });
     const reply = readReply(response);
     if (reply === null || reply.id !== id) throw new Error(`the answer of ${from} cannot be read`);
     if (!requiresSignature) return reply;
-    if (!reply.tsig || !isProven(response, reply.tsig, key, mac, hmac))
+    if (!reply.tsig || !hasValidSignature(response, reply.tsig, key, mac, hmac))
       throw new Error(`${from} does not know the key, or its clock is wrong (code ${reply.code})`);
     return reply;
   }

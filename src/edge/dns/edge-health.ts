@@ -6,7 +6,7 @@
  */
 import { connect } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";
-import { observe, unseen, type Window } from "../../core/observe/window.ts";
+import { emptyWindow, observe, type Window } from "../../core/observe/window.ts";
 import { get } from "../../host/network/http.ts";
 import type { DnsConfig } from "./dns-config.ts";
 
@@ -24,7 +24,7 @@ export class EdgeHealth {
   /** `onChange`: called with the regions whose edges are all down, whenever they change. */
   constructor(edges: DnsConfig["entrances"], onChange: (downRegions: ReadonlySet<RegionName>) => void) {
     this.#regions = new Map(
-      Object.entries(edges).map(([region, all]) => [region, all.map((at) => ({ at, window: unseen }))]),
+      Object.entries(edges).map(([region, all]) => [region, all.map((at) => ({ at, window: emptyWindow }))]),
     );
     this.#onChange = onChange;
   }

@@ -1,7 +1,7 @@
-/** Updates DNS records at a provider that has only an HTTP API (`core/dns/provider-names.ts`). */
+/** Updates DNS records at a provider that has only an HTTP API (`core/dns/provider-records.ts`). */
 import type { WireName } from "../../core/dns/name.ts";
-import { bringNames, providerApi } from "../../core/dns/provider-names.ts";
-import { converse } from "../../host/network/dns-provider.ts";
+import { providerApi, syncRecords } from "../../core/dns/provider-records.ts";
+import { runExchange } from "../../host/network/dns-provider.ts";
 import type { ZoneConfig } from "./dns-config.ts";
 import type { UpdateTarget } from "./updater.ts";
 
@@ -13,7 +13,7 @@ export function providerUpdateTarget(
   return {
     server: api.title,
     sync: async (from, mark) => {
-      const because = await converse(provider, bringNames(api, { names, from }, mark));
+      const because = await runExchange(provider, syncRecords(api, { names, from }, mark));
       if (because !== "") throw new Error(`${api.title}: ${because}`);
     },
   };

@@ -8,7 +8,7 @@ import { version } from "../../core/model/version.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
-import { type Part, partOf, whole } from "../../core/traffic/part.ts";
+import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import { instancesFile } from "../../host/instances/discovery.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -52,7 +52,7 @@ export interface ServingOptions {
   /** Certificates for connections to gates; absent: plain text. */
   readonly trust?: LiveTrust;
   /** This process's share of the edge's limits. */
-  readonly part?: Part;
+  readonly part?: WorkerShare;
   readonly localGates?: LocalGates;
   /** Looks for the session of a cancel request in the edge's other processes. */
   readonly cancelElsewhere?: CancelSession;
@@ -85,7 +85,7 @@ export class Serving implements Frontend {
     lines,
     sqlTls,
     trust = new LiveTrust(null),
-    part = whole,
+    part = fullShare,
     localGates,
     cancelElsewhere,
   }: ServingOptions) {
@@ -114,11 +114,11 @@ export class Serving implements Frontend {
     );
     writers.dialer = gates;
     const outages = new PrimaryOutages(writers, () => this.served);
-    const cache = new ResponseCache(config.name, config.cache, partOf(cacheBytesMax, part));
+    const cache = new ResponseCache(config.name, config.cache, shareOfLimit(cacheBytesMax, part));
     const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
     const webSockets = new WebSockets(config.region, metrics, {
       quietForMs: config.limits.quietForMs,
-      webSocketsMax: partOf(config.webSocketsMax, part),
+      webSocketsMax: shareOfLimit(config.webSocketsMax, part),
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
@@ -134,7 +134,7 @@ export class Serving implements Frontend {
       paths,
     };
     this.#check = new ServingCheck(plans, outages, config.region);
-    const connectionsMax = partOf(config.connectionsMax, part);
+    const connectionsMax = shareOfLimit(config.connectionsMax, part);
     const proxy = new HttpProxy(plans, context, this.#check, {
       ...config,
       connectionsMax,
@@ -155,7 +155,7 @@ export class Serving implements Frontend {
     metrics.gauge("holdfast_edge_stale_bytes", {}, () => cache.bytes);
     metrics.gauge("holdfast_edge_connections", {}, () => proxy.listener.connections);
     const holdMaxMs = config.tcpHoldMaxMs;
-    const sessionsMax = partOf(tcpSessionsMax, part);
+    const sessionsMax = shareOfLimit(tcpSessionsMax, part);
     const common = {
       region: config.region,
       hostName: config.host,

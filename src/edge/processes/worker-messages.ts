@@ -2,7 +2,7 @@
 
 import type { MoveTerms } from "../../core/model/session.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
-import type { Part } from "../../core/traffic/part.ts";
+import type { WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
 import type { GateOrders } from "../sql/gate/gate.ts";
@@ -27,7 +27,7 @@ export type ToWorker =
   | {
       readonly kind: "begin";
       readonly config: Omit<EdgeConfig, "adminToken">;
-      readonly part: Part;
+      readonly part: WorkerShare;
       readonly table: SequencedTable | null;
     }
   | ({ readonly kind: "table" } & SequencedTable)

@@ -8,7 +8,7 @@
 import { join } from "node:path";
 import { version } from "../../core/model/version.ts";
 import { deferred } from "../../host/deferred.ts";
-import { keepNames, namesFile } from "../../host/network/dns-cache.ts";
+import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
 import { connectLocally } from "../../host/network/nat.ts";
 import { Credentials } from "../../host/trust/credentials.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
@@ -111,7 +111,7 @@ async function handleMessage(message: ToWorker): Promise<void> {
 
 async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Promise<void> {
   connectLocally();
-  keepNames(join(config.stateDir, namesFile), config.names);
+  installDnsCache(join(config.stateDir, dnsCacheFile), config.names);
   setUpLog(config.region, config.log ?? "text");
   const { accessLog } = config;
   if (accessLog) {

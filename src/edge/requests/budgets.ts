@@ -1,7 +1,7 @@
 /** Computes what an exchange has left: time until its deadlines, and retries in its service's retry budget. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { mayRepeat, type RetryBudget } from "../../core/traffic/budget.ts";
-import { leftOf } from "../../core/traffic/deadline.ts";
+import { remainingMs } from "../../core/traffic/deadline.ts";
+import { isWithinRetryBudget, type RetryBudget } from "../../core/traffic/retry-budget.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 
@@ -10,18 +10,18 @@ const retriesMin = 3;
 
 /** Time until the service's deadline; infinite without one. */
 export function timeLeftMs({ rules: { deadlineMs } }: ServicePlan, arrivedAt: InstantMs): SpanMs {
-  return deadlineMs === null ? Number.POSITIVE_INFINITY : leftOf(deadlineMs, arrivedAt, monotonicNow());
+  return deadlineMs === null ? Number.POSITIVE_INFINITY : remainingMs(deadlineMs, arrivedAt, monotonicNow());
 }
 
 /** Time for which the request may still be held. `since`: when the last part of its body was seen, if that came after its head. */
 export function holdLeftMs(plan: ServicePlan, arrivedAt: InstantMs, since = arrivedAt): SpanMs {
   const { holdMaxMs } = plan.rulesSince(arrivedAt);
-  return Math.min(leftOf(holdMaxMs, since, monotonicNow()), timeLeftMs(plan, arrivedAt));
+  return Math.min(remainingMs(holdMaxMs, since, monotonicNow()), timeLeftMs(plan, arrivedAt));
 }
 
 /** `isResend`: an earlier try may have sent a part of the request. */
 export function mayRetryNow(plan: ServicePlan, isResend: boolean): boolean {
-  return mayRepeat(budgetOf(plan), plan.active, plan.retrying) && (!isResend || mayResendNow(plan));
+  return isWithinRetryBudget(budgetOf(plan), plan.active, plan.retrying) && (!isResend || mayResendNow(plan));
 }
 
 export function mayResendNow(plan: ServicePlan): boolean {

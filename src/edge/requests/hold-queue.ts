@@ -4,7 +4,7 @@
  * Waiters with a higher priority wake first, and displace those with a lower priority if the queue is full.
  */
 import type { Priority } from "../../core/model/traffic/degradation.ts";
-import { type Part, partOf, whole } from "../../core/traffic/part.ts";
+import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 
 export interface HoldHandle {
@@ -28,16 +28,16 @@ export class HoldQueue {
     sheddable: new Map(),
   };
 
-  readonly #part: Part;
+  readonly #part: WorkerShare;
 
-  constructor(metrics: Metrics, part: Part = whole) {
+  constructor(metrics: Metrics, part: WorkerShare = fullShare) {
     this.#part = part;
     metrics.gauge("holdfast_edge_held", {}, () => this.held);
   }
 
   /** This worker's share of the edge's queue slots for a service. */
   slotsOf(holdMaxCount: number): number {
-    return partOf(holdMaxCount, this.#part);
+    return shareOfLimit(holdMaxCount, this.#part);
   }
 
   get held(): number {

@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
 import { methodKindOf } from "../../core/traffic/endpoints/grpc.ts";
-import { isIdempotent, isSafe } from "../../core/traffic/repeat.ts";
+import { isIdempotent, isSafe } from "../../core/traffic/retry.ts";
 import type { Challenges } from "../acme/account.ts";
 import { HttpListener, type ListenerOptions } from "../clients/http-listener.ts";
 import { commonMethods, type RequestHead } from "../clients/request-head.ts";

@@ -3,7 +3,7 @@ import type { AffinityRules } from "../../core/model/traffic/traffic.ts";
 import { affinityKey } from "../../core/traffic/affinity.ts";
 import type { LevelState } from "../../core/traffic/degrade.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
-import type { MarkedRequest } from "../../core/traffic/sovereignty.ts";
+import type { RequestAttributes } from "../../core/traffic/sovereignty.ts";
 import type { ServicePlan } from "../upstreams/service-plan.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { ExchangeRequest } from "./exchange-context.ts";
@@ -25,7 +25,7 @@ export class OutgoingRequest {
   }
 
   /** The request properties that sovereignty and affinity rules match on. */
-  get attributes(): MarkedRequest {
+  get attributes(): RequestAttributes {
     const { host, client } = this.#request;
     const { path, headers } = this.#base;
     return { host, path, headers, client };

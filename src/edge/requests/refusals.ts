@@ -1,6 +1,6 @@
 /** The error responses that the edge generates when no service can or may serve a request. */
 import type { LevelState } from "../../core/traffic/degrade.ts";
-import type { LostAnswer } from "../../core/traffic/repeat.ts";
+import type { LostResponse } from "../../core/traffic/retry.ts";
 import type { Responder } from "../clients/responder.ts";
 import { type Problem, problemBody, problemStatus } from "./problem.ts";
 
@@ -44,7 +44,7 @@ export function classDisabled(className: string, { level, name }: LevelState): P
 }
 
 /** The error for a try that reached its service but got no usable response. `safe`: the request has no side effects. */
-export function noUsableResponse(end: LostAnswer, safe: boolean): Problem {
+export function noUsableResponse(end: LostResponse, safe: boolean): Problem {
   switch (end.kind) {
     case "no-answer":
       return outcomeUnknown("no answer, and not safe to repeat");

@@ -3,9 +3,9 @@
  * what the next try costs the retry budget, and how long each may take.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { toldLeft, tryWithin } from "../../core/traffic/deadline.ts";
-import { afterValue } from "../../core/traffic/percentile.ts";
-import { afterTry, type RepeatableRequest, type TryEnd } from "../../core/traffic/repeat.ts";
+import { formatRemaining, tryTimeoutWithin } from "../../core/traffic/deadline.ts";
+import { updatePercentile } from "../../core/traffic/percentile.ts";
+import { afterTry, type RetrySafety, type TryEnd } from "../../core/traffic/retry.ts";
 import { isOverdue, type WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
@@ -133,8 +133,8 @@ export class Tries {
     let withinMs = tryTimeoutMs;
     if (plan.rules.deadlineMs !== null) {
       const leftMs = timeLeftMs(plan, this.#accounting.arrivedAt);
-      withinMs = tryWithin(tryTimeoutMs, leftMs);
-      sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", toldLeft(leftMs)] };
+      withinMs = tryTimeoutWithin(tryTimeoutMs, leftMs);
+      sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", formatRemaining(leftMs)] };
     }
     if (request.call !== null) sent = request.call.withTimeLeft(sent);
     return new Try(plan, upstream, sent, withinMs, this.#listener, context.holdQueue, { isRetry, isWrite });
@@ -170,7 +170,7 @@ export class Tries {
     // For a hedged pair, measure the first try: its latency would have been at least this.
     const { elapsedMs } = this.#main ?? current;
     if (hedgeAfter !== null && isPlainRead(request) && !current.isLongPoll)
-      plan.hedgeAfterMs = afterValue(plan.hedgeAfterMs, elapsedMs, hedgeAfter);
+      plan.hedgeAfterMs = updatePercentile(plan.hedgeAfterMs, elapsedMs, hedgeAfter);
     this.settleOther(current);
     this.#accounting.setUpstreamTime(current.elapsedMs);
     current.recordLatency(status === 503);
@@ -269,7 +269,7 @@ export class Tries {
     return afterTry(this.retrySafety, { kind: "no-answer" }).kind === "repeat";
   }
 
-  get retrySafety(): RepeatableRequest {
+  get retrySafety(): RetrySafety {
     const { request } = this.#scope;
     return { idempotent: request.idempotent, replayable: !isStream(request) };
   }

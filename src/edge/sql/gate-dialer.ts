@@ -18,7 +18,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { authorityOfAddress } from "../../core/traffic/distance/sites.ts";
 import { KnownServers } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
-import type { Expected } from "../../host/trust/peer.ts";
+import type { ExpectedPeer } from "../../host/trust/peer.ts";
 import { reset } from "../clients/reset.ts";
 import { connectWithSlab, type OnBytes } from "../clients/slab.ts";
 import type { Path, Paths } from "../links/paths.ts";
@@ -157,7 +157,7 @@ export class GateDialer {
     const carrier: Duplex = tunnel ? overTunnel(duplexPair(), tunnel) : connectPlain(options);
     carrier.write(greeting);
     const { topology } = credentials.identity;
-    const expected: Expected = { topology, roles: ["edge"], regions: [region] };
+    const expected: ExpectedPeer = { topology, roles: ["edge"], regions: [region] };
     const socket = this.#gates.greet({ socket: carrier }, where, credentials, expected, (error) => {
       if (error === null) return onReady();
       logEvent({ event: "gate-refused", gate: where, because: error.message });

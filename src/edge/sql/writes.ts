@@ -5,12 +5,12 @@ import {
   afterWriterChanged,
   afterWriterFailed,
   afterWriteSucceeded,
-  isBesideWriter,
   limitAt,
-  type Returning,
+  prefersPrimaryRegion,
   unlimited,
   type Write,
-} from "../../core/traffic/return.ts";
+  type WriteRamp,
+} from "../../core/traffic/write-ramp.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
 /** A write that has just finished. */
@@ -25,7 +25,7 @@ export class Writes {
   /** Counts only writes since the primary changed. Earlier ones may hang in the service, and must not block new ones. */
   #underWay = 0;
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #returning: Returning = unlimited;
+  #returning: WriteRamp = unlimited;
 
   writerChanged(): void {
     this.#changedAt = monotonicNow();
@@ -55,7 +55,7 @@ export class Writes {
   }
 
   get prefersPrimaryRegion(): boolean {
-    return isBesideWriter(this.#returning);
+    return prefersPrimaryRegion(this.#returning);
   }
 
   /** The write began before the primary changed or recovered, so its outcome says nothing about the present. */

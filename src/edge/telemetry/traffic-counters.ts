@@ -7,7 +7,7 @@
  * - COUNTER-2. Input from clients never becomes a label, and the number of series is limited: classes beyond the limit count as
  *   `beyond`.
  */
-import type { TryEnd } from "../../core/traffic/repeat.ts";
+import type { TryEnd } from "../../core/traffic/retry.ts";
 import type { Counter, Histogram, Metrics } from "./metrics.ts";
 
 /** The newest and the one before, which is enough to see the effect of a new table. */

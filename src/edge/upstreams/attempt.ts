@@ -7,7 +7,7 @@
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { RetryHint, TryEnd } from "../../core/traffic/repeat.ts";
+import type { RetryHint, TryEnd } from "../../core/traffic/retry.ts";
 import type { WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ParsedHead } from "../clients/response-head.ts";

@@ -1,7 +1,7 @@
 /** Health checks of one upstream, over connections of their own, so that a full pool does not look like a failure. */
 import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
-import { nextCheckIn } from "../../core/traffic/check.ts";
+import { nextCheckIn } from "../../core/traffic/health-state.ts";
 import { whyNotServing } from "../../host/instances/grpc-health.ts";
 import { valuesOf } from "../clients/fields.ts";
 import { Attempt, type AttemptListener } from "./attempt.ts";

@@ -4,7 +4,7 @@ import type { ServiceRoute, Target } from "../../core/model/routing.ts";
 import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { pathUrlOf } from "../../core/traffic/distance/sites.ts";
 import { type InstanceTarget, targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
-import { Discovery, type Found } from "../../host/instances/discovery.ts";
+import { Discovery, type DiscoveryResult } from "../../host/instances/discovery.ts";
 import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { authorityOf, RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
@@ -92,7 +92,7 @@ export class InstanceRoutes {
     return this.#discovery.close();
   }
 
-  #changed(group: RegionalGroup, { instances, problem }: Found): void {
+  #changed(group: RegionalGroup, { instances, problem }: DiscoveryResult): void {
     const key = groupKey(group);
     const services = [...this.#groups].flatMap(([service, groups]) => (groups.has(key) ? [service] : []));
     const count = instances?.length ?? 0;

@@ -5,17 +5,17 @@ import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
-import { RetryLedger } from "../../core/traffic/budget.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
-import { type SamplingWorld, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
-import { type Part, partOf, whole } from "../../core/traffic/part.ts";
+import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
+import { RetryLedger } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { mergeRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
+import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Writes } from "../sql/writes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -58,7 +58,7 @@ export class ServicePlan {
   fault: TimedFault | null = null;
   /** The rules before the hold time was last shortened, and when that was. */
   #extendedRules: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
-  readonly #sampling: SamplingWorld;
+  readonly #sampling: SamplingContext;
   #sampler: TrafficSampler | null = null;
   /** null: the service never had an endpoint with several instances. */
   outliers: Outliers<Upstream> | null = null;
@@ -66,7 +66,7 @@ export class ServicePlan {
   /** null: the routing table alone orders the regions. */
   forwarding: Forwarding | null = null;
 
-  constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingWorld) {
+  constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
     this.isDrainedInPart = isDrainedInPart(route);
     this.name = name;
@@ -210,8 +210,8 @@ export class ServicePlans {
   readonly #ownRegion: string;
   readonly #drainMs: number;
   readonly #limits: ConcurrencyRules;
-  readonly #part: Part;
-  readonly #sampling: SamplingWorld;
+  readonly #part: WorkerShare;
+  readonly #sampling: SamplingContext;
   readonly #instances: InstanceRoutes;
   /** Called when the upstreams have changed without a new table. */
   onInstances: (() => void) | null = null;
@@ -228,14 +228,18 @@ export class ServicePlans {
     metrics: Metrics,
     drainMs: number,
     limits: ConcurrencyRules = concurrencyRules,
-    part: Part = whole,
+    part: WorkerShare = fullShare,
     instances: InstanceOptions = {},
   ) {
     this.#instances = new InstanceRoutes(ownRegion, instances, (names) => this.#followInstances(names));
     this.#ownRegion = ownRegion;
     this.#gauges = new EjectionGauges(metrics);
     this.#drainMs = drainMs;
-    this.#limits = { ...limits, least: partOf(limits.least, part), most: partOf(limits.most, part) };
+    this.#limits = {
+      ...limits,
+      least: shareOfLimit(limits.least, part),
+      most: shareOfLimit(limits.most, part),
+    };
     this.#part = part;
     this.#sampling = { ownRegion, part, chance: Math.random, sampling: new Map() };
   }
@@ -415,14 +419,14 @@ export class ServicePlans {
   }
 }
 
-function partOfRules(rules: UpstreamRules, part: Part): UpstreamRules {
+function partOfRules(rules: UpstreamRules, part: WorkerShare): UpstreamRules {
   if (part.of === 1) return rules;
   const { connections, pending, requests } = rules.bulkhead;
   const bulkhead = {
     ...rules.bulkhead,
-    connections: partOf(connections, part),
-    pending: partOf(pending, part),
-    requests: partOf(requests, part),
+    connections: shareOfLimit(connections, part),
+    pending: shareOfLimit(pending, part),
+    requests: shareOfLimit(requests, part),
   };
   return { ...rules, bulkhead };
 }

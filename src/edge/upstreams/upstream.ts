@@ -16,20 +16,26 @@ import {
   isOpen,
   mayProbe,
 } from "../../core/traffic/breaker.ts";
-import { afterCheck, type Checked, instanceChecks, unchecked, unproven } from "../../core/traffic/check.ts";
 import {
-  afterAnswer,
+  afterResponse,
   type ConcurrencyLimit,
   type ConcurrencyRules,
-  firstLimit,
+  initialLimit,
   mayEnter,
 } from "../../core/traffic/concurrency.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
+import {
+  afterCheck,
+  type HealthState,
+  instanceChecks,
+  unchecked,
+  unproven,
+} from "../../core/traffic/health-state.ts";
 import { afterLatency, costOf, type Latency, unknownLatency } from "../../core/traffic/latency.ts";
 import { rampAt } from "../../core/traffic/ramp.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { ResponseTracker } from "../../core/traffic/response-tracker.ts";
-import { plainRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
+import { defaultUpstreamRules, type UpstreamRules } from "../../core/traffic/upstream-rules.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { AttemptTarget } from "./attempt.ts";
 import { type CheckResult, HealthCheck } from "./health-check.ts";
@@ -73,11 +79,11 @@ export class Upstream implements AttemptTarget {
   readonly #check: HealthCheck;
   /** Tries in flight, those that stream included. */
   inFlight = 0;
-  #rules: UpstreamRules = plainRules;
+  #rules: UpstreamRules = defaultUpstreamRules;
   readonly #limits: ConcurrencyRules;
   #limit: ConcurrencyLimit;
   #breaker: Breaker = closedBreaker;
-  #checkState: Checked = unchecked;
+  #checkState: HealthState = unchecked;
   #latency: Latency = unknownLatency;
   /** When the upstream last returned to service; null if it was never out of service. */
   #returnedAt: InstantMs | null = null;
@@ -97,15 +103,15 @@ export class Upstream implements AttemptTarget {
     this.isInstance = target.priority !== undefined;
     this.#needsChecks = this.isInstance || target.version !== undefined;
     this.#limits = limits;
-    const limit = Math.max(limits.least, Math.min(limits.most, firstLimit.limit));
-    this.#limit = { ...firstLimit, limit };
+    const limit = Math.max(limits.least, Math.min(limits.most, initialLimit.limit));
+    this.#limit = { ...initialLimit, limit };
     this.region = target.region;
     this.hash = hashOf(`${target.region} ${target.url}`);
     this.healthPath = target.healthPath;
     this.#onEjectionChange = onEjectionChange;
     this.liveness = new Liveness(target, () => this.healthPath);
     this.streams = new StreamWatch(this.liveness);
-    this.pool = new UpstreamPool(target, plainRules.bulkhead, () => this.liveness.recordResponse());
+    this.pool = new UpstreamPool(target, defaultUpstreamRules.bulkhead, () => this.liveness.recordResponse());
     this.#check = new HealthCheck(target, target.region);
   }
 
@@ -269,7 +275,7 @@ export class Upstream implements AttemptTarget {
     // A dead upstream says nothing about its capacity; the circuit breaker handles it.
     if (this.isEjected) return;
     const sample = { now: monotonicNow(), tookMs, inFlight, dropped };
-    this.#limit = afterAnswer(this.#limit, sample, this.#limits);
+    this.#limit = afterResponse(this.#limit, sample, this.#limits);
   }
 
   /** Updates the circuit breaker from a response that went to the client. */
@@ -317,7 +323,7 @@ export class Upstream implements AttemptTarget {
     this.#notifyIfChanged(wasEjected);
   }
 
-  #setCheckState(next: Checked): void {
+  #setCheckState(next: HealthState): void {
     const wasEjected = this.isEjected;
     this.#checkState = next;
     this.#notifyIfChanged(wasEjected);

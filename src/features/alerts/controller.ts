@@ -1,27 +1,27 @@
 /** Keeps the record of the open alarm, in memory while the control store is away, and sends what is due if this agent is the sender. */
 import type { NotifierName, RegionName, Revision } from "../../core/model/id.ts";
-import type { AlarmRecord } from "../../core/model/notice.ts";
+import type { AlertRecord } from "../../core/model/notification.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { isLasting, nextAlarm, withAcknowledgement } from "../../core/review/alarm.ts";
-import type { AlarmFacts } from "../../core/review/alarm-text.ts";
+import { isLasting, nextAlertStep, withAcknowledgement } from "../../core/review/alert.ts";
+import type { AlertFacts } from "../../core/review/alert-text.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
 import { type Contact, expired, isSender, nextContact } from "./decisions.ts";
 import { createDelivery } from "./effects.ts";
-import type { AlarmLinks } from "./links.ts";
+import type { AlertLinks } from "./links.ts";
 import { consoleLink } from "./links.ts";
-import { readAlarm } from "./record.ts";
+import { readAlertRecord } from "./record.ts";
 
-export interface Notifying {
+export interface Alerting {
   /** The open alarm; null: there is none. */
-  alarm(): AlarmRecord | null;
+  alarm(): AlertRecord | null;
   /** Open or over. */
-  last(): AlarmRecord | null;
+  last(): AlertRecord | null;
   /** Notifiers that cannot be reached -> why. */
   unsent(): ReadonlyMap<string, string>;
   /** Resolves with why not; empty: it is written down, and the notifiers hear of it. */
@@ -34,7 +34,7 @@ export interface AlertParts {
   /** Notifier of the topology -> where its messages go. Absent: people get no messages. */
   readonly channels?: ReadonlyMap<NotifierName, OpenChannel>;
   /** With which receivers of messages acknowledge an alarm. Absent: they do it in the console. */
-  readonly alarmLinks?: AlarmLinks;
+  readonly alarmLinks?: AlertLinks;
   /** Since the last beacon of a region; null: nothing can be said. Absent: not measured. */
   readonly silence?: (region: RegionName) => SpanMs | null;
 }
@@ -43,7 +43,7 @@ interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
   readonly parts: AlertParts;
-  readonly trail: { standing(): AlarmFacts["standing"] };
+  readonly trail: { standing(): AlertFacts["standing"] };
   readonly view: () => StatusView;
 }
 
@@ -51,21 +51,21 @@ const writeTimeoutMs = 1_500;
 /** A control store that answers and takes no write, such as a full one, counts as away after this time. */
 const refusedForMs = 5_000;
 
-export function startAlerts(runtime: Runtime, { topology, region, parts, trail, view }: Options): Notifying {
+export function startAlerts(runtime: Runtime, { topology, region, parts, trail, view }: Options): Alerting {
   const { clock, log, signal } = runtime;
   const links = parts.alarmLinks;
   const channels = parts.channels ?? new Map<string, OpenChannel>();
   const notifiers = topology.notifiers ?? [];
   const messaged = notifiers.filter(({ name }) => channels.get(name)?.kind === "messenger");
   /** `isWritten` false: only this agent knows it, because the control store was away. */
-  let last: { readonly record: AlarmRecord; readonly isWritten: boolean } | null = null;
+  let last: { readonly record: AlertRecord; readonly isWritten: boolean } | null = null;
   let revision: Revision = 0;
   /** Opened here while the control store was away, before others wrote of another one. */
-  let replaced: AlarmRecord | null = null;
+  let replaced: AlertRecord | null = null;
   let refusedSince: InstantMs | null = null;
   let contact: Contact = { lostAt: null, settledAt: 0 };
 
-  const write = async (record: AlarmRecord, within: AbortSignal): Promise<boolean> => {
+  const write = async (record: AlertRecord, within: AbortSignal): Promise<boolean> => {
     const text = JSON.stringify(record);
     const outcome = await writeUntilKnown(runtime, recordKeys.alarm, revision, text, within);
     refusedSince = outcome.kind === "unknown" ? (refusedSince ?? clock.now()) : null;
@@ -87,7 +87,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   const hear = (stored: StoredRecord) => {
     if (stored.key !== recordKeys.alarm || stored.revision <= revision) return;
     revision = stored.revision;
-    const record = readAlarm(stored.value);
+    const record = readAlertRecord(stored.value);
     if (record === null)
       return log(
         "warning",
@@ -100,7 +100,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
   };
 
   /** If the store does not take it, the message is sent again, with the same id (ALARM-2). */
-  const note = async (alarm: string, change: (record: AlarmRecord) => AlarmRecord | null): Promise<void> => {
+  const note = async (alarm: string, change: (record: AlertRecord) => AlertRecord | null): Promise<void> => {
     for (let tries = 0; tries < 5 && last?.record.id === alarm; tries++) {
       const changed = change(last.record);
       if (changed === null) return;
@@ -114,7 +114,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
 
   const delivery = createDelivery(runtime, topology, region, channels, note);
 
-  const factsOf = (now: StatusView, standing: AlarmFacts["standing"]): AlarmFacts => ({
+  const factsOf = (now: StatusView, standing: AlertFacts["standing"]): AlertFacts => ({
     now: clock.wall(),
     self: region,
     standing,
@@ -129,7 +129,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     const now = view();
     if (replaced !== null && !isAway(now)) {
       // Other agents know nothing of this alarm, so they would not tell its receivers that it is over.
-      delivery.sendAll(nextAlarm(expired(replaced), factsOf(now, [])));
+      delivery.sendAll(nextAlertStep(expired(replaced), factsOf(now, [])));
       replaced = null;
     }
     contact = nextContact(contact, isAway(now), clock.now());
@@ -140,7 +140,7 @@ export function startAlerts(runtime: Runtime, { topology, region, parts, trail, 
     const standing = trail.standing().filter(({ condition, since }) => isLasting(condition, wall - since));
     // Alertmanager may be in the region that has died, and must not hold up the others.
     void delivery.post(now, standing);
-    const step = nextAlarm(last?.record ?? null, factsOf(now, standing));
+    const step = nextAlertStep(last?.record ?? null, factsOf(now, standing));
     const record = step.record ?? (last?.isWritten === false ? last.record : null);
     if (record === null) return;
     const before = last;

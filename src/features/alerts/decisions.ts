@@ -1,7 +1,7 @@
 /**
  * Which agent sends notifications, and when alerts are posted. One agent speaks for all:
  * the first region of the failover plan that is alive.
- * `core/review/alarm.ts` decides what it says.
+ * `core/review/alert.ts` decides what it says.
  *
  * - The record in the control store says who was told what, so that another agent goes on when the speaker dies.
  * SPEAKER-2. Without the control store the first region speaks that a majority of the agents can be heard from. A region that hears no
@@ -11,13 +11,13 @@
 
 import { alertJson } from "../../core/model/diagnostic-json.ts";
 import type { RegionName } from "../../core/model/id.ts";
-import type { AlarmRecord, Alert } from "../../core/model/notice.ts";
+import type { Alert, AlertRecord } from "../../core/model/notification.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { electorateOf, isVoteQuorum, votersOf } from "../../core/model/voters.ts";
-import type { AlarmFacts } from "../../core/review/alarm-text.ts";
+import type { AlertFacts } from "../../core/review/alert-text.ts";
 
 const postEveryMs = 30_000;
 const cutOffForMs = 60_000;
@@ -41,7 +41,7 @@ export function nextContact({ lostAt, settledAt }: Contact, isAway: boolean, now
 interface SenderFacts extends Contact {
   readonly topology: Topology;
   readonly view: StatusView;
-  readonly alarm: AlarmRecord | undefined;
+  readonly alarm: AlertRecord | undefined;
   readonly now: InstantMs;
   /** Since the last beacon of a region. */
   readonly silenceMs: (region: RegionName) => SpanMs;
@@ -71,7 +71,7 @@ export function isSender(self: RegionName, facts: SenderFacts): boolean {
 export function alertsToPost(
   posted: readonly Alert[],
   postedMsAgo: SpanMs,
-  standing: AlarmFacts["standing"],
+  standing: AlertFacts["standing"],
   now: WallMs,
 ): readonly Alert[] | null {
   const alerts = standing.map(({ condition, since }) => ({ ...alertJson(condition), since, until: null }));
@@ -83,7 +83,7 @@ export function alertsToPost(
 }
 
 /** The alarm with all its conditions long over. */
-export function expired(alarm: AlarmRecord): AlarmRecord {
+export function expired(alarm: AlertRecord): AlertRecord {
   const conditions = Object.entries(alarm.conditions).map(([key, one]) => [key, { ...one, until: 0 }]);
   return { ...alarm, conditions: Object.fromEntries(conditions) };
 }

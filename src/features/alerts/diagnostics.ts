@@ -1,9 +1,9 @@
 /** What the status says of the open alarm, and of notifiers that cannot be reached. */
 import type { Topology } from "../../core/model/topology.ts";
-import { headView } from "../../core/review/alarm-text.ts";
-import type { Notifying } from "./controller.ts";
+import { headView } from "../../core/review/alert-text.ts";
+import type { Alerting } from "./controller.ts";
 
-export function alertStatus(notifying: Notifying, topology: Topology) {
+export function alertStatus(notifying: Alerting, topology: Topology) {
   const [alarm, unsent] = [notifying.alarm(), notifying.unsent()];
   return {
     ...(alarm && {

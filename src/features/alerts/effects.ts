@@ -1,13 +1,13 @@
 /** Delivers notifications and alerts, and remembers the notifiers that cannot be reached. */
 
 import type { NotifierName, RegionName } from "../../core/model/id.ts";
-import type { AlarmRecord, Alert, Notice, Notifier } from "../../core/model/notice.ts";
+import type { Alert, AlertRecord, NotificationMessage, Notifier } from "../../core/model/notification.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { type AlarmStep, markedFailed, markedSent, sendWithinMs } from "../../core/review/alarm.ts";
-import type { AlarmFacts } from "../../core/review/alarm-text.ts";
-import { ranks } from "../../core/review/alarm-text.ts";
+import { type AlertStep, markedFailed, markedSent, sendWithinMs } from "../../core/review/alert.ts";
+import type { AlertFacts } from "../../core/review/alert-text.ts";
+import { ranks } from "../../core/review/alert-text.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { sleep } from "../../runtime/waiting.ts";
@@ -24,7 +24,7 @@ export function createDelivery(
   topology: Topology,
   region: RegionName,
   channels: ReadonlyMap<NotifierName, OpenChannel>,
-  note: (alarm: string, change: (record: AlarmRecord) => AlarmRecord | null) => Promise<void>,
+  note: (alarm: string, change: (record: AlertRecord) => AlertRecord | null) => Promise<void>,
 ) {
   const { notifiers = [] } = topology;
   const broken = new Map<string, string>();
@@ -41,7 +41,7 @@ export function createDelivery(
   });
 
   /** Repeats until it arrives, the alarm has another message, or another agent may have taken over, unless some people have it. */
-  const send = async (notifier: Notifier, notice: Notice, number: number): Promise<void> => {
+  const send = async (notifier: Notifier, notice: NotificationMessage, number: number): Promise<void> => {
     const channel = channels.get(notifier.name);
     if (channel?.kind !== "messenger" || sending.get(notifier.name) === notice.id) return;
     sending.set(notifier.name, notice.id);
@@ -78,12 +78,12 @@ export function createDelivery(
     }
   };
 
-  const sendAll = ({ record, due }: AlarmStep): void => {
+  const sendAll = ({ record, due }: AlertStep): void => {
     for (const { notifier, notice } of due)
       void send(notifier, notice, record?.told[notifier.name]?.number ?? 0);
   };
 
-  const post = async (view: StatusView, standing: AlarmFacts["standing"]): Promise<void> => {
+  const post = async (view: StatusView, standing: AlertFacts["standing"]): Promise<void> => {
     const before = posted;
     const alerts = alertsToPost(before.alerts, clock.now() - before.at, standing, clock.wall());
     if (isPosting || alerts === null) return;
@@ -127,7 +127,7 @@ export function createDelivery(
   };
 
   /** Another agent has reached a notifier. While a notice is being sent from here, some of its recipients still lack it. */
-  const receive = ({ told }: AlarmRecord) => {
+  const receive = ({ told }: AlertRecord) => {
     for (const [name, { isDone }] of Object.entries(told))
       if (isDone && !sending.has(name)) broken.delete(name);
   };

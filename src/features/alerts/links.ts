@@ -8,28 +8,28 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { NotifierName } from "../../core/model/id.ts";
-import type { AlarmLink } from "../../core/model/notice.ts";
+import type { AlertLink } from "../../core/model/notification.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 
-export interface Linked {
+export interface LinkedAlert {
   readonly alarm: string;
   readonly notifier: NotifierName;
 }
 
-export interface AlarmLinks {
+export interface AlertLinks {
   /** One for each agent that is alive. */
-  of(linked: Linked, view: StatusView): readonly AlarmLink[];
+  of(linked: LinkedAlert, view: StatusView): readonly AlertLink[];
   /** null: this path is none, or is forged. */
-  read(path: string): Linked | null;
+  read(path: string): LinkedAlert | null;
 }
 
 const start = "/alarm/";
 const sealDigits = 32;
 
 /** `tokens`: the first seals, all are accepted. */
-export function createAlarmLinks(topology: string, tokens: () => readonly string[]): AlarmLinks {
-  const sealOf = ({ alarm, notifier }: Linked, token: string) =>
+export function createAlertLinks(topology: string, tokens: () => readonly string[]): AlertLinks {
+  const sealOf = ({ alarm, notifier }: LinkedAlert, token: string) =>
     createHmac("sha256", token)
       .update(`acknowledge\n${topology}\n${alarm}\n${notifier}`)
       .digest("hex")

@@ -4,21 +4,21 @@
  */
 
 import type { NotifierName } from "../../core/model/id.ts";
-import type { AlarmRecord } from "../../core/model/notice.ts";
+import type { AlertRecord } from "../../core/model/notification.ts";
 import { withoutCommand } from "../../core/model/primitives/describe.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import { overIn } from "../../core/review/alarm-text.ts";
+import { resolvedIn } from "../../core/review/alert-text.ts";
 import { escaped } from "../../host/html.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
-import type { Notifying } from "./controller.ts";
-import type { AlarmLinks } from "./links.ts";
+import type { Alerting } from "./controller.ts";
+import type { AlertLinks } from "./links.ts";
 
 interface Options {
   readonly clock: Clock;
-  readonly links: AlarmLinks;
-  readonly notifying: () => Pick<Notifying, "last" | "acknowledge">;
+  readonly links: AlertLinks;
+  readonly notifying: () => Pick<Alerting, "last" | "acknowledge">;
   readonly topology: string;
   readonly channels: ReadonlyMap<NotifierName, OpenChannel>;
   readonly view: () => StatusView;
@@ -30,10 +30,10 @@ const takenWithinMs = 2_500;
 const nameMax = 100;
 
 /** Resolves with null: this request is not for it. */
-export function createAlarmPage({ clock, links, notifying, topology, channels, view, note }: Options) {
-  const linesOf = ({ conditions }: AlarmRecord): readonly string[] => {
+export function createAlertPage({ clock, links, notifying, topology, channels, view, note }: Options) {
+  const linesOf = ({ conditions }: AlertRecord): readonly string[] => {
     const now = view();
-    const isOver = overIn(now);
+    const isOver = resolvedIn(now);
     const lines = Object.entries(conditions).flatMap(([key, { text, latest = text, until }]) => {
       if (until === null) return [latest];
       return isOver(key) ? [`over: ${withoutCommand(text)}`] : [];

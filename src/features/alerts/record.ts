@@ -1,6 +1,6 @@
 /** Reads the record of who was told of a fault. Fields that a newer version adds are kept. */
 import { z } from "zod";
-import type { AlarmRecord } from "../../core/model/notice.ts";
+import type { AlertRecord } from "../../core/model/notification.ts";
 import { readAs } from "../../host/files/read-as.ts";
 
 const urgency = z.enum(["page", "look", "note"]).catch("note");
@@ -42,4 +42,4 @@ const alarmRecord = z.looseObject({
 });
 
 /** null: it is damaged, or of a version with another form. */
-export const readAlarm = (text: string) => readAs<AlarmRecord>(alarmRecord, text);
+export const readAlertRecord = (text: string) => readAs<AlertRecord>(alarmRecord, text);

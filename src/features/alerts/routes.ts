@@ -1,12 +1,12 @@
 /** The routes of alerts. */
 import { z } from "zod";
-import { acts, by } from "../../runtime/routes.ts";
+import { by, writeRoute } from "../../runtime/routes.ts";
 
 const actorBodySchema = z.strictObject({ by });
 
 export const alertRoutes = {
   acknowledge: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/alarm/acknowledge",
     gives: null,
     summary: "Acknowledge the open alert, so that other operators know that you are handling it",
@@ -18,7 +18,7 @@ export const alertRoutes = {
     },
   },
   tryNotifier: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/notifiers/:id/try",
     gives: null,
     summary: "Send a test notification to a notifier",

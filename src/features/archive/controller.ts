@@ -10,7 +10,7 @@ import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
+import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
@@ -19,7 +19,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { walNeededFrom } from "./decisions/progress.ts";
 import { claimOf, isAlive, isOurTurn, sourceIn } from "./decisions/turn.ts";
 import { viewArchive } from "./diagnostics.ts";
-import { createShipping, createUpkeep } from "./effects.ts";
+import { createShipping, createTaskRunner } from "./effects.ts";
 import { parseArchiveRecord } from "./record.ts";
 
 /** How far behind the archive is while data is written: each time is one object in a bucket, which costs money. */
@@ -29,7 +29,7 @@ const keepEveryMs: SpanMs = 5000;
 export interface ArchiveParts {
   readonly members: ReadonlyMap<string, { readonly database: { readonly wal?: MemberWal } }>;
   /** Opens an archive destination. Absent: this agent archives nothing. */
-  readonly openPlace?: (place: ArchivePlace, store: string, keyFile?: string) => Objects;
+  readonly openPlace?: (place: ArchiveDestination, store: string, keyFile?: string) => Objects;
   readonly runArchiveTask?: RunArchiveTask;
 }
 
@@ -59,11 +59,11 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
   const kept = new Map<string, number>();
   const restoreTest = { isRunning: false };
 
-  const recordOf = (store: string, place: ArchivePlace) =>
+  const recordOf = (store: string, place: ArchiveDestination) =>
     seen.get(recordKeys.archive(store, place.name))?.record;
   const ownMember = (dataStore: DataStore) => dataStore.members.find((member) => hostOf(member) === region);
 
-  const startPlace = (dataStore: DataStore, place: ArchivePlace, objects: Objects) => {
+  const startPlace = (dataStore: DataStore, place: ArchiveDestination, objects: Objects) => {
     const own = ownMember(dataStore);
     if (!own) return;
     const key = recordKeys.archive(dataStore.name, place.name);
@@ -74,7 +74,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, wasHear
       });
     const destination = { region, dataStore, place, objects, state, update };
     const shipping = createShipping(runtime, destination);
-    const upkeep = runArchiveTask && createUpkeep(runtime, destination, own, runArchiveTask, restoreTest);
+    const upkeep = runArchiveTask && createTaskRunner(runtime, destination, own, runArchiveTask, restoreTest);
     const loop = runtime.every(`archiving ${dataStore.name} in ${place.name}`, shipEveryMs, async () => {
       // Its backup has failed, or this agent was restarted.
       if (!upkeep?.isBusy())

@@ -5,7 +5,7 @@ import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore } from "../../core/model/topology.ts";
+import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
 import { keylessUntil, missingKeys } from "./decisions/keys.ts";
 import { earlierRanges, restoreMsOf, retainedFrom } from "./decisions/schedule.ts";
 
@@ -20,7 +20,7 @@ interface ViewFacts {
 
 export function viewArchive(
   { name: dataStore, archive }: DataStore,
-  { name: place, to }: ArchivePlace,
+  { name: place, to }: ArchiveDestination,
   record: ArchiveRecord | undefined,
   facts: ViewFacts,
 ): ArchiveView {
@@ -64,7 +64,7 @@ export function describeKeyless(keys: ArchiveRecord["keys"]): string {
 /** A change of primary is over by then. */
 const stillMs: SpanMs = 30_000;
 
-function whyUnwritten(to: ArchivePlace["to"]): string {
+function whyUnwritten(to: ArchiveDestination["to"]): string {
   return to.kind === "folder"
     ? `the archive is written only while the agent of ${hostOf(to)} runs, and its member is primary or streaming`
     : "the archive is written only while an agent runs whose member is primary or streaming";

@@ -4,15 +4,15 @@ import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { ArchivePlace, DataStore, Member } from "../../core/model/topology.ts";
+import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { keylessUntil } from "./decisions/keys.ts";
-import { afterBackup, afterShipping, nextTask, type Upkeep } from "./decisions/progress.ts";
+import { afterBackup, afterShipping, type DueTask, nextTask } from "./decisions/progress.ts";
 import { withMark } from "./decisions/schedule.ts";
-import { completeUntil, givesAway, isAlive, type Source } from "./decisions/turn.ts";
+import { completeUntil, isAlive, type Source, shouldYieldTurn } from "./decisions/turn.ts";
 import { describeKeyless } from "./diagnostics.ts";
 import { createKeyCheck } from "./key-check.ts";
 
@@ -29,7 +29,7 @@ const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHI
 interface Destination {
   readonly region: RegionName;
   readonly dataStore: DataStore;
-  readonly place: ArchivePlace;
+  readonly place: ArchiveDestination;
   readonly objects: Objects;
   readonly state: () => AgentState;
   /** Merges a change into its record, whichever agent has written that last. false: writes nothing. */
@@ -84,7 +84,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     if (logged !== problem) log("warning", `${title} stands still: ${problem}`);
     logged = problem;
     const others = place.to.kind === "folder" ? 0 : dataStore.members.length - 1;
-    const isGiven = givesAway(clock.now() - failingSince, others);
+    const isGiven = shouldYieldTurn(clock.now() - failingSince, others);
     if (isGiven) [gaveAt, failingSince] = [clock.now(), null];
     const isPlaceFault = (error instanceof HoldfastError && placeCodes.includes(error.code)) || undefined;
     await update(({ by }) => by === region && { by: isGiven ? "" : region, problem, isPlaceFault });
@@ -98,7 +98,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
  * Runs one task at a time, beside the shipping of WAL. All destinations of a host share `restoreTest`: each test checks the free space
  * only when it starts, so two at a time could fill the disk.
  */
-export function createUpkeep(
+export function createTaskRunner(
   { clock, log, signal }: Runtime,
   destination: Destination,
   own: Member,
@@ -109,10 +109,10 @@ export function createUpkeep(
   const order = { region, store, place, keyFile: store.archive?.keyFile, topology: state().topology.name };
   let isBusy = false;
   /** For each kind of task whose last attempt failed. A failing restore test must not delay a base backup. */
-  const retryAt = new Map<Upkeep["kind"], InstantMs>();
+  const retryAt = new Map<DueTask["kind"], InstantMs>();
   let findLossAt: InstantMs = 0;
 
-  const perform = async (task: Upkeep, wal: MemberWal, source: Source) => {
+  const perform = async (task: DueTask, wal: MemberWal, source: Source) => {
     const now = clock.wall();
     switch (task.kind) {
       case "back-up": {
@@ -157,7 +157,7 @@ export function createUpkeep(
     }
   };
 
-  const fail = async ({ kind }: Upkeep, error: unknown, before: FailedArchiveTask | undefined) => {
+  const fail = async ({ kind }: DueTask, error: unknown, before: FailedArchiveTask | undefined) => {
     if (signal.aborted) return;
     const because = messageOf(error);
     const isFirst = !retryAt.has(kind);

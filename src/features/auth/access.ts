@@ -1,15 +1,15 @@
 /** Joins people, audit and the agent's state to what the API asks at its door. */
 
 import { entryIn } from "../../core/auth/chain.ts";
-import { viewPeople } from "../../core/auth/directory.ts";
+import { viewUsers } from "../../core/auth/directory.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { problem } from "../../runtime/problem.ts";
 import type { Audit } from "./audit.ts";
-import type { Access, PeopleHandlers, ToldOfAccess } from "./handlers.ts";
-import type { People } from "./people.ts";
+import type { Access, AccessStatus, AuthHandlers } from "./handlers.ts";
+import type { Users } from "./users.ts";
 
 /** The command line waits for 3 s. */
 const writeMs = 2500;
@@ -17,7 +17,7 @@ const writeMs = 2500;
 export interface AccessParts {
   readonly region: string;
   readonly topology: Topology;
-  readonly people: People;
+  readonly people: Users;
   readonly audit: Audit;
   readonly clock: Clock;
   readonly signingKey: () => { readonly publicKey: string; sign(text: string): string };
@@ -33,7 +33,7 @@ const codes = {
   unknown: "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
 } as const;
 
-export function createAccess(parts: AccessParts): Access & PeopleHandlers {
+export function createAccess(parts: AccessParts): Access & AuthHandlers {
   const { region, topology, people, audit, clock, state } = parts;
   return {
     identify: (token) => people.identify(token),
@@ -47,7 +47,7 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
     epochOf: (dataStore) => state()?.dataStores[dataStore]?.lease?.record.epoch ?? 0,
     note: (note) => audit.note(note),
     propose: (proposal) => people.propose(proposal, clock.timeout(writeMs)),
-    viewPeople: () => viewPeople(people.record, clock.wall()),
+    viewPeople: () => viewUsers(people.record, clock.wall()),
     async changePeople(change, by) {
       const now = state();
       // An older agent would still let people in with the shared token.
@@ -116,12 +116,12 @@ export function createAccess(parts: AccessParts): Access & PeopleHandlers {
 }
 
 /** For the status and the events. */
-export function toldOfAccess({
+export function accessStatusOf({
   people,
   audit,
   clock,
-}: Pick<AccessParts, "people" | "audit" | "clock">): ToldOfAccess {
-  const { proposals } = viewPeople(people.record, clock.wall());
+}: Pick<AccessParts, "people" | "audit" | "clock">): AccessStatus {
+  const { proposals } = viewUsers(people.record, clock.wall());
   const breakGlass = audit.openGlass;
   return { ...(breakGlass.length > 0 && { breakGlass }), ...(proposals.length > 0 && { proposals }) };
 }

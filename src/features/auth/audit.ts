@@ -8,7 +8,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { entryIn, firstLink, isWhole, type Link, lineAfter } from "../../core/auth/chain.ts";
+import { entryIn, firstLink, isIntact, type Link, lineAfter } from "../../core/auth/chain.ts";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
 import type { BreakGlassAccess } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
@@ -96,7 +96,7 @@ export class Audit {
     if (n <= this.#kept.n || this.#heard.has(n)) return;
     // Also a damaged entry has its place: the chain goes on after it, and "audit verify" finds it.
     const line = value.replaceAll("\n", " ");
-    if (!isWhole(line, digest))
+    if (!isIntact(line, digest))
       this.#parts.log("alarm", `audit entry ${n} was modified in the control store`);
     this.#heard.set(n, line);
     this.#remember(n, line);
@@ -214,7 +214,7 @@ export class Audit {
       const before = this.#kept.n;
       for (const line of lines) {
         const entry = entryIn(line);
-        if (entry && isWhole(line, digest) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
+        if (entry && isIntact(line, digest) && !this.#heard.has(entry.n)) this.#heard.set(entry.n, line);
       }
       await this.#write();
       if (this.#heard.size === 0 || this.#kept.n === before) break;

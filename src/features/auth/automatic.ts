@@ -5,7 +5,7 @@ import { isUpdateRestart } from "../../core/model/package-update.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 
 /** Acts of this agent between two states. `before` null: it has just started, and may have acted before. */
-export function automaticActs(before: AgentState | null, after: AgentState): readonly AuditNote[] {
+export function automaticActions(before: AgentState | null, after: AgentState): readonly AuditNote[] {
   const restarts = before && before.requests !== after.requests ? updateRestarts(before, after) : [];
   if (before?.dataStores === after.dataStores) return restarts;
   const acts = Object.values(after.dataStores).flatMap((now) => {

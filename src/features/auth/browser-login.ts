@@ -1,7 +1,7 @@
 /** Logs a person in at the identity provider through the console: OpenID Connect, authorization code with PKCE. */
 import * as oidc from "openid-client";
 import type { IdentityProvider } from "../../core/model/access/users.ts";
-import { fetchOutside } from "../../host/network/external-fetch.ts";
+import { externalFetch } from "../../host/network/external-fetch.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
 
 /** What the browser keeps until it comes back from the provider. */
@@ -36,7 +36,7 @@ export async function findProvider({ issuer, clientId, secret }: LoginClient, an
     secret ? withSecret(secret) : oidc.None(),
     {
       execute,
-      [oidc.customFetch]: fetchOutside as oidc.CustomFetch,
+      [oidc.customFetch]: externalFetch as oidc.CustomFetch,
       ...(answerS !== undefined && { timeout: answerS }),
     },
   );

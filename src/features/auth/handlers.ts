@@ -1,22 +1,22 @@
 /** What the API asks about people: at its door, and behind it. */
 import type {
   BreakGlassAccess,
-  PeopleChange,
-  PeopleRecord,
-  PeopleView,
   Proposal,
   ProposalView,
+  UsersChange,
+  UsersRecord,
+  UsersView,
 } from "../../core/model/access/users.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
-import type { Identified, LoggedIn } from "./people.ts";
+import type { Identified, LoggedIn } from "./users.ts";
 
 export interface Access {
   /** For any token but the regions' own. */
   identify(token: string): Identified;
-  readonly people: PeopleRecord;
+  readonly people: UsersRecord;
   readonly services: Topology["services"];
   /** Of the data store now; 0: not known. */
   epochOf(dataStore: string): number;
@@ -26,7 +26,7 @@ export interface Access {
 }
 
 /** What everybody sees of it in the status. */
-export interface ToldOfAccess {
+export interface AccessStatus {
   readonly breakGlass?: readonly BreakGlassAccess[];
   readonly proposals?: readonly ProposalView[];
 }
@@ -37,10 +37,10 @@ export interface SignedEvidence {
   readonly signature: string;
 }
 
-export interface PeopleHandlers {
-  viewPeople(): PeopleView;
+export interface AuthHandlers {
+  viewPeople(): UsersView;
   changePeople(
-    change: PeopleChange,
+    change: UsersChange,
     by: string,
   ): Promise<{ readonly number: number; readonly token: string | null } | Problem>;
   /** Of Holdfast at the identity provider, from a file of this host; null: there is none. */

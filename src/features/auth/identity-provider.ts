@@ -2,7 +2,7 @@
 import { createRemoteJWKSet, customFetch, type JWTPayload, jwtVerify } from "jose";
 import { z } from "zod";
 import type { IdentityProvider } from "../../core/model/access/users.ts";
-import { fetchOutside } from "../../host/network/external-fetch.ts";
+import { externalFetch } from "../../host/network/external-fetch.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 type Timeouts = Pick<Clock, "timeout">;
@@ -45,7 +45,7 @@ export async function claimsOf(
   const { jwks_uri, userinfo_endpoint } = await describe(clock, issuer);
   const keys = createRemoteJWKSet(new URL(jwks_uri), {
     timeoutDuration: answerMs,
-    [customFetch]: fetchOutside,
+    [customFetch]: externalFetch,
   });
   const { payload } = await jwtVerify(given.idToken, keys, {
     issuer,
@@ -122,7 +122,7 @@ async function getText(
   headers: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   try {
-    const answer = await fetchOutside(url, {
+    const answer = await externalFetch(url, {
       headers,
       redirect: "error",
       signal: clock.timeout(answerMs),

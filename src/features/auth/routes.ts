@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import { roles } from "../../core/model/access/users.ts";
-import { acts, looks, text } from "../../runtime/routes.ts";
+import { readRoute, text, writeRoute } from "../../runtime/routes.ts";
 
 const wall = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
@@ -40,7 +40,7 @@ const evidenceBodySchema = z.strictObject({
   by,
 });
 
-export const peopleBodySchema = z.discriminatedUnion("act", [
+export const usersBodySchema = z.discriminatedUnion("act", [
   z.strictObject({
     act: z.literal("add"),
     name: accountName,
@@ -107,7 +107,7 @@ export const endLoginBodySchema = z.strictObject({ answer });
 /** Two hours and a half of an incident have passed: somebody else should know by then. */
 const glassForMaxMs = 4 * 3_600_000;
 
-export const glassBodySchema = z.strictObject({
+export const breakGlassBodySchema = z.strictObject({
   by,
   why: text.min(1).max(1000),
   forMs: z
@@ -130,7 +130,7 @@ const proposal = z.looseObject({
   until: wall,
 });
 
-export const accessAnswer = {
+export const accessResponse = {
   breakGlass: z
     .array(z.looseObject({ id: text, by: text, why: text, until: wall }))
     .optional()
@@ -140,16 +140,16 @@ export const accessAnswer = {
 
 const sessionAnswer = z.looseObject({ token: text, id: text, name: text, ...grant, until: wall });
 
-export const peopleRoutes = {
+export const authRoutes = {
   me: {
-    ...looks,
+    ...readRoute,
     path: "/v1/me",
     summary: "The authenticated user and that user's permissions",
     gives: z.looseObject({ name: text, how: text, ...grant, until: wall.nullable(), may: z.array(text) }),
     answers: { 200: "the sender" },
   },
   people: {
-    ...looks,
+    ...readRoute,
     path: "/v1/people",
     summary: "Accounts and their roles, without token values",
     gives: z.looseObject({
@@ -179,11 +179,11 @@ export const peopleRoutes = {
     answers: { 200: "a PeopleView" },
   },
   changePeople: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/people",
     summary: "Add and remove users, tokens and the identity provider",
     needs: ["manage-people", "change-trust"],
-    takes: peopleBodySchema,
+    takes: usersBodySchema,
     gives: z.looseObject({ number: z.int(), token: text.nullable().describe("shown once") }),
     answers: {
       200: "done",
@@ -194,7 +194,7 @@ export const peopleRoutes = {
     },
   },
   provider: {
-    ...looks,
+    ...readRoute,
     path: "/v1/login",
     summary: "The identity provider at which users log in",
     needs: [],
@@ -204,7 +204,7 @@ export const peopleRoutes = {
     answers: { 200: "the identity provider; null: there is none" },
   },
   login: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/login",
     summary: "Exchange an identity token for a session of twelve hours",
     needs: [],
@@ -217,7 +217,7 @@ export const peopleRoutes = {
     },
   },
   beginLogin: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/login/begin",
     summary: "Begin a login in a browser, for the console of this agent",
     needs: [],
@@ -233,7 +233,7 @@ export const peopleRoutes = {
     },
   },
   endLogin: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/login/end",
     summary: "Complete a browser login: the session is returned in an HttpOnly cookie",
     needs: [],
@@ -248,7 +248,7 @@ export const peopleRoutes = {
     },
   },
   logout: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/logout",
     summary: "Log a browser out",
     needs: [],
@@ -257,7 +257,7 @@ export const peopleRoutes = {
     answers: { 204: "forgotten" },
   },
   confirm: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/proposals/:id",
     summary: "Confirm another user's action, which then runs",
     needs: ["confirm"],
@@ -270,11 +270,11 @@ export const peopleRoutes = {
     },
   },
   breakGlass: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/break-glass",
     summary: "Open an emergency access as an admin, with the shared token of a host; the status shows it",
     needs: ["break-glass"],
-    takes: glassBodySchema,
+    takes: breakGlassBodySchema,
     gives: sessionAnswer.partial(),
     answers: {
       200: "a session, or nothing if emergency access was revoked",
@@ -282,7 +282,7 @@ export const peopleRoutes = {
     },
   },
   signEvidence: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/evidence",
     summary: "Sign the digests of the files for an auditor, if the included audit log matches this region's",
     needs: ["review"],
@@ -291,7 +291,7 @@ export const peopleRoutes = {
     answers: { 200: "the signature", 409: "the audit log does not match", 422: "no digests" },
   },
   audit: {
-    ...looks,
+    ...readRoute,
     path: "/v1/audit",
     summary: "This region's copy of the audit log",
     reads: [

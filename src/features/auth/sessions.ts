@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { type Grant, roles } from "../../core/model/access/users.ts";
 import type { WallMs } from "../../core/model/time.ts";
-import type { Seal } from "../../ports/secrets.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
 
 export interface Session {
   readonly id: string;
@@ -34,14 +34,14 @@ const session = z.object({
   until: z.number(),
 });
 
-export function sessionToken(given: Session, seal: Seal): string {
+export function sessionToken(given: Session, seal: RecordSigner): string {
   const text = Buffer.from(JSON.stringify(given)).toString("base64url");
   const { keyId, signature } = seal.sign(signed(text));
   return `${sessionPrefix}${text}.${keyId}.${Buffer.from(signature, "base64").toString("base64url")}`;
 }
 
 /** null: no region of ours signed it. Whether it is over is another question. */
-export function sessionIn(token: string, seal: Seal): Session | null {
+export function sessionIn(token: string, seal: RecordSigner): Session | null {
   const [text = "", keyId = "", signature = ""] = token.slice(sessionPrefix.length).split(".");
   const isOurs = seal.verify(signed(text), keyId, Buffer.from(signature, "base64url").toString("base64"));
   if (!isOurs) return null;

@@ -30,7 +30,7 @@ import type { Database } from "../../ports/database.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Ports, Runtime } from "../../runtime/runtime.ts";
-import { createRehearsals } from "./record.ts";
+import { createDrillRecords } from "./record.ts";
 
 export interface LiveDrills {
   /** The newest first. */
@@ -194,7 +194,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   const file = async (order: FaultOrder) => {
     if (order.result === null || filed.has(order.id)) return;
     const drill = drillOfOrder(order, order.result, version);
-    if ((await createRehearsals(parts).file(drill, order.by)) === "") filed.add(order.id);
+    if ((await createDrillRecords(parts).file(drill, order.by)) === "") filed.add(order.id);
   };
 
   const look = async () => {

@@ -3,12 +3,12 @@
 import { z } from "zod";
 import { recordKeys } from "../../core/model/record.ts";
 import { type DrillBody, type DrillRecord, drillId, isSimulated } from "../../core/model/review/drill.ts";
-import { rehearsedOf } from "../../core/review/failures.ts";
+import { drillCoverageOf } from "../../core/review/failures.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import { millis, text, word } from "../../runtime/routes.ts";
+import { millis, openEnum, text } from "../../runtime/routes.ts";
 import { failureOf, type StorePorts, storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 
-export interface Rehearsals {
+export interface DrillRecords {
   /** The newest first. */
   all(): Promise<readonly DrillRecord[]>;
   /** The same drill is filed once. Resolves with why not; empty: it is there. */
@@ -30,12 +30,12 @@ export const drillRecord = z.looseObject({
     .optional()
     .describe("true: the drill ran in a demo or lab, and not on this installation"),
   text,
-  outcome: word("met", "missed", "done", "unproven"),
+  outcome: openEnum("met", "missed", "done", "unproven"),
   problems: z.array(text),
   objectives: z.array(
     z.looseObject({
       label: text,
-      unit: word("ms", "count"),
+      unit: openEnum("ms", "count"),
       atMost: z.number(),
       measured: z.number().nullable(),
       met: z.boolean(),
@@ -48,7 +48,7 @@ export const drillRecord = z.looseObject({
   report: text.describe("URL of the full report; empty: none"),
 });
 
-export function createRehearsals(ports: StorePorts): Rehearsals {
+export function createDrillRecords(ports: StorePorts): DrillRecords {
   const { clock, store } = ports;
   const read = async (): Promise<readonly { readonly drill: DrillRecord; readonly revision: number }[]> => {
     const { records } = await store.list(recordKeys.drill(""), clock.timeout(storeTimeoutMs));
@@ -63,7 +63,7 @@ export function createRehearsals(ports: StorePorts): Rehearsals {
     const known = await read();
     const drills = known.map(({ drill }) => drill);
     // A simulated drill must not displace the last real one.
-    const kinds = [drills, drills.filter((drill) => !isSimulated(drill))].flatMap(rehearsedOf);
+    const kinds = [drills, drills.filter((drill) => !isSimulated(drill))].flatMap(drillCoverageOf);
     const last = new Set(kinds.map((one) => one.last?.id));
     for (const { drill, revision } of known.slice(keptMax))
       if (!last.has(drill.id))

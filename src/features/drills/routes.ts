@@ -1,7 +1,7 @@
 /** Routes for live drills: faults in Holdfast's own processes on this installation. */
 
 import { z } from "zod";
-import { acts, by, looks } from "../../runtime/routes.ts";
+import { by, readRoute, writeRoute } from "../../runtime/routes.ts";
 
 const name = z.string().min(1).max(100);
 
@@ -26,7 +26,7 @@ const faultBodySchema = z.strictObject({
   why: z.string().min(1).max(250),
 });
 
-export const faultAnswer = z.looseObject({
+export const faultResponse = z.looseObject({
   id: z.string(),
   number: z.int(),
   fault: z.looseObject({
@@ -61,16 +61,16 @@ export const faultAnswer = z.looseObject({
 
 export const faultRoutes = {
   faults: {
-    ...looks,
+    ...readRoute,
     path: "/v1/faults",
-    gives: z.array(faultAnswer),
+    gives: z.array(faultResponse),
     summary: "Live drills, the newest first",
     answers: { 200: "an array of FaultOrders" },
   },
   injectFault: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/faults",
-    gives: faultAnswer,
+    gives: faultResponse,
     summary: "Start a live drill: kill a primary, or make the edges of a region fail or delay requests",
     needs: ["inject-fault"],
     takes: faultBodySchema,
@@ -83,9 +83,9 @@ export const faultRoutes = {
     },
   },
   stopFault: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/faults/stop",
-    gives: faultAnswer,
+    gives: faultResponse,
     summary: "Stop the running live drill",
     needs: ["stop-drill"],
     takes: z.strictObject({ by }),

@@ -6,7 +6,7 @@ import {
   upgradePhases,
   upgradeSteps,
 } from "../../core/model/database/major-upgrade.ts";
-import { millis, text, whole } from "../../runtime/routes.ts";
+import { millis, text, wholeNumber } from "../../runtime/routes.ts";
 
 const progress = z.looseObject({
   step: z.enum(upgradeSteps),
@@ -16,9 +16,9 @@ const progress = z.looseObject({
   findings: z
     .array(z.looseObject({ kind: z.enum(["obstacle", "risk", "note"]), code: text, text }))
     .optional(),
-  major: whole.optional(),
+  major: wholeNumber.optional(),
   incarnation: text.optional(),
-  position: whole.optional(),
+  position: wholeNumber.optional(),
   expectedPauseMs: millis.optional(),
 });
 
@@ -27,21 +27,26 @@ export const upgradeRecordSchema = z.looseObject({
   id: text,
   dataStore: text,
   action: z.enum(upgradeActions),
-  to: whole,
+  to: wholeNumber,
   pauseMaxMs: millis,
   accept: z.array(text),
   by: text,
   why: text,
   at: millis,
-  epoch: whole,
+  epoch: wholeNumber,
   primary: text,
   phase: z.enum(upgradePhases),
   members: z.record(text, progress),
   failure: text.describe("empty: nothing has failed"),
-  stopped: z.looseObject({ at: millis, position: whole }).optional(),
-  resumed: z.looseObject({ at: millis, epoch: whole }).optional(),
+  stopped: z.looseObject({ at: millis, position: wholeNumber }).optional(),
+  resumed: z.looseObject({ at: millis, epoch: wholeNumber }).optional(),
   kept: z
-    .looseObject({ incarnations: z.record(text, text), position: whole, major: whole, at: millis })
+    .looseObject({
+      incarnations: z.record(text, text),
+      position: wholeNumber,
+      major: wholeNumber,
+      at: millis,
+    })
     .optional()
     .describe("the data that the last upgrade or rollback replaced"),
 });

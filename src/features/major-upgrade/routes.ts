@@ -1,19 +1,19 @@
 /** The routes of major upgrades. */
 import { z } from "zod";
 import { upgradeActions, upgradeRisks } from "../../core/model/database/major-upgrade.ts";
-import { acts, by, looks, text, why } from "../../runtime/routes.ts";
+import { by, readRoute, text, why, writeRoute } from "../../runtime/routes.ts";
 import { upgradeRecordSchema } from "./record.ts";
 
 export const majorUpgradeRoutes = {
   majorUpgrades: {
-    ...looks,
+    ...readRoute,
     path: "/v1/major-upgrades",
     gives: z.array(upgradeRecordSchema),
     summary: "The current or last major upgrade of PostgreSQL for each data store",
     answers: { 200: "an array of UpgradeRecords" },
   },
   upgradeMajor: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/major-upgrades",
     gives: upgradeRecordSchema,
     summary:
@@ -38,7 +38,7 @@ export const majorUpgradeRoutes = {
     },
   },
   upgradePiece: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/peer/upgrade-piece",
     gives: z.looseObject({ bytes: text.describe("base64") }),
     summary: "Another agent reads the files that pg_upgrade has created here",

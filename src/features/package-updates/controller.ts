@@ -4,8 +4,8 @@ import { automaticRequester } from "../../core/machine/failback.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { updateRestartPrefix, updateStateOf } from "../../core/model/package-update.ts";
-import type { Remark } from "../../core/model/remark.ts";
 import type { RequestBody, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { copiesIn, type DataStore } from "../../core/model/topology.ts";
@@ -28,8 +28,8 @@ const decideEveryMs: SpanMs = 5000;
 export function startPackageUpdates(
   { clock, every, signal }: Runtime,
   options: Options,
-): (member: MemberName) => readonly Remark[] {
-  const remarks = new Map<MemberName, readonly Remark[]>();
+): (member: MemberName) => readonly MemberDiagnostic[] {
+  const remarks = new Map<MemberName, readonly MemberDiagnostic[]>();
 
   const operationOn = (dataStore: StoreName) => {
     const { runs, drill } = options.view();

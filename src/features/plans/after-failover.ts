@@ -8,7 +8,7 @@ import { regionOf, type Topology } from "../../core/model/topology.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import type { Ports } from "../../runtime/runtime.ts";
 import { storeTimeoutMs } from "../../runtime/writes.ts";
-import { planNames, verification } from "./decisions/expand.ts";
+import { planNames, verificationPlanName } from "./decisions/expand.ts";
 import type { RunRequests } from "./requests.ts";
 
 export interface DuePlan {
@@ -34,7 +34,7 @@ export function createLossWatch(
 ): (seen: Pick<AgentState, "dataStores" | "storeSeenAt">) => readonly DuePlan[] {
   const names = planNames(topology);
   const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
-  const wanted = written.length > 0 ? written : names.filter((name) => name === verification);
+  const wanted = written.length > 0 ? written : names.filter((name) => name === verificationPlanName);
   const led = new Map<
     StoreName,
     { readonly region: RegionName; readonly epoch: Epoch; readonly heardAt: WallMs }

@@ -9,7 +9,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { createDueStarts, type DuePlan } from "./after-failover.ts";
 import { type ControllerFacts, decideRun, type StepTask, type StoredRun } from "./decisions/controller.ts";
 import type { Effect } from "./decisions/run.ts";
-import { type EffectParts, performTask, whyNotHere } from "./effects.ts";
+import { type EffectParts, localRefusal, performTask } from "./effects.ts";
 import type { Measurements } from "./measurements.ts";
 import { type RecordParts, watchRuns } from "./record.ts";
 import { createRunRequests, type RequestParts, type RunRequests } from "./requests.ts";
@@ -106,7 +106,7 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
           },
           ...{ now: clock.now(), wall: clock.wall() },
           isGone: (by) => isGone(by, lazyView().isStoreLost),
-          whyNotHere: (act) => (run ? whyNotHere(effects, run, act) : ""),
+          whyNotHere: (act) => (run ? localRefusal(effects, run, act) : ""),
           seenForMs: (step) => (run ? seenFor(run, step) : 0),
         };
       }

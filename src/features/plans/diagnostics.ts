@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { regionOfHost } from "../../core/model/hosts.ts";
 import { isAlive } from "../../core/model/needed.ts";
-import type { PlanCheck, PlanChecksView, PlanTrouble } from "../../core/model/plan.ts";
+import type { PlanCheck, PlanChecksView, PlanProblem } from "../../core/model/plan.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -15,7 +15,7 @@ import { votingRegions } from "../../core/model/voters.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { updateRecord } from "../../runtime/writes.ts";
-import { troublesIn } from "./decisions/troubles.ts";
+import { problemsIn } from "./decisions/problems.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -41,13 +41,13 @@ const record = z.looseObject({
 export function startDailyChecks(
   runtime: Runtime,
   { topology, region, view, check }: Options,
-): () => readonly PlanTrouble[] {
+): () => readonly PlanProblem[] {
   const { clock, store } = runtime;
   const { plans = [], dataStores, digest } = topology;
   const hasOwnSteps = plans.length > 0 || dataStores.some(({ checks }) => checks);
   const startedAt = clock.now();
   let lookedAt: number | null = null;
-  let found: readonly PlanTrouble[] = [];
+  let found: readonly PlanProblem[] = [];
 
   const publish = async () => {
     const steps = (await check()).filter(({ plan, by, because }) => {
@@ -64,7 +64,7 @@ export function startDailyChecks(
     if (kind === "succeeded" || kind === "skipped") lookedAt = clock.now();
   };
 
-  const collect = async (): Promise<readonly PlanTrouble[]> => {
+  const collect = async (): Promise<readonly PlanProblem[]> => {
     const { records } = await store.list(recordKeys.planChecks(""), clock.timeout(5000));
     const status = view();
     const alive = votingRegions(topology)
@@ -79,7 +79,7 @@ export function startDailyChecks(
       ...one,
       steps: one.steps.filter(({ by }) => isWhole || by !== "any"),
     }));
-    const all = troublesIn(known).map((one) => ({ ...one, plan: nameOf(one.plan) }));
+    const all = problemsIn(known).map((one) => ({ ...one, plan: nameOf(one.plan) }));
     return [...new Map(all.map((one) => [`${one.plan}/${one.step}`, one])).values()];
   };
 

@@ -7,8 +7,8 @@ import { regionOfHost } from "../../core/model/hosts.ts";
 import type { PlanStep, StepAct } from "../../core/model/plan.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
-import { sayWhy, wasNeverSent } from "../../host/network/failure.ts";
-import { answerText } from "../../host/network/response-text.ts";
+import { describeNetworkError, wasNeverSent } from "../../host/network/failure.ts";
+import { readResponseText } from "../../host/network/response-text.ts";
 import { readToken } from "../../host/token.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -18,7 +18,7 @@ import { retry, sleep } from "../../runtime/waiting.ts";
 import type { StepTask } from "./decisions/controller.ts";
 import { drainOrder, movedWithinMs } from "./decisions/maintenance.ts";
 import { isDrained, whyNotDone } from "./decisions/measure.ts";
-import { alreadyDone, type Effect, isRepeatable } from "./decisions/run.ts";
+import { alreadyDone, type Effect, isIdempotent } from "./decisions/run.ts";
 
 /** Gives the orders that operators give. */
 export interface Orders {
@@ -54,7 +54,7 @@ const noteWithinMs = 1000;
 const followEveryMs = 200;
 
 /** Why this agent cannot do it; empty: it can. */
-export function whyNotHere({ region: host, state, commands }: EffectParts, run: Run, act: StepAct): string {
+export function localRefusal({ region: host, state, commands }: EffectParts, run: Run, act: StepAct): string {
   if (act.kind !== "command") return "";
   const region = regionOfHost(state().topology, host);
   if (act.region !== null && act.region !== region)
@@ -223,20 +223,20 @@ async function send(
   };
   const what = `${act.method} ${withoutLogin(act.url)}`;
   // Most agents never need it.
-  const { fetchOutside } = await import("../../host/network/external-fetch.ts");
+  const { externalFetch } = await import("../../host/network/external-fetch.ts");
   const attempt = async (): Promise<Effect | string> => {
     try {
-      const response = await fetchOutside(act.url, { method: act.method, headers, body: act.body, signal });
-      const said = (await answerText(response)).trim().slice(0, 200);
+      const response = await externalFetch(act.url, { method: act.method, headers, body: act.body, signal });
+      const said = (await readResponseText(response)).trim().slice(0, 200);
       const isGood = act.expectStatus === null ? response.ok : response.status === act.expectStatus;
       const because = `${what}: status ${response.status}${said && `: ${said}`}`;
       if (isGood) return { kind: "done", because: `status ${response.status}` };
       const isBusy = response.status === 429 || response.status >= 500;
-      return isBusy && isRepeatable(act) ? because : { kind: "failed", because };
+      return isBusy && isIdempotent(act) ? because : { kind: "failed", because };
     } catch (error) {
       const cause = (error as Error).cause ?? error;
-      const because = `${what}: ${sayWhy(cause, null)}`;
-      return wasNeverSent(cause) || isRepeatable(act) ? because : { kind: "unknown", because };
+      const because = `${what}: ${describeNetworkError(cause, null)}`;
+      return wasNeverSent(cause) || isIdempotent(act) ? because : { kind: "unknown", because };
     }
   };
   return await persist(clock, attempt, signal);

@@ -13,13 +13,13 @@ import type { PlaneView, RoutersView } from "../../core/model/traffic/plane.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
-import { sayWhy } from "../../host/network/failure.ts";
-import { answerText } from "../../host/network/response-text.ts";
+import { describeNetworkError } from "../../host/network/failure.ts";
+import { readResponseText } from "../../host/network/response-text.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Database } from "../../ports/database.ts";
 import type { Prober } from "../../ports/prober.ts";
-import { type Answers, compareAnswers } from "./decisions/compare.ts";
-import { isDrained, leadersOf, whyNot } from "./decisions/measure.ts";
+import { compareResponses, type ResponseStats } from "./decisions/compare.ts";
+import { isDrained, primaryHostsOf, unmetReason } from "./decisions/measure.ts";
 
 export interface Measurements {
   /** Empty: it is true. null: it was not measured yet in the last `withinMs`, or another agent measures it. */
@@ -62,8 +62,8 @@ interface Measured {
 
 /** Counts from when a comparison began, and what came of it. */
 interface Compared {
-  readonly here: Answers;
-  readonly others: Answers;
+  readonly here: ResponseStats;
+  readonly others: ResponseStats;
   readonly at: InstantMs;
   readonly lookedAt: InstantMs;
   readonly isWorse: boolean;
@@ -112,7 +112,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       oldAfterMs < clock.now() - last.lookedAt ||
       now.here.answered < last.here.answered;
     const since = isOld ? { ...now, at: clock.now() } : last;
-    const found = compareAnswers(
+    const found = compareResponses(
       less(now.here, since.here),
       less(now.others, since.others),
       requests,
@@ -198,7 +198,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
     whyNoAnswer: (question) =>
       ask(question).then(
         () => "",
-        (error: unknown) => sayWhy(error, askWithinMs),
+        (error: unknown) => describeNetworkError(error, askWithinMs),
       ),
     isHopeless(condition, withinMs) {
       const last = compared.get(JSON.stringify(condition));
@@ -206,7 +206,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
     },
     whyNot(condition, withinMs = Number.POSITIVE_INFINITY) {
       const status = view();
-      const known = whyNot(condition, status);
+      const known = unmetReason(condition, status);
       if (known !== null && (condition.kind !== "served" || known !== "")) return known;
       if (!isMeasuredIn(region, condition, topology, status)) return null;
       const key = JSON.stringify(condition);
@@ -216,7 +216,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       if (!measuring.has(key) && everyMs <= now - (last?.at ?? Number.NEGATIVE_INFINITY)) {
         measuring.add(key);
         void measure(condition, now - withinMs)
-          .catch((error: unknown) => sayWhy(error, askWithinMs))
+          .catch((error: unknown) => describeNetworkError(error, askWithinMs))
           .then((why) => {
             measuring.delete(key);
             measured.set(key, { why, at: now });
@@ -243,7 +243,7 @@ export function isMeasuredIn(
       );
     case "rows":
       // A standby may be behind, or be a former primary.
-      return leadersOf(view, condition.dataStore).includes(region);
+      return primaryHostsOf(view, condition.dataStore).includes(region);
     case "served": {
       // Where no customer enters, no request fails.
       const entered = votersOf(topology).filter(
@@ -270,25 +270,26 @@ function answersOf(
   planes: readonly PlaneView[],
   { service, region }: Pick<Extract<Condition, { kind: "sound" }>, "service" | "region">,
   version: string | undefined,
-): Record<"here" | "others", Answers> {
-  const rows = planes.flatMap(({ counts }): readonly (Answers & { service: string; isNew: boolean })[] =>
-    version === undefined
-      ? (counts?.requests ?? []).map((row) => ({ ...row, isNew: row.region === region }))
-      : (counts?.versions ?? []).map((row) => ({ ...row, isNew: row.version === version })),
+): Record<"here" | "others", ResponseStats> {
+  const rows = planes.flatMap(
+    ({ counts }): readonly (ResponseStats & { service: string; isNew: boolean })[] =>
+      version === undefined
+        ? (counts?.requests ?? []).map((row) => ({ ...row, isNew: row.region === region }))
+        : (counts?.versions ?? []).map((row) => ({ ...row, isNew: row.version === version })),
   );
   const own = rows.filter((row) => row.service === service);
   return { here: sumOf(own.filter(({ isNew }) => isNew)), others: sumOf(own.filter(({ isNew }) => !isNew)) };
 }
 
-function sumOf(rows: readonly Answers[]): Answers {
+function sumOf(rows: readonly ResponseStats[]): ResponseStats {
   return rows.reduce((sum, row) => combine(sum, row, 1), { answered: 0, failed: 0, within: [] });
 }
 
-function less(now: Answers, before: Answers): Answers {
+function less(now: ResponseStats, before: ResponseStats): ResponseStats {
   return combine(now, before, -1);
 }
 
-function combine(one: Answers, other: Answers, sign: 1 | -1): Answers {
+function combine(one: ResponseStats, other: ResponseStats, sign: 1 | -1): ResponseStats {
   const times = new Map(one.within);
   for (const [seconds, count] of other.within ?? [])
     times.set(seconds, (times.get(seconds) ?? 0) + sign * count);
@@ -325,10 +326,10 @@ async function askPrometheus(
   { url, query }: Extract<Condition, { kind: "prometheus" }>,
 ): Promise<string> {
   const place = `${url.replace(/\/+$/, "")}/api/v1/query?query=${encodeURIComponent(query)}`;
-  const { fetchOutside } = await import("../../host/network/external-fetch.ts");
-  const response = await fetchOutside(place, { signal: clock.timeout(askWithinMs) });
+  const { externalFetch } = await import("../../host/network/external-fetch.ts");
+  const response = await externalFetch(place, { signal: clock.timeout(askWithinMs) });
   // Prometheus refuses a login in plain text, and proxies in front of it send HTML.
-  const { data, error }: PrometheusResponse = jsonIfAny(await answerText(response)) ?? {};
+  const { data, error }: PrometheusResponse = jsonIfAny(await readResponseText(response)) ?? {};
   if (!response.ok || !data)
     throw new Error(`${withoutLogin(url)} refuses ${query}: ${error ?? describeStatus(response.status)}`);
   if (data.resultType !== "scalar" && data.resultType !== "vector")

@@ -7,7 +7,7 @@ import { z } from "zod";
 import type { Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Run } from "../../core/model/run.ts";
-import type { Seal } from "../../ports/secrets.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
@@ -64,7 +64,7 @@ const acts: Readonly<Record<Run["steps"][number]["act"]["kind"], true>> = {
 };
 
 export interface RecordParts {
-  readonly seal: Seal;
+  readonly seal: RecordSigner;
   /** On the disk of this host: run, and when it started -> how often its record was written (RUN-5). */
   readonly marks: {
     read(): Readonly<Record<string, number>>;
@@ -75,7 +75,7 @@ export interface RecordParts {
 export type RunRecords = ReturnType<typeof watchRuns>;
 
 /** Finished runs in the control store. */
-export const keptMax = 50;
+export const storedRunsMax = 50;
 /** Runs that this host knows to be finished, long after the store has forgotten them. */
 const marksMax = 2000;
 
@@ -127,15 +127,15 @@ export function watchRuns(runtime: Runtime, { seal, marks }: RecordParts) {
       await marks.keep(Object.fromEntries(written));
     },
     async deleteOldest() {
-      for (const { record, revision } of forgetBeyond(keptMax))
+      for (const { record, revision } of forgetBeyond(storedRunsMax))
         await writeUntilKnown(runtime, recordKeys.run(record.run.id), revision, null);
     },
     /** The watch does not report deleted runs, but the store never has so many. */
-    forgetGone: () => void forgetBeyond(2 * keptMax),
+    forgetGone: () => void forgetBeyond(2 * storedRunsMax),
   };
 }
 
-export function runText(run: Run, seal: Seal): string {
+export function runText(run: Run, seal: RecordSigner): string {
   const told = { ...run, steps: JSON.stringify(run.steps) };
   return JSON.stringify({ ...told, ...seal.sign(signed(told)) });
 }
@@ -144,7 +144,7 @@ export type ReadRun =
   | ({ readonly kind: "read" } & StoredRun)
   | { readonly kind: "unreadable"; readonly because: string };
 
-export function readRun(text: string, seal: Seal): ReadRun {
+export function readRun(text: string, seal: RecordSigner): ReadRun {
   try {
     const found = JSON.parse(text) as object;
     const { steps, keyId, signature, ...rest } = record.parse(found);

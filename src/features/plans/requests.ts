@@ -14,7 +14,7 @@ import { type Expand, inCase } from "./decisions/expand.ts";
 import { drainOrder } from "./decisions/maintenance.ts";
 import { viewRun } from "./decisions/run-view.ts";
 import { caseOf } from "./decisions/view.ts";
-import { keptMax, type RunRecords } from "./record.ts";
+import { type RunRecords, storedRunsMax } from "./record.ts";
 
 export type RunOutcome = { readonly kind: "taken"; readonly view: RunView } | Refused;
 
@@ -58,7 +58,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
     const { plan, region: about } = run;
     const idAfter = (last: string) =>
       `${about === null ? "" : `${about}.`}${digest(`${plan} after ${last}`).slice(0, 16)}`;
-    for (let last = lastOf(plan), left = 2 * keptMax; ; left--) {
+    for (let last = lastOf(plan), left = 2 * storedRunsMax; ; left--) {
       const id = idAfter(last);
       const outcome = await records.write({ ...run, id }, 0, signal);
       const other = records.get(id)?.record.run;

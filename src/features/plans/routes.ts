@@ -2,7 +2,17 @@
 
 import { z } from "zod";
 import { runAnswers } from "../../core/model/run.ts";
-import { acts, by, idempotencyKey, looks, millis, text, whole, why, word } from "../../runtime/routes.ts";
+import {
+  by,
+  idempotencyKey,
+  millis,
+  openEnum,
+  readRoute,
+  text,
+  wholeNumber,
+  why,
+  writeRoute,
+} from "../../runtime/routes.ts";
 
 export const runBodySchema = z.strictObject({
   plan: z
@@ -49,7 +59,7 @@ export const answerBodySchema = z
 const step = z.looseObject({
   id: text.describe("unique in its plan"),
   after: z.array(text).describe("steps that must finish before this one"),
-  only: word("planned", "unplanned")
+  only: openEnum("planned", "unplanned")
     .optional()
     .describe("absent: the step applies to both planned and unplanned runs"),
   text,
@@ -58,7 +68,7 @@ const step = z.looseObject({
   undo: text.nullable().describe("the command that rolls the step back; null: there is nothing to roll back"),
   who: z.array(text).describe("roles"),
   took: z
-    .looseObject({ medianMs: millis, of: whole })
+    .looseObject({ medianMs: millis, of: wholeNumber })
     .nullable()
     .describe("null: the step was not timed yet"),
   problem: text.describe("why the step would fail now; empty: it would not, or it is done"),
@@ -72,13 +82,13 @@ const plansAnswer = z.looseObject({
   plans: z.array(
     z.looseObject({
       name: text.describe("such as: leave eu-west"),
-      now: word("planned", "unplanned").describe("whether the region is reachable"),
+      now: openEnum("planned", "unplanned").describe("whether the region is reachable"),
       effects: z.array(text).describe("what changes for customers and data"),
       steps: z.array(step).describe("in order"),
     }),
   ),
   places: z.array(z.looseObject({ region: text, hasVote: z.boolean(), parts: z.array(text) })),
-  majority: whole.describe("number of agents that must agree on a failover"),
+  majority: wholeNumber.describe("number of agents that must agree on a failover"),
   stuck: text.optional().describe("why the steps may fail now; absent: no problem is known"),
 });
 
@@ -87,13 +97,17 @@ const runAnswer = z.looseObject({
   id: text,
   plan: text.describe("such as: leave eu-west"),
   region: text.nullable().describe("region that the plan applies to; null: none"),
-  now: word("planned", "unplanned"),
+  now: openEnum("planned", "unplanned"),
   by: text,
   why: text,
   at: millis.describe("start time, as Unix time"),
   isBack: z.boolean().describe("its steps are being rolled back"),
   ended: z
-    .looseObject({ how: word("done", "with-exceptions", "taken-back", "stopped"), at: millis, because: text })
+    .looseObject({
+      how: openEnum("done", "with-exceptions", "taken-back", "stopped"),
+      at: millis,
+      because: text,
+    })
     .nullable(),
   answers: z
     .array(z.looseObject({ step: text, answer: text, by: text, why: text, at: millis }))
@@ -105,27 +119,27 @@ const runAnswer = z.looseObject({
       text,
       command: text.describe("the equivalent manual command; empty: it is part of the text"),
       until: text.describe("the condition that holds when the step is done"),
-      state: word("open", "ready", "begun", "ordered", "asks", "done", "skipped"),
+      state: openEnum("open", "ready", "begun", "ordered", "asks", "done", "skipped"),
       region: text.describe("region whose agent ran the step; empty: none yet"),
-      tries: whole,
+      tries: wholeNumber,
       at: millis.nullable(),
       endedAt: millis.nullable(),
       because: text.describe("the result of the step, or the decision that it waits for"),
-      answers: z.array(word(...runAnswers)).describe("the decisions that an operator may give now"),
+      answers: z.array(openEnum(...runAnswers)).describe("the decisions that an operator may give now"),
     }),
   ),
 });
 
 export const planRoutes = {
   plans: {
-    ...looks,
+    ...readRoute,
     path: "/v1/plans",
     gives: plansAnswer,
     summary: "The current step-by-step plans for leaving each region and returning to it",
     answers: { 200: "a PlansView" },
   },
   checkPlans: {
-    ...looks,
+    ...readRoute,
     path: "/v1/plans/check",
     gives: z.looseObject({
       region: text,
@@ -142,21 +156,21 @@ export const planRoutes = {
     answers: { 200: "a PlanChecksView" },
   },
   runs: {
-    ...looks,
+    ...readRoute,
     path: "/v1/runs",
     gives: z.array(runAnswer),
     summary: "Current and past runs of plans, the newest first",
     answers: { 200: "an array of RunViews" },
   },
   run: {
-    ...looks,
+    ...readRoute,
     path: "/v1/runs/:id",
     gives: runAnswer,
     summary: "The progress of a run, and the decisions that it waits for",
     answers: { 200: "a RunView", 404: "no record has this id" },
   },
   startRun: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/runs",
     gives: runAnswer,
     summary: "Start a plan, which the agents of all regions then run",
@@ -171,7 +185,7 @@ export const planRoutes = {
     },
   },
   answerRun: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/runs/:id",
     gives: runAnswer,
     summary: "Answer a step that waits for an operator, roll back all steps, or stop",

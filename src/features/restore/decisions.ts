@@ -10,14 +10,14 @@ import type { Decision, Task } from "../../core/model/decision.ts";
 import { everyAgentReads } from "../../core/model/formats.ts";
 import type { StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
-import { type ArchivePlace, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
+import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
 
 export interface RestoreEffect {
   readonly dataStore: DataStore;
   /** null: remove restored data that no request waits for. */
   readonly request: RequestRecord | null;
   /** In the order in which they are tried. */
-  readonly places: readonly ArchivePlace[];
+  readonly places: readonly ArchiveDestination[];
 }
 
 export type Progress = Pick<RequestRecord, "status" | "detail">;
@@ -40,7 +40,7 @@ export function decideRestore(facts: RestoreFacts): Decision<RequestRecord, Rest
   if (task && (task.effect.request?.id !== open?.record.id || (open && !isPrimary))) return { stop: id };
   if (!open) {
     if (task) return task.isRunning ? {} : { stop: id };
-    // A member without data may still need it (`returnKept`).
+    // A member without data may still need it (`returnRetainedData`).
     const isUnused = restored && (restored.isReady || role !== "absent");
     return isUnused
       ? { start: { id, effect: { dataStore, request: null, places: archive?.places ?? [] } } }

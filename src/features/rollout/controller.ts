@@ -15,7 +15,7 @@ import type {
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import type { Seal } from "../../ports/secrets.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { startController } from "../../runtime/controller.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
@@ -26,8 +26,8 @@ import { whyBusy, whyNotAdopted } from "./decisions/order.ts";
 import {
   type ControllerFacts,
   decideRollout,
+  problemsOf,
   type RolloutWatch,
-  troublesOf,
   wantedIn,
   watchedIn,
   watchRollout,
@@ -39,7 +39,7 @@ export interface RolloutOptions {
   readonly region: RegionName;
   readonly state: () => AgentState;
   readonly inForce: () => TopologyInForce;
-  readonly seal: Seal;
+  readonly seal: RecordSigner;
   /** Compiles a text as if it stood in the file of this host; a sentence: why it cannot be used. Rejects if another try may tell. */
   readonly compile: (text: string) => Promise<Topology | string>;
   /** Goes over to another topology. Rejects if the agent goes on with the one before. */
@@ -147,7 +147,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     if (record.ended !== null || !options.state().storeLoaded) return null;
     const watchedNames = await watchedBefore(record);
     const agents = agentsOf(options.state(), clock.now());
-    const troubles = troublesOf(agents, record, watchedNames, record.next);
+    const troubles = problemsOf(agents, record, watchedNames, record.next);
     // Only an agent with the new topology asks the new endpoints, and it forgets their answers when that is taken back.
     for (const target of Object.keys(troubles)) {
       const got = options.healthProblems?.().get(target);

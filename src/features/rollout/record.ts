@@ -5,7 +5,7 @@ import { z } from "zod";
 import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
-import type { Seal } from "../../ports/secrets.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
 
 /** Of the text of a topology. With thousands of services it has some megabytes, and a tenth of that in the control store. */
 export const topologyBytesMax = 16 * 2 ** 20;
@@ -48,13 +48,18 @@ const record = z.looseObject({
 /** null: the text is no such record. */
 export const decodeRollout = (text: string) => readAs<RolloutRecord>(record, text);
 
-export function packTopology(text: string, number: number, digest: string, seal: Seal): StoredTopology {
+export function packTopology(
+  text: string,
+  number: number,
+  digest: string,
+  seal: RecordSigner,
+): StoredTopology {
   const packed = deflateRawSync(text).toString("base64");
   return { number, digest, packed, ...seal.sign(signedText({ number, digest, packed })) };
 }
 
 /** Throws if it is not the work of `packTopology`, with a key that is accepted. */
-export function unpackTopology(stored: StoredTopology, seal: Seal): string {
+export function unpackTopology(stored: StoredTopology, seal: RecordSigner): string {
   if (!seal.verify(signedText(stored), stored.keyId, stored.signature))
     throw new Error("it is not signed by a key that this region accepts; apply it again");
   return inflateRawSync(Buffer.from(stored.packed, "base64"), { maxOutputLength: topologyBytesMax }).toString(
@@ -83,7 +88,7 @@ export interface TopologyInForce {
 export function createTopologyReader(options: {
   /** A string says why the text cannot be used. Rejects if another attempt may tell. */
   readonly compile: (text: string) => Promise<Topology | string>;
-  readonly seal: Seal;
+  readonly seal: RecordSigner;
 }) {
   let last: { readonly text: string; readonly compiled: Promise<Topology | string> } | null = null;
   /** Each text once: one of thousands of services takes seconds. */

@@ -13,10 +13,10 @@ import { votersOf } from "../../core/model/voters.ts";
 import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import { serviceLosingRequests } from "../../core/traffic/service.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Seal } from "../../ports/secrets.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
-import { inOrder, leadersOf } from "./decisions/order.ts";
-import { type HeardAgent, troublesOf, watchedIn } from "./decisions/progress.ts";
+import { inOrder, leaseHoldersOf } from "./decisions/order.ts";
+import { type ObservedAgent, problemsOf, watchedIn } from "./decisions/progress.ts";
 import type { TopologyInForce } from "./record.ts";
 import { packTopology } from "./record.ts";
 
@@ -25,7 +25,7 @@ interface Facts {
   readonly clock: Clock;
   readonly state: () => AgentState;
   readonly inForce: () => TopologyInForce;
-  readonly seal: Seal;
+  readonly seal: RecordSigner;
 }
 
 const conflict = (detail: string) => problem("HOLDFAST_REQUEST_CONFLICT", detail);
@@ -85,7 +85,7 @@ export function beginRollout(
   const agents = agentsOf(state, clock.now());
   const silentMs = 2 * Math.max(topology.profile.leaseMs, next.profile.leaseMs);
   const alive = votersOf(topology).filter((name) => (agents[name]?.silentForMs ?? silentMs) < silentMs);
-  const holders = leadersOf(state);
+  const holders = leaseHoldersOf(state);
   const why = whyNotApplicable(topology, next, { alive: new Set(alive), leading: new Set(holders) });
   if (why.length > 0) return conflict(why.join("; "));
   const regions = inOrder(topology, alive, holders).filter((name) => votersOf(next).includes(name));
@@ -100,7 +100,7 @@ export function beginRollout(
     regions,
     reached: 1,
     isWell: false,
-    known: Object.keys(troublesOf(agents, { regions, silentMs }, watchedIn(topology), null)),
+    known: Object.keys(problemsOf(agents, { regions, silentMs }, watchedIn(topology), null)),
     wellForMs: Math.max(5000, 6 * topology.profile.renewMs, 6 * next.profile.renewMs),
     silentMs,
     confirmWithinMs: body.confirmWithinMs,
@@ -150,7 +150,7 @@ function withoutAwaited({ topology, agents, storeLoaded, featureLevel }: AgentSt
   return { topology: { regions }, agents, featureLevel };
 }
 
-export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<RegionName, HeardAgent>> {
+export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<RegionName, ObservedAgent>> {
   return Object.fromEntries(
     Object.entries(agents).map(([name, { record, seenAt }]) => [name, { record, silentForMs: now - seenAt }]),
   );

@@ -1,7 +1,7 @@
 /** What the routes of the topology take and give. */
 
 import { z } from "zod";
-import { acts, by, looks, text, why } from "../../runtime/routes.ts";
+import { by, readRoute, text, why, writeRoute } from "../../runtime/routes.ts";
 import { topologyBytesMax } from "./record.ts";
 
 /** A day: a topology that is on its way for longer was forgotten. */
@@ -76,14 +76,14 @@ const topologyAnswer = z.looseObject({
 
 export const rolloutRoutes = {
   topology: {
-    ...looks,
+    ...readRoute,
     path: "/v1/topology",
     gives: topologyAnswer,
     summary: "The topology that this region runs, and the last one that was applied",
     answers: { 200: "a TopologyView" },
   },
   changeTopology: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/topology",
     gives: topologyAnswer,
     summary: "Roll out a topology to all regions, one after the other; confirm it, or roll it back",

@@ -31,7 +31,7 @@ import {
 } from "./decisions.ts";
 import { readSecrets } from "./record.ts";
 
-export interface SecretsKeeper {
+export interface SecretsController {
   view(): Promise<SecretsView>;
   change(body: SecretsBody, signal: AbortSignal): Promise<SecretsOutcome>;
 }
@@ -56,7 +56,7 @@ export function startSecrets(
   topology: Topology,
   region: RegionName,
   parts: SecretsParts,
-): SecretsKeeper {
+): SecretsController {
   const { clock, store, log } = runtime;
   const { secrets, members } = parts;
   let last: SecretsRecord | null = null;
@@ -158,7 +158,7 @@ export function startSecrets(
       .catch((error: Error) => tell(error.message)),
   );
 
-  const keeper: SecretsKeeper = {
+  const keeper: SecretsController = {
     async view() {
       return {
         region,

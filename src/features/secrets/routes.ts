@@ -1,7 +1,7 @@
 /** The routes of secret rotation, with their bodies and responses. */
 import { z } from "zod";
 import { secretNames } from "../../core/model/secrets.ts";
-import { acts, by, looks, millis, text, whole, word } from "../../runtime/routes.ts";
+import { by, millis, openEnum, readRoute, text, wholeNumber, writeRoute } from "../../runtime/routes.ts";
 
 const secretsBodySchema = z.strictObject({
   act: z
@@ -30,16 +30,16 @@ const secretsBodySchema = z.strictObject({
   by,
 });
 
-const secretName = word(...secretNames);
+const secretName = openEnum(...secretNames);
 
 const secretsAnswer = z.looseObject({
   region: text,
-  number: whole.describe(
+  number: wholeNumber.describe(
     "number of the last change in the agent's secrets directory; 0: no command has changed it",
   ),
   last: z
     .looseObject({
-      number: whole,
+      number: wholeNumber,
       did: text.describe("such as: rotate app"),
       by: text,
       at: millis.describe("since 1970"),
@@ -56,7 +56,7 @@ const secretsAnswer = z.looseObject({
       changedAt: millis.nullable().describe("since 1970"),
     }),
   ),
-  login: word("app", "app_b").describe("the role as which services should log in"),
+  login: openEnum("app", "app_b").describe("the role as which services should log in"),
   roles: z
     .record(text, text)
     .optional()
@@ -72,11 +72,11 @@ const secretsAnswer = z.looseObject({
       isPrimary: z.boolean(),
       isInForce: z.boolean().nullable().describe("the database has these passwords; null: unknown"),
       sessions: z
-        .record(text, whole)
+        .record(text, wholeNumber)
         .nullable()
         .describe("role -> its open sessions; null: Holdfast does not manage the roles"),
       roleSessions: z
-        .record(text, whole)
+        .record(text, wholeNumber)
         .optional()
         .describe("open sessions of roles that the topology names and that have a password"),
     }),
@@ -84,13 +84,13 @@ const secretsAnswer = z.looseObject({
 });
 
 const secretsChangeAnswer = z.looseObject({
-  number: whole.describe("number of the last change"),
+  number: wholeNumber.describe("number of the last change"),
   because: text.describe("why nothing was changed; empty: the change was made"),
 });
 
 export const secretsRoutes = {
   secrets: {
-    ...looks,
+    ...readRoute,
     path: "/v1/secrets",
     gives: secretsAnswer,
     summary:
@@ -99,7 +99,7 @@ export const secretsRoutes = {
     answers: { 200: "a SecretsView" },
   },
   changeSecrets: {
-    ...acts,
+    ...writeRoute,
     path: "/v1/secrets",
     gives: secretsChangeAnswer,
     summary: "Give all regions a new secret, or retire the previous one",

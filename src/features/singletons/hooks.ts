@@ -1,6 +1,6 @@
 /** Runs one role-change hook of a member until it has succeeded for the current role. Roles that pass meanwhile are skipped. */
 import type { HookRole } from "../../core/machine/singletons/singletons.ts";
-import type { Remark } from "../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HostCommands } from "../../ports/host-commands.ts";
 import type { Log } from "../../runtime/log.ts";
@@ -19,7 +19,7 @@ export interface HookOptions {
 export interface Hook {
   /** Runs the command if it is due, and resolves when it has exited. */
   look(): Promise<void>;
-  remarks(): readonly Remark[];
+  remarks(): readonly MemberDiagnostic[];
 }
 
 const hookTimeoutMs = 30_000;

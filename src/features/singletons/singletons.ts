@@ -4,7 +4,7 @@ import { hookRole, singletonOrder } from "../../core/machine/singletons/singleto
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
-import type { Remark } from "../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import type { Member, Topology } from "../../core/model/topology.ts";
 import type { Fencer } from "../../ports/fencer.ts";
 import type { HostCommands } from "../../ports/host-commands.ts";
@@ -26,7 +26,7 @@ export interface SingletonParts {
 export interface HostSingletons {
   readonly supervisors: ReadonlyMap<MemberName, Supervisor>;
   /** The state of a member's singletons and hooks, for the status. */
-  remarksOn(member: MemberName): readonly Remark[];
+  remarksOn(member: MemberName): readonly MemberDiagnostic[];
 }
 
 /** A search of /proc takes some milliseconds. */

@@ -1,7 +1,7 @@
 /** Starts, restarts and stops the singletons of one member as `singletonOrder` says. The rules are SINGLETON-1 and SINGLETON-2. */
 import type { SingletonOrder } from "../../core/machine/singletons/singletons.ts";
 import type { Epoch } from "../../core/model/id.ts";
-import type { Remark } from "../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Singleton } from "../../core/model/topology.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -28,7 +28,7 @@ export interface Supervisor {
   stop(): Promise<void>;
   /** Kills all at once, and rejects if one is left. */
   kill(signal: AbortSignal): Promise<void>;
-  remarks(): readonly Remark[];
+  remarks(): readonly MemberDiagnostic[];
 }
 
 interface Failure {
@@ -114,8 +114,8 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
     if (missing.length > 0) found = processes.list();
   };
 
-  const remarkOn = ({ name }: Singleton): readonly Remark[] => {
-    const remark = (code: string, urgency: Remark["urgency"], text: string) => [
+  const remarkOn = ({ name }: Singleton): readonly MemberDiagnostic[] => {
+    const remark = (code: string, urgency: MemberDiagnostic["urgency"], text: string) => [
       { key: `singleton-${name}`, code, urgency, text: `singleton ${name} ${text}` },
     ];
     const [failure, refusal] = [failures.get(name), notAllowed.get(name)];

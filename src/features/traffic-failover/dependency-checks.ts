@@ -13,7 +13,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address, Service } from "../../core/model/topology.ts";
 import type { TrafficParts } from "./parts.ts";
 import type { TrafficReport } from "./records.ts";
-import { type CheckResult, passing, together } from "./synthetic-checks.ts";
+import { type CheckResult, combineResults, passing } from "./synthetic-checks.ts";
 
 /** Equal results in a row that count. The first checks follow quickly; later ones spare the provider. */
 const inRow = 3;
@@ -104,7 +104,7 @@ export function createDependencyChecks(
         const target = { ...dependency, what: `the dependency ${dependency.name}`, soonMs, laterMs };
         return checkOne(`${service}/${dependency.name}`, target, own, others);
       });
-      return together(results);
+      return combineResults(results);
     },
     checkPrimary(store, gate, isUnreached, others) {
       // No service has an empty name.

@@ -15,7 +15,7 @@ import {
   totalsOverMs,
 } from "../../core/model/traffic/traffic-failover.ts";
 import { edgesManagedBy } from "../../core/model/voters.ts";
-import { ledInSilence } from "../../core/review/verdict.ts";
+import { withSilentPrimary } from "../../core/review/verdict.ts";
 import { settleMs } from "../../core/traffic/failover/evacuation.ts";
 import {
   extendStreak,
@@ -137,7 +137,7 @@ export class Measurements {
 
   noteDataStores(view: StatusView): void {
     const now = this.#parts.clock.now();
-    const silent = ledInSilence(view);
+    const silent = withSilentPrimary(view);
     for (const store of view.dataStores) {
       const { name, epoch, primary, frozen, stalled } = store;
       const isCalm = primary !== null && !frozen && !stalled && !silent.includes(store);

@@ -23,7 +23,7 @@ export interface CheckResult {
 export const passing: CheckResult = { finding: null, doPass: true };
 
 /** The first finding, and whether all pass. */
-export function together(results: readonly CheckResult[]): CheckResult {
+export function combineResults(results: readonly CheckResult[]): CheckResult {
   const finding = results.find((result) => result.finding !== null)?.finding ?? null;
   return { finding, doPass: results.every(({ doPass }) => doPass) };
 }

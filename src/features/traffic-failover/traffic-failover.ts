@@ -3,7 +3,7 @@
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
 import { httpEndpointOf } from "../../core/model/journey.ts";
-import { livingOf } from "../../core/model/life.ts";
+import { livingOf } from "../../core/model/liveness.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -24,7 +24,7 @@ import { createDependencyChecks } from "./dependency-checks.ts";
 import { Measurements } from "./measurements.ts";
 import type { TrafficParts } from "./parts.ts";
 import { createTrafficRecords } from "./records.ts";
-import { type CheckResult, createSyntheticChecks, passing, together } from "./synthetic-checks.ts";
+import { type CheckResult, combineResults, createSyntheticChecks, passing } from "./synthetic-checks.ts";
 
 interface Options {
   readonly topology: Topology;
@@ -132,7 +132,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     const hasWayOut = living.some(
       ({ region }) => (probed.sees[`${service.name}/${region}`] ?? "up") === "up",
     );
-    return together([journeys, needed, ...(hasWayOut ? primaries : [])]);
+    return combineResults([journeys, needed, ...(hasWayOut ? primaries : [])]);
   };
 
   /** The data stores whose primary this region does not reach. */

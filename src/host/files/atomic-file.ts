@@ -25,7 +25,7 @@ export function replaceFile(path: string, text: string | Uint8Array, mode = 0o60
 }
 
 /** The same without blocking the process on a slow disk. */
-export async function replaceFileLater(path: string, text: string, mode = 0o600): Promise<void> {
+export async function replaceFileAsync(path: string, text: string, mode = 0o600): Promise<void> {
   const temporary = `${path}.${makeId()}.tmp`;
   try {
     const file = await open(temporary, "wx", mode);

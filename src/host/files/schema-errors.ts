@@ -25,8 +25,8 @@ const kinds: Readonly<Record<string, string>> = {
 };
 const lengths: Readonly<Record<string, string>> = { string: " characters", array: " elements" };
 
-/** For `safeParse(value, { error: tellIssue })`: a message that a schema has of its own comes first. undefined: zod's words. */
-export function tellIssue(issue: Issue): string | undefined {
+/** For `safeParse(value, { error: describeIssue })`: a message that a schema has of its own comes first. undefined: zod's words. */
+export function describeIssue(issue: Issue): string | undefined {
   if (issue.code === "unrecognized_keys")
     return `has no field ${(issue.keys ?? []).map((key) => JSON.stringify(key)).join(", ")}`;
   const fits = [...new Set(fitsIn(issue))];

@@ -10,7 +10,7 @@ import {
   type InstanceSource,
   type RegionalGroup,
 } from "../../core/model/traffic/instances.ts";
-import { readFileIfAny, replaceFileLater } from "../files/atomic-file.ts";
+import { readFileIfAny, replaceFileAsync } from "../files/atomic-file.ts";
 import { monotonicNow } from "../monotonic.ts";
 import { DnsRecords } from "./dns-records.ts";
 import type { RelayClient } from "./relay-client.ts";
@@ -28,10 +28,10 @@ export interface DiscoveryOptions {
   /** DISCOVER-3. Absent: nothing is stored. */
   readonly file?: string;
   /** The instances of a group have changed, or the problem with finding them. */
-  readonly onChange?: (group: RegionalGroup, found: Found) => void;
+  readonly onChange?: (group: RegionalGroup, found: DiscoveryResult) => void;
 }
 
-export interface Found {
+export interface DiscoveryResult {
   /** null: not known yet. */
   readonly instances: readonly Instance[] | null;
   /** Why they may be outdated or missing; empty: they are current. */
@@ -41,7 +41,7 @@ export interface Found {
 }
 
 interface Watch {
-  found: Found;
+  found: DiscoveryResult;
   /** Resolves after the first lookup. */
   first: Promise<void>;
   timer: NodeJS.Timeout | null;
@@ -68,7 +68,7 @@ export class Discovery {
   }
 
   /** What is known now. From the first call on, the group is refreshed until `keepOnly` leaves it out. */
-  find(group: RegionalGroup): Found {
+  find(group: RegionalGroup): DiscoveryResult {
     const { instances = [] } = group;
     if (!this.isRelayed(group) && instances.every(({ discover }) => discover === undefined))
       return { instances: distinct(inUse(instances).flatMap(listed)), problem: "" };
@@ -76,7 +76,7 @@ export class Discovery {
   }
 
   /** Like `find`, after the first lookup or `withinMs`. */
-  async findSoon(group: RegionalGroup, withinMs: SpanMs): Promise<Found> {
+  async findSoon(group: RegionalGroup, withinMs: SpanMs): Promise<DiscoveryResult> {
     const { instances, problem } = this.find(group);
     if (instances === null && problem === "")
       await new Promise<void>((resolve) => {
@@ -115,7 +115,7 @@ export class Discovery {
     const lookUp = this.isRelayed(group) ? () => this.#askRelay(group) : dnsLookupOf(group);
     const refresh = async (): Promise<void> => {
       const next = await lookUp().catch(
-        (error: Error): Found => ({ instances: null, problem: error.message }),
+        (error: Error): DiscoveryResult => ({ instances: null, problem: error.message }),
       );
       if (this.#isClosed || this.#watches.get(key) !== watch) return;
       watch.timer = setTimeout(() => void refresh(), refreshEveryMs).unref();
@@ -132,7 +132,7 @@ export class Discovery {
     return watch;
   }
 
-  async #askRelay(group: RegionalGroup): Promise<Found> {
+  async #askRelay(group: RegionalGroup): Promise<DiscoveryResult> {
     const { relay } = this.#options;
     if (relay === null) return { instances: [], problem: `its instances are private to ${group.region}` };
     const instances = await relay.instances(group);
@@ -149,7 +149,7 @@ export class Discovery {
       this.#isSaveDue = false;
       const watched = Object.entries(this.#stored).filter(([name]) => this.#watches.has(name));
       // With a full disk, only a start during a DNS outage lacks the instances.
-      await replaceFileLater(file, `${JSON.stringify(Object.fromEntries(watched))}\n`).catch(() => undefined);
+      await replaceFileAsync(file, `${JSON.stringify(Object.fromEntries(watched))}\n`).catch(() => undefined);
     });
   }
 }
@@ -158,7 +158,7 @@ function watchKey(group: RegionalGroup): string {
   return [groupKey(group), ...(group.relays ?? []).map(({ host, port }) => `via ${host}:${port}`)].join("\n");
 }
 
-function dnsLookupOf({ instances = [] }: RegionalGroup): () => Promise<Found> {
+function dnsLookupOf({ instances = [] }: RegionalGroup): () => Promise<DiscoveryResult> {
   const sources = inUse(instances);
   const names = sources
     .filter(({ discover }) => discover === "addresses" || discover === "srv")

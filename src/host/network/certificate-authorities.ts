@@ -1,7 +1,7 @@
 /** The certificate authorities that programs of this host trust: Node's own, the system's, and those of `NODE_EXTRA_CA_CERTS`. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { createSecureContext, rootCertificates, type SecureContext } from "node:tls";
-import { sayWhy } from "./failure.ts";
+import { describeNetworkError } from "./failure.ts";
 
 /** Where Debian, Red Hat and SUSE gather what their administrators have added. */
 const gathered = [
@@ -35,20 +35,20 @@ const unknownAuthority =
 const unknownAuthorityInWords =
   /self.signed certificate|unable to (get (local )?issuer|verify the first) certificate/;
 
-export function isOfUnknownAuthority({ code, message }: NodeJS.ErrnoException): boolean {
+export function isUnknownCaError({ code, message }: NodeJS.ErrnoException): boolean {
   return unknownAuthority.test(code ?? "") || unknownAuthorityInWords.test(message);
 }
 
 /** Why a service of others was not reached. For an unknown authority Node advises an option of its own, which changes nothing here. */
 export function whyNotReached(error: Error): string {
-  return isOfUnknownAuthority(error)
+  return isUnknownCaError(error)
     ? "its certificate lacks its chain, or this host does not trust its CA (add it with update-ca-certificates, or in NODE_EXTRA_CA_CERTS)"
     : error.message;
 }
 
-/** As `sayWhy`, for a service that the authorities of this host vouch for. */
-export function sayWhyOfService(error: unknown, timeoutMs: number): string {
-  return error instanceof Error && isOfUnknownAuthority(error)
+/** As `describeNetworkError`, for a service that the authorities of this host vouch for. */
+export function describeServiceError(error: unknown, timeoutMs: number): string {
+  return error instanceof Error && isUnknownCaError(error)
     ? whyNotReached(error)
-    : sayWhy(error, timeoutMs);
+    : describeNetworkError(error, timeoutMs);
 }

@@ -23,7 +23,7 @@ export type Resolve = (
 type Callback = (error: Error | null, address: string | LookupAddress[], family?: number) => void;
 
 /** The cache file, in the folder for a process's state. */
-export const namesFile = "names.json";
+export const dnsCacheFile = "names.json";
 
 /** NAMES-1. The pause before a name is refreshed, which is long enough for any name server. */
 const learnedEveryMs: SpanMs = 60_000;
@@ -32,7 +32,7 @@ const questionsMax = 2;
 
 type Waiting = (error: Error | null) => void;
 
-export class KeptNames {
+export class DnsCache {
   readonly #resolve: Resolve;
   readonly #file: string | null;
   readonly #known: Map<string, readonly LookupAddress[]>;
@@ -111,9 +111,9 @@ export class KeptNames {
 }
 
 /** Installs the cache for all connections of this process. `hosts`: names and addresses that it may need. */
-export function keepNames(file: string | null, hosts: Iterable<string>): void {
+export function installDnsCache(file: string | null, hosts: Iterable<string>): void {
   const own = dns.lookup;
-  const names = new KeptNames(file, (host, options, answer) => own(host, options, answer));
+  const names = new DnsCache(file, (host, options, answer) => own(host, options, answer));
   const all = new Set(hosts);
   names.learn(all);
   setInterval(() => names.learn(all), learnedEveryMs).unref();
@@ -124,7 +124,7 @@ export function keepNames(file: string | null, hosts: Iterable<string>): void {
 const recallAfterMs: SpanMs = 500;
 
 /** For commands: while name servers are silent, takes the addresses that the agent of this host keeps in `file`. */
-export function recallNames(file: string): void {
+export function loadDnsCache(file: string): void {
   const own = dns.lookup;
   const kept = readKept(file);
   if (Object.keys(kept).length === 0) return;

@@ -6,7 +6,7 @@
 import { readTextFile } from "../files/text-file.ts";
 import { awsKeyIn, sha256, signForAws } from "./aws-signature.ts";
 
-export interface ProviderPlace {
+export interface ProviderConfig {
   readonly kind: "route53" | "cloudflare";
   readonly credentialsFile: string;
   /** Absent: the provider's own address. */
@@ -30,21 +30,21 @@ const route53Region = "us-east-1";
 const answerWithinMs = 10_000;
 
 /** Sends what the talk yields, and gives it the answers. Rejects if the provider does not answer. */
-export async function converse<T>(place: ProviderPlace, talk: Generator<Request, T, Answer>): Promise<T> {
+export async function runExchange<T>(place: ProviderConfig, talk: Generator<Request, T, Answer>): Promise<T> {
   let step = talk.next();
   while (!step.done) step = talk.next(await send(place, step.value));
   return step.value;
 }
 
-async function send(place: ProviderPlace, { method, path, body }: Request): Promise<Answer> {
+async function send(place: ProviderConfig, { method, path, body }: Request): Promise<Answer> {
   const url = new URL(path, place.url ?? urls[place.kind]);
   const headers = headersFor(place, { method, url, body });
   const signal = AbortSignal.timeout(answerWithinMs);
   // Loaded only by edges that write names: it brings a client of HTTP.
-  const { fetchOutside } = await import("./external-fetch.ts");
+  const { externalFetch } = await import("./external-fetch.ts");
   try {
     // A redirect would take the credentials elsewhere.
-    const answer = await fetchOutside(url, {
+    const answer = await externalFetch(url, {
       method,
       headers,
       redirect: "error",
@@ -60,7 +60,7 @@ async function send(place: ProviderPlace, { method, path, body }: Request): Prom
 }
 
 function headersFor(
-  { kind, credentialsFile }: ProviderPlace,
+  { kind, credentialsFile }: ProviderConfig,
   request: { readonly method: string; readonly url: URL; readonly body: string },
 ): Readonly<Record<string, string>> {
   const text = readTextFile(credentialsFile);

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 
 /** Texts of one character a byte. Rejects with what happened; the connection is closed either way. */
-export async function askOverStream(
+export async function queryOverTcp(
   { host, port }: { readonly host: string; readonly port: number },
   question: string,
   withinMs: number,

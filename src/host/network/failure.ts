@@ -18,7 +18,7 @@ export function wasNeverSent(error: unknown): boolean {
   return code === "UND_ERR_CONNECT_TIMEOUT" || ["connect", "getaddrinfo"].includes(syscall);
 }
 
-export function sayWhy(error: unknown, timeoutMs: number | null): string {
+export function describeNetworkError(error: unknown, timeoutMs: number | null): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "TimeoutError" || error.name === "AbortError") {
     return timeoutMs === null ? "no answer in time" : `no answer within ${timeoutMs} ms`;

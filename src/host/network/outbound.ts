@@ -9,7 +9,7 @@ import { trustOfThisHost } from "./certificate-authorities.ts";
 import { proxyFor } from "./proxy.ts";
 import { Agent, ProxyAgent } from "./undici.ts";
 
-export interface WayOut {
+export interface OutboundRoute {
   /** Without user and password. */
   readonly url: string;
   /** Empty, or the login. */
@@ -26,7 +26,7 @@ interface Limits {
 }
 
 /** `limits`: the dispatcher is the caller's own, to be destroyed. Absent: it is shared. */
-export function wayOutTo(target: string | URL, limits?: Limits): WayOut {
+export function outboundRouteTo(target: string | URL, limits?: Limits): OutboundRoute {
   const url = new URL(target);
   const login = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`;
   const headers = { authorization: `Basic ${Buffer.from(login).toString("base64")}` };

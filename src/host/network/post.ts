@@ -1,6 +1,6 @@
 /** Posts JSON to a service elsewhere, and says in a sentence what went wrong. */
 import { whyNotReached } from "./certificate-authorities.ts";
-import { wayOutTo } from "./outbound.ts";
+import { outboundRouteTo } from "./outbound.ts";
 import { retryAfterMsIn } from "./retry-after.ts";
 import { request } from "./undici.ts";
 
@@ -26,7 +26,7 @@ export async function post(
   pauses.delete(url);
   let by = "";
   try {
-    const way = wayOutTo(url);
+    const way = outboundRouteTo(url);
     by = way.by;
     const answer = await request(way.url, {
       method: "POST",

@@ -2,7 +2,7 @@
 const bytesMax = 1_000_000;
 
 /** Cut off there. */
-export async function answerText({ body }: Pick<Response, "body">): Promise<string> {
+export async function readResponseText({ body }: Pick<Response, "body">): Promise<string> {
   const parts: Uint8Array[] = [];
   let size = 0;
   for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {

@@ -26,8 +26,8 @@ export async function postTo(
   const signal = AbortSignal.timeout(timeoutMs);
   const headers = { "content-type": "application/json" };
   if (proxyFor(url) !== null) {
-    const sent = import("../network/external-fetch.ts").then(({ fetchOutside }) =>
-      fetchOutside(url, { method: "POST", headers, body, signal }),
+    const sent = import("../network/external-fetch.ts").then(({ externalFetch }) =>
+      externalFetch(url, { method: "POST", headers, body, signal }),
     );
     return await sent.then(
       (answer) => answer.arrayBuffer().then(() => answer.ok),

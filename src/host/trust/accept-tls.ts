@@ -2,8 +2,8 @@
 import { randomBytes, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
-import { type Judge, judgeAfter } from "./believed.ts";
 import type { Credentials } from "./credentials.ts";
+import { type Revalidator, revalidatorFor } from "./revalidation.ts";
 
 /** Who was believed may come back without a new judgement for so long, as long as whom we believe does not change. */
 const resumedWithinS = 24 * 3600;
@@ -16,7 +16,7 @@ export class TlsAcceptor {
   /** With what we have shown there. */
   readonly #open = new Map<TLSSocket, X509Certificate>();
   /** Of changes that a handshake may have begun before. */
-  readonly #judges = new Set<Judge>();
+  readonly #judges = new Set<Revalidator>();
 
   /** `onSecure`: also for who is not to be believed, so that it can be told why. `onFailure`: there is no connection. */
   constructor(
@@ -56,7 +56,7 @@ export class TlsAcceptor {
     if (before.authorities !== authorities || before.revoked !== revoked) this.#ticketKeys = randomBytes(48);
     this.#credentials = credentials;
     this.#server.setSecureContext({ ...credentials.options, ticketKeys: this.#ticketKeys });
-    const judge = judgeAfter(before, credentials.texts);
+    const judge = revalidatorFor(before, credentials.texts);
     if (judge === null) return [];
     this.#judges.add(judge);
     setTimeout(() => this.#judges.delete(judge), handshakeMs).unref();

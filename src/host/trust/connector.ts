@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { Dialer } from "./dial.ts";
 import type { ClientTrust } from "./known-servers.ts";
-import type { Expected } from "./peer.ts";
+import type { ExpectedPeer } from "./peer.ts";
 
 interface Wanted {
   readonly hostname: string;
@@ -18,7 +18,7 @@ export type Connector = (wanted: Wanted, onSocket: OnSocket) => void;
 export function connectorTo(
   trust: ClientTrust,
   timeoutMs: number,
-  expectedAt: (host: string, port: number) => Expected,
+  expectedAt: (host: string, port: number) => ExpectedPeer,
 ): Connector {
   const dialer = new Dialer(trust);
   return ({ hostname, port }, onSocket) => {

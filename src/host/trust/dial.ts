@@ -6,9 +6,9 @@
  */
 import { connect as connectPlain, type Socket } from "node:net";
 import { type ClientTrust, KnownServers } from "./known-servers.ts";
-import type { Expected } from "./peer.ts";
+import type { ExpectedPeer } from "./peer.ts";
 
-export interface Place {
+export interface DialTarget {
   readonly host: string;
   readonly port: number;
 }
@@ -30,8 +30,8 @@ export class Dialer {
 
   /** Calls back once, with a connection or the reason. Returns what ends the attempt. */
   dial(
-    place: Place,
-    expected: Expected,
+    place: DialTarget,
+    expected: ExpectedPeer,
     timeoutMs: number,
     onEnd: (error: Error | null, socket: Socket | null) => void,
   ): void {
@@ -61,7 +61,7 @@ export class Dialer {
   }
 
   #dialPlain(
-    place: Place,
+    place: DialTarget,
     timeoutMs: number,
     onEnd: (error: Error | null, socket: Socket | null) => void,
   ): void {

@@ -6,20 +6,20 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, connect, type SecureContext, type TLSSocket } from "node:tls";
-import { type Believed, type Judge, judgeAfter } from "./believed.ts";
-import { type Expected, type Peer, peerOf, whyNot } from "./peer.ts";
+import { type ExpectedPeer, identityMismatch, type Peer, peerOf } from "./peer.ts";
+import { type Revalidator, revalidatorFor, type TrustedCertificate } from "./revalidation.ts";
 
 /** What a client shows of itself, and whom it believes. */
-export interface Shown {
+export interface ClientCredentials {
   readonly context: SecureContext;
   /** Absent: for connections that are over before a list can change. */
-  readonly texts?: Believed;
+  readonly texts?: TrustedCertificate;
 }
 
 /** `LiveTrust`, or what does not change. */
 export interface ClientTrust {
   /** null: there are no certificates, and plain text is spoken. */
-  readonly credentials: Shown | null;
+  readonly credentials: ClientCredentials | null;
   readonly isRequired: boolean;
   onChange(listener: () => void): void;
 }
@@ -72,17 +72,17 @@ export class KnownServers {
     });
   }
 
-  #judgeSince(before: Believed | undefined): Judge | null {
+  #judgeSince(before: TrustedCertificate | undefined): Revalidator | null {
     const now = this.#trust.credentials?.texts;
-    return before && now ? judgeAfter(before, now) : null;
+    return before && now ? revalidatorFor(before, now) : null;
   }
 
   /** `to`: where it is, or a connection there. `onMet`: once the other side has shown that it is `expected`, or why it is not. */
   greet(
     to: ConnectionOptions,
     where: string,
-    { context, texts }: Shown,
-    expected: Expected,
+    { context, texts }: ClientCredentials,
+    expected: ExpectedPeer,
     onMet: (error: CertificateError | null) => void,
   ): TLSSocket {
     const session = this.#sessions.get(where);
@@ -104,7 +104,7 @@ export class KnownServers {
         const own = socket.getPeerX509Certificate();
         met = session && socket.isSessionReused() ? session : { peer: peerOf(socket, own), shown: own };
         const { peer, shown } = met;
-        let because = peer.kind === "refused" ? peer.because : whyNot(peer.identity, expected);
+        let because = peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, expected);
         // Whom we believe has changed while they shook hands.
         const verdict = shown && this.#judgeSince(texts)?.(shown);
         if (because === "" && verdict) because = words[verdict];

@@ -15,7 +15,7 @@ export interface Refused {
 }
 
 /** Whom a connection is for. Absent or empty: any of that kind. */
-export interface Expected {
+export interface ExpectedPeer {
   readonly topology?: string;
   readonly roles?: readonly Role[];
   readonly regions?: readonly string[];
@@ -35,7 +35,7 @@ export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certif
 }
 
 /** Why the process is not one of `expected`; empty: it is. */
-export function whyNot(identity: Identity, expected: Expected): string {
+export function identityMismatch(identity: Identity, expected: ExpectedPeer): string {
   const { topology, roles = [], regions = [], name } = expected;
   const isOurs = topology === undefined || identity.topology === topology;
   const isIt =

@@ -3,16 +3,16 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { findTool } from "../net/tool.ts";
 import type { ProcessSpec } from "../process.ts";
-import { type Login, leadTo, urlOf, type Variables } from "./database-variables.ts";
+import { type Login, redirectVariables, urlOf, type Variables } from "./database-variables.ts";
 
-export interface CommandPlace {
+export interface CommandContext {
   readonly region: string;
   /** Where the service should listen. */
   readonly port: number;
   readonly login: Login;
   /** Databases besides that of `login`. */
   readonly further: readonly string[];
-  /** Of the files beside it (`surroundings.ts`). */
+  /** Of the files beside it (`project-files.ts`). */
   readonly variables: Variables;
   readonly pidFile: string;
 }
@@ -30,7 +30,7 @@ const usual: Variables = Object.fromEntries(
 );
 
 /** `npm start` comes as words. One word with blanks is a line for the shell: `'flask run --port $PORT'`. */
-export function wordsOf(command: readonly string[]): Pick<ProcessSpec, "command" | "args"> {
+export function argvOf(command: readonly string[]): Pick<ProcessSpec, "command" | "args"> {
   const [first = "", ...rest] = command;
   return rest.length === 0 && /\s/.test(first)
     ? { command: "sh", args: ["-c", first] }
@@ -43,7 +43,14 @@ export function isFound(command: string, folder: string): boolean {
 }
 
 /** What is set here wins over `.env` in the frameworks that we know. */
-export function environmentOf({ region, port, login, further, variables, pidFile }: CommandPlace): Variables {
+export function environmentOf({
+  region,
+  port,
+  login,
+  further,
+  variables,
+  pidFile,
+}: CommandContext): Variables {
   const { host, role, password, database } = login;
   const text = String(port);
   return {
@@ -61,7 +68,7 @@ export function environmentOf({ region, port, login, further, variables, pidFile
     SPRING_DATASOURCE_URL: `jdbc:postgresql://${host}:${login.port}/${encodeURIComponent(database)}`,
     SPRING_DATASOURCE_USERNAME: role,
     SPRING_DATASOURCE_PASSWORD: password,
-    ...leadTo(login, { ...usual, ...variables }),
+    ...redirectVariables(login, { ...usual, ...variables }),
     ...Object.fromEntries(further.map((name) => [variableOf(name), urlOf({ ...login, database: name })])),
   };
 }

@@ -7,8 +7,8 @@ import { answerWithinMs } from "../../core/model/traffic/rules.ts";
 import type { Dev } from "./dev.ts";
 import { type DevFault, drill } from "./drill.ts";
 import { unloggedTables } from "./marked-rows.ts";
+import { isWrite, type RequestTemplate, routeOf } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
-import { isWrite, routeOf, type Shape } from "./shape.ts";
 import { jobFindings } from "./sql-findings.ts";
 import type { Finding, Verdict } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
@@ -189,7 +189,7 @@ async function findHealthPath(dev: Dev, region: string): Promise<string | null> 
   }
 }
 
-function pageAt(path: string): Shape {
+function pageAt(path: string): RequestTemplate {
   return { method: "GET", path, headers: {}, body: null };
 }
 

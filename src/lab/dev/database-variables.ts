@@ -48,7 +48,7 @@ export function urlOf(login: Login): string {
 }
 
 /** Those of `variables` that lead to a PostgreSQL, with the values that lead to `login`. */
-export function leadTo(login: Login, variables: Variables): Variables {
+export function redirectVariables(login: Login, variables: Variables): Variables {
   const found: Record<string, string> = {};
   for (const [name, value] of Object.entries(variables)) {
     const part = partNamed(name);

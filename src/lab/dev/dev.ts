@@ -12,25 +12,25 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import { regionOf as regionIn, type Topology } from "../../core/model/topology.ts";
+import { untilRedundant } from "../drill.ts";
 import { mountMemberDisks } from "../hung-disk.ts";
 import { Observer } from "../observer.ts";
-import { untilRedundant } from "../rehearsal.ts";
 import { openSession } from "../sql-session.ts";
 import { World } from "../world.ts";
 import { adviceOn, isAboutLock } from "./advice.ts";
-import { isFound, variableOf, wordsOf as wordsOfCommand } from "./command.ts";
+import { isFound, variableOf, argvOf as wordsOfCommand } from "./command.ts";
 import { type Login, urlOf } from "./database-variables.ts";
-import type { DoorState } from "./door.ts";
 import { loadDump } from "./dump.ts";
-import { lockedFolders, ownFolders } from "./own-folder.ts";
-import { ownNetwork, portsBeside } from "./own-network.ts";
-import { type DevPlaces, furtherDatabases } from "./places.ts";
+import { type DevLayout, furtherDatabases } from "./layout.ts";
+import { lockedDirectories, privateDirectories } from "./private-directories.ts";
+import { portsBeside, privateNetwork } from "./private-network.ts";
 import { type Prepared, prepare, processesOf } from "./processes.ts";
-import { type Found, findRoutes, firstWithinMs, type Route } from "./routes.ts";
+import { inspectProject } from "./project-files.ts";
+import { isWrite, type RequestTemplate } from "./request-template.ts";
+import { type FoundRoutes, findRoutes, firstWithinMs, type Route } from "./routes.ts";
 import { ServiceLog } from "./service-log.ts";
-import { isWrite, type Shape } from "./shape.ts";
+import type { ServiceProxyState } from "./service-proxy.ts";
 import type { SqlSnapshot } from "./sql-findings.ts";
-import { lookAround } from "./surroundings.ts";
 import type { Story } from "./verdict.ts";
 import { Visitor } from "./visitor.ts";
 
@@ -45,7 +45,7 @@ export interface DevOptions {
   /** Besides those that `docker-compose.yml` names. */
   readonly dumps: readonly string[];
   /** Requests to send; empty: those that can be found. */
-  readonly requests: readonly Shape[];
+  readonly requests: readonly RequestTemplate[];
   readonly headers: Readonly<Record<string, string>>;
   readonly perSecond: number;
   /** During faults, between the primary and the instances of other regions. */
@@ -67,7 +67,7 @@ const settleMs = 1500;
 export class DevError extends Error {}
 
 export class Dev {
-  readonly places: DevPlaces;
+  readonly places: DevLayout;
   readonly login: Login;
   readonly options: DevOptions;
   readonly world: World;
@@ -77,7 +77,7 @@ export class Dev {
   #observer: Observer | null = null;
   /** Region -> how long its instance took until it answered for the first time. */
   readonly startMs = new Map<string, number>();
-  #found: Found | null = null;
+  #found: FoundRoutes | null = null;
   readonly startedAt = Date.now();
   /** Instances that ended by themselves. */
   ended: Story["ended"][number][] = [];
@@ -128,7 +128,7 @@ export class Dev {
     const { command: program = "" } = wordsOfCommand(command);
     if (!isFound(program, folder))
       throw new DevError(`there is no command "${program}" here: is it installed, and on the PATH?`);
-    const around = lookAround(folder);
+    const around = inspectProject(folder);
     for (const note of around.notes) say(`note: ${note}`);
     const root = mkdtempSync(join(tmpdir(), "holdfast-"));
     let dev: Dev | null = null;
@@ -196,7 +196,7 @@ export class Dev {
     const beside = portsBeside([port, this.places.front.http]);
     for (const region of others) {
       const door = this.places.doors[region];
-      const network = door && ownNetwork(door.folder, [...beside, door.sql.listen]);
+      const network = door && privateNetwork(door.folder, [...beside, door.sql.listen]);
       if (network) this.#apart.set(region, network);
     }
     say(
@@ -239,12 +239,12 @@ export class Dev {
     return new Map(names.map((name, at) => [name, states[at]?.transactions ?? []]));
   }
 
-  async doorState(region: string): Promise<DoorState | undefined> {
-    return (await (await this.ask(region, ""))?.json()) as DoorState | undefined;
+  async doorState(region: string): Promise<ServiceProxyState | undefined> {
+    return (await (await this.ask(region, ""))?.json()) as ServiceProxyState | undefined;
   }
 
   /** What the service can be asked. Looked for once, and again while nothing is found. */
-  async routes(): Promise<Found> {
+  async routes(): Promise<FoundRoutes> {
     if (this.#found !== null && this.#found.routes.length > 0) return this.#found;
     const [visitor] = this.visitors;
     if (!visitor) throw new Error("no clients are running");
@@ -279,7 +279,7 @@ export class Dev {
     await this.world.close();
   }
 
-  async #startService(region: string): Promise<DoorState> {
+  async #startService(region: string): Promise<ServiceProxyState> {
     const beganAt = performance.now();
     this.world.one(region, "service").start();
     this.world.publish();
@@ -293,7 +293,7 @@ export class Dev {
   }
 
   /** Resolves when the service accepts connections there. */
-  async untilServing(region: string): Promise<DoorState> {
+  async untilServing(region: string): Promise<ServiceProxyState> {
     const { say, signal, healthPath } = this.options;
     const beganAt = performance.now();
     let saidAt = beganAt;
@@ -344,9 +344,9 @@ export class Dev {
   #giveFolders(region: string): boolean {
     const { folder, say } = this.options;
     const place = this.places.layout.regions.find(({ name }) => name === region);
-    const names = lockedFolders(folder, this.startedAt);
+    const names = lockedDirectories(folder, this.startedAt);
     if (this.#withFolders.has(region) || place === undefined || names.length === 0) return false;
-    const own = ownFolders(folder, names, join(place.dir, "own"));
+    const own = privateDirectories(folder, names, join(place.dir, "own"));
     if (own === null) return false;
     this.#withFolders.add(region);
     this.#apart.set(region, [...(this.#apart.get(region) ?? []), ...own]);

@@ -1,12 +1,12 @@
 /** Uses a service of users, breaks a region meanwhile, and judges what that did. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { runFault, untilRedundant } from "../drill.ts";
 import { faultDurationMs } from "../faults.ts";
 import { grayFaultMs, isGrayFault, untilEvacuated } from "../gray-faults.ts";
-import { runFault, untilRedundant } from "../rehearsal.ts";
 import { type Dev, DevError, makeRun } from "./dev.ts";
-import { guestsSince } from "./guests.ts";
-import { countRows, wordsOf } from "./marked-rows.ts";
+import { externalRequestsSince } from "./external-requests.ts";
+import { countRows, markersOf } from "./marked-rows.ts";
 import { transactionFindings } from "./sql-findings.ts";
 import { Traffic } from "./traffic.ts";
 import { judge, type Story, type Verdict } from "./verdict.ts";
@@ -43,7 +43,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   await dev.untilAllServe();
   const region = dev.primaryRegion;
   const epoch = dev.lease?.epoch ?? 0;
-  const { word, pattern } = wordsOf(makeRun());
+  const { word, pattern } = markersOf(makeRun());
   dev.brief(true);
   // `link-slow` compares with the time before, so it adds the distance itself.
   await using _distance = keepDistance(dev, fault === "link-slow" ? undefined : options.roundTripMs);
@@ -97,7 +97,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       await dev.untilServing(region);
     }
     await sleep(afterMs, undefined, { signal });
-    const visits = [...(await traffic.stop()), ...guestsSince(dev.places.front.accessLog, beganAt)];
+    const visits = [...(await traffic.stop()), ...externalRequestsSince(dev.places.front.accessLog, beganAt)];
     const turn = observer.turns.find(
       ({ at, record }) => faultAt < at && record.phase === "committed" && epoch < record.epoch,
     );

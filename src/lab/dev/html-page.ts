@@ -1,5 +1,5 @@
 /** Links and forms of a page, as far as it takes to use a service like a visitor. */
-import { formType, type Shape } from "./shape.ts";
+import { formType, type RequestTemplate } from "./request-template.ts";
 
 interface Field {
   readonly name: string;
@@ -60,7 +60,7 @@ export function formsIn(html: string, page: string): readonly Form[] {
 }
 
 /** null: the form only searches, uploads files, logs in, or does something delicate. */
-export function shapeOf({ method, action, fields }: Form, page: string): Shape | null {
+export function templateOf({ method, action, fields }: Form, page: string): RequestTemplate | null {
   const isOther = fields.some(({ type }) => ["file", "password"].includes(type));
   const isDelicateHere =
     isDelicate.test(action) || fields.some(({ value }) => isDelicate.test(value) && value.length < 20);

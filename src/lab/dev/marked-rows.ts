@@ -8,7 +8,7 @@ const tableMaxBytes = 512 * 2 ** 20;
 const withinMs = 60_000;
 
 /** Words of one run: `hf3k9n17z`. In lower case and short, since services change what they store, and cut it off. */
-export function wordsOf(run: string): {
+export function markersOf(run: string): {
   readonly word: (number: number) => string;
   readonly pattern: string;
 } {

@@ -1,5 +1,5 @@
 /** Requests from the description that a service gives of itself: OpenAPI 3, or Swagger 2. */
-import type { Shape } from "./shape.ts";
+import type { RequestTemplate } from "./request-template.ts";
 
 /** Where frameworks serve it: FastAPI, Spring, NestJS, ASP.NET, and what people choose. */
 export const openApiPaths = [
@@ -18,13 +18,13 @@ type Json = Readonly<Record<string, unknown>>;
 const depthMax = 5;
 
 /** Without routes that need an id: it is not known yet which ones there are. */
-export function shapesIn(document: unknown): readonly Shape[] {
+export function templatesIn(document: unknown): readonly RequestTemplate[] {
   const root = objectOf(document);
   const prefix = typeof root.basePath === "string" ? root.basePath.replace(/\/$/, "") : serverPath(root);
   return Object.entries(objectOf(root.paths)).flatMap(([path, item]) =>
     path.includes("{")
       ? []
-      : Object.entries(objectOf(item)).flatMap(([method, operation]): readonly Shape[] => {
+      : Object.entries(objectOf(item)).flatMap(([method, operation]): readonly RequestTemplate[] => {
           const of = objectOf(operation);
           const query = queryOf(of, root);
           if (method === "get")

@@ -10,14 +10,14 @@ import type { Topology } from "../../core/model/topology.ts";
 import { programFile } from "../../host/program-file.ts";
 import { compileLayout } from "../layout.ts";
 import type { ProcessSpec } from "../process.ts";
-import { prepareFolders } from "../world.ts";
-import { environmentOf, wordsOf } from "./command.ts";
+import { prepareDirectories } from "../world.ts";
+import { argvOf, environmentOf } from "./command.ts";
 import type { Login, Variables } from "./database-variables.ts";
-import { type DevPlaces, databasesIn, findPlaces, frontRegion, furtherDatabases } from "./places.ts";
-import type { Surroundings } from "./surroundings.ts";
+import { type DevLayout, databasesIn, frontRegion, furtherDatabases, planLayout } from "./layout.ts";
+import type { ProjectFiles } from "./project-files.ts";
 
 export interface Prepared {
-  readonly places: DevPlaces;
+  readonly places: DevLayout;
   readonly topology: Topology;
   /** Of the service, through the edge in front. */
   readonly login: Login;
@@ -36,7 +36,7 @@ export async function prepare(
     readonly port: number;
     readonly healthPath: string | null;
   },
-  { names, variables }: Surroundings,
+  { names, variables }: ProjectFiles,
 ): Promise<Prepared> {
   const { own, folder, healthPath, port } = options;
   const [wished] = databasesIn(own);
@@ -46,7 +46,7 @@ export async function prepare(
     role: ownRoles.includes(role) || role.startsWith("pg_") ? defaultRole : role,
     database: ["postgres", "template0", "template1"].includes(database) ? defaultRole : database,
   };
-  const places = await findPlaces({
+  const places = await planLayout({
     root,
     folder,
     own,
@@ -56,7 +56,7 @@ export async function prepare(
     id: randomBytes(6).toString("hex"),
   });
   const { layout, front } = places;
-  prepareFolders(layout);
+  prepareDirectories(layout);
   const topology = compileLayout(layout.topologyText, layout.topologyFile);
   const { token, publicKeys, postgres } = loadOrMakeSecrets(layout.secretsDir);
   // The default role has its password in another file.
@@ -99,7 +99,7 @@ function regionSpecs(
       name: `door ${region}`,
       role: "door",
       region,
-      args: [programFile("src/lab/dev/door-main.ts"), JSON.stringify(door)],
+      args: [programFile("src/lab/dev/service-proxy-main.ts"), JSON.stringify(door)],
       env: {},
       logFile: join(dir, "logs", "door.log"),
       readyText: '"ready":true',
@@ -108,7 +108,7 @@ function regionSpecs(
       name: `service ${region}`,
       role: "service",
       region,
-      ...wordsOf(command),
+      ...argvOf(command),
       get prefix() {
         return prefixIn(region);
       },

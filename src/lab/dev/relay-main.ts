@@ -1,15 +1,15 @@
 /** Runs beside a service in a network of its own: `node relay-main.ts FOLDER PORT...`. The ports lead to those of the machine. */
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
+import { createOutboundProxy, machineProxy, proxyPort } from "./outbound-proxy.ts";
 import { type Address, dial, joinSockets, pipeBoth, serveRelay } from "./relay.ts";
-import { createWayOut, machineProxy, proxyPort } from "./way-out.ts";
 
 const [folder = "", ...ports] = process.argv.slice(2);
 const outside = join(folder, "outside.sock");
 const proxy = machineProxy(process.env);
 const ways = ports.map((port) => ({ port: Number(port), to: { host: "127.0.0.1", port: Number(port) } }));
 if (proxy === null)
-  createWayOut(outside)
+  createOutboundProxy(outside)
     .on("error", () => undefined)
     .listen(proxyPort, "127.0.0.1");
 else ways.push({ port: proxyPort, to: proxy });

@@ -1,17 +1,17 @@
 /** Finds out what can be asked of a service: from what people name, from its OpenAPI document, and from its pages. */
 
 import type { SpanMs } from "../../core/model/time.ts";
-import { complaintIn } from "./complaint.ts";
-import { formsIn, linksIn, linksInJson, shapeOf } from "./html-page.ts";
-import { countRows, wordsOf } from "./marked-rows.ts";
-import { openApiPaths, shapesIn, uploadsIn } from "./openapi.ts";
-import { formType, isWrite, routeOf, type Shape, variantsOf } from "./shape.ts";
-import type { Told, Visitor } from "./visitor.ts";
+import { errorInPage } from "./error-page.ts";
+import { formsIn, linksIn, linksInJson, templateOf } from "./html-page.ts";
+import { countRows, markersOf } from "./marked-rows.ts";
+import { openApiPaths, templatesIn, uploadsIn } from "./openapi.ts";
+import { formType, isWrite, type RequestTemplate, routeOf, variantsOf } from "./request-template.ts";
+import type { Visitor, VisitorResponse } from "./visitor.ts";
 
 /** A request that the service answers well. */
 export interface Route {
   readonly name: string;
-  readonly shape: Shape;
+  readonly shape: RequestTemplate;
   /** As it answers while nothing is wrong. */
   readonly status: number;
   /** What its answer says of an error even then; null: nothing. */
@@ -27,7 +27,7 @@ export interface Route {
   readonly keepsKeys: boolean | null;
 }
 
-export interface Found {
+export interface FoundRoutes {
   readonly routes: readonly Route[];
   /** What was refused, and how: `POST /todos: 422`. */
   readonly refused: readonly string[];
@@ -51,18 +51,18 @@ export const firstWithinMs = 60_000;
 /** `named`: the only ones that are sent, if there are any. */
 export async function findRoutes(
   visitor: Visitor,
-  named: readonly Shape[],
+  named: readonly RequestTemplate[],
   run: string,
   databaseUrls: readonly string[],
   withinMs: SpanMs = askWithinMs,
-): Promise<Found> {
+): Promise<FoundRoutes> {
   const uploads = new Set<string>();
   const refused: string[] = [];
   const shapes = named.length > 0 ? named : await discover(visitor, { uploads, refused, withinMs });
-  const { word, pattern } = wordsOf(run);
+  const { word, pattern } = markersOf(run);
   const tried: {
-    shape: Shape;
-    told: Told;
+    shape: RequestTemplate;
+    told: VisitorResponse;
     words: readonly string[];
     needsKey: boolean;
     keyed: Keyed | null;
@@ -70,7 +70,7 @@ export async function findRoutes(
   let number = 0;
   for (const shape of shapes) {
     if (named.length === 0 && routesMax <= tried.length) break;
-    let last: Told | null = null;
+    let last: VisitorResponse | null = null;
     for (const variant of [shape, ...fromItsPage(shape)].flatMap(variantsOf)) {
       const first = word(number++);
       const withKey = (word: string) => ({ word, key: `${word}-key`, withinMs });
@@ -125,7 +125,7 @@ export async function findRoutes(
       name: alike.length === 0 ? name : `${name} (${alike.length + 1})`,
       shape,
       status: told.status,
-      complaint: complaintIn(told.text, String(told.headers["content-type"])),
+      complaint: errorInPage(told.text, String(told.headers["content-type"])),
       firstMs: told.firstMs,
       isEndless: told.isEndless,
       rows,
@@ -137,19 +137,19 @@ export async function findRoutes(
 }
 
 /** A form that a person has named may need the token of its page. */
-function fromItsPage(shape: Shape): readonly Shape[] {
+function fromItsPage(shape: RequestTemplate): readonly RequestTemplate[] {
   const isForm = shape.headers["content-type"] === formType && shape.page === undefined;
   return isForm ? [{ ...shape, page: shape.path }] : [];
 }
 
 /** JSON-RPC and GraphQL refuse with status 200. */
-function refusalIn({ status, headers, text }: Told): string | null {
+function refusalIn({ status, headers, text }: VisitorResponse): string | null {
   const type = String(headers["content-type"]);
-  const complaint = type.includes("json") ? complaintIn(text, type) : null;
+  const complaint = type.includes("json") ? errorInPage(text, type) : null;
   return complaint === null ? null : `${status} "${complaint}"`;
 }
 
-export function isGood({ status, failure }: Pick<Told, "status" | "failure">): boolean {
+export function isGood({ status, failure }: Pick<VisitorResponse, "status" | "failure">): boolean {
   return failure === "" && 200 <= status && status < 400;
 }
 
@@ -160,12 +160,12 @@ async function discover(
     refused,
     withinMs,
   }: { readonly uploads: Set<string>; readonly refused: string[]; readonly withinMs: SpanMs },
-): Promise<readonly Shape[]> {
+): Promise<readonly RequestTemplate[]> {
   const get = (path: string, longest = withinMs) =>
     visitor.ask({ method: "GET", path, headers: {}, body: null }, { withinMs: longest });
   await get("/", firstWithinMs);
-  const seen = new Map<string, Shape>();
-  const add = (shape: Shape) => {
+  const seen = new Map<string, RequestTemplate>();
+  const add = (shape: RequestTemplate) => {
     const name = routeOf(shape.method, shape.path);
     if (!seen.has(name)) seen.set(name, shape);
   };
@@ -174,7 +174,7 @@ async function discover(
     if (status !== 200 || !text.trimStart().startsWith("{")) continue;
     try {
       const document: unknown = JSON.parse(text);
-      for (const shape of shapesIn(document)) add(shape);
+      for (const shape of templatesIn(document)) add(shape);
       for (const name of uploadsIn(document)) uploads.add(name);
       break;
     } catch {
@@ -201,7 +201,7 @@ async function discover(
     queue.push(...linksIn(told.text, path));
     for (const form of formsIn(told.text, path)) {
       if (form.fields.some(({ type }) => type === "file")) uploads.add(routeOf(form.method, form.action));
-      const shape = shapeOf(form, path);
+      const shape = templateOf(form, path);
       if (shape !== null) add(shape);
     }
   }

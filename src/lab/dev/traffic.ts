@@ -1,9 +1,9 @@
 /** Uses a service like two dozen visitors, at a steady rate, and keeps how each request ended. */
 import { monotonicNow } from "../../host/monotonic.ts";
-import { complaintIn } from "./complaint.ts";
+import { errorInPage } from "./error-page.ts";
+import { isWrite, routeOf } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
-import { isWrite, routeOf } from "./shape.ts";
-import type { Told, Visitor } from "./visitor.ts";
+import type { Visitor, VisitorResponse } from "./visitor.ts";
 
 /** How a request ended. */
 export interface Visit {
@@ -92,12 +92,12 @@ export class Traffic {
     if (!told.isOfPage) this.#keep(name, told, rows === null ? null : word);
   }
 
-  #keep(route: string, told: Told, word: string | null): void {
+  #keep(route: string, told: VisitorResponse, word: string | null): void {
     this.visits.push({ route, at: monotonicNow() - told.ms, ...endOf(told), word });
   }
 }
 
-function endOf(told: Told): Omit<Visit, "route" | "at" | "word"> {
+function endOf(told: VisitorResponse): Omit<Visit, "route" | "at" | "word"> {
   const { ms, status, failure, headers, text } = told;
   const type = String(headers["content-type"]);
   const region = String(headers["x-holdfast-region"] ?? "");
@@ -110,6 +110,6 @@ function endOf(told: Told): Omit<Visit, "route" | "at" | "word"> {
     region,
     heldMs: Number(headers["x-holdfast-held-ms"] ?? 0),
     code: isOfEdge && !isGood(told) ? (/"code":"(HOLDFAST_\w+)"/.exec(text)?.[1] ?? null) : null,
-    complaint: isGood(told) ? complaintIn(text, type) : null,
+    complaint: isGood(told) ? errorInPage(text, type) : null,
   };
 }

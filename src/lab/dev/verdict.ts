@@ -2,8 +2,8 @@
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { GrayFault } from "../gray-faults.ts";
+import { isWrite } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
-import { isWrite } from "./shape.ts";
 import type { Visit } from "./traffic.ts";
 
 export interface Story {

@@ -2,9 +2,9 @@
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
 import type { SpanMs } from "../../core/model/time.ts";
 import { hiddenFieldsIn } from "./html-page.ts";
-import { placeholder, type Shape } from "./shape.ts";
+import { placeholder, type RequestTemplate } from "./request-template.ts";
 
-export interface Told {
+export interface VisitorResponse {
   /** 0: no answer. */
   readonly status: number;
   /** Why there is no whole answer, such as `ECONNRESET`; empty: there is one. */
@@ -49,7 +49,7 @@ export class Visitor {
 
   /** `word` takes the place of `{unique}`. Never rejects. */
   async ask(
-    shape: Shape,
+    shape: RequestTemplate,
     {
       word = "",
       key,
@@ -59,9 +59,9 @@ export class Visitor {
       readonly word?: string;
       readonly key?: string;
       readonly withinMs?: SpanMs;
-      readonly onPage?: (path: string, told: Told) => void;
+      readonly onPage?: (path: string, told: VisitorResponse) => void;
     } = {},
-  ): Promise<Told> {
+  ): Promise<VisitorResponse> {
     let body = shape.body?.replaceAll(placeholder, word) ?? null;
     if (shape.page !== undefined) {
       const page = await this.#send(
@@ -90,11 +90,11 @@ export class Visitor {
   }
 
   #send(
-    shape: Shape,
+    shape: RequestTemplate,
     body: string | null,
     more: Readonly<Record<string, string>>,
     withinMs: SpanMs,
-  ): Promise<Told> {
+  ): Promise<VisitorResponse> {
     const beganAt = performance.now();
     return new Promise((resolve) => {
       let response: IncomingMessage | null = null;

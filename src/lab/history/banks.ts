@@ -2,7 +2,7 @@
 import { type Checked, type Finding, finding, found } from "./finding.ts";
 import { type Linearized, linearize } from "./linearize.ts";
 import { bankModel, slowBankModel } from "./models.ts";
-import { type BankRules, dueBy, mayWrite, type Operation, toldOf } from "./operation.ts";
+import { type BankRules, dueBy, mayWrite, type Operation, resultOf } from "./operation.ts";
 import { searchObject } from "./search.ts";
 
 /** `operations`: all operations on one bank. */
@@ -33,7 +33,7 @@ export function searchBank(operations: readonly Operation[], rules: BankRules, s
 }
 
 function snapshotFindings(key: string, operation: Operation, rules: BankRules): readonly Finding[] {
-  const balances = toldOf(operation)?.balances;
+  const balances = resultOf(operation)?.balances;
   if (operation.ask.kind !== "balances" || balances === undefined) return [];
   const findings: Finding[] = [];
   const [held, opened] = [sum(balances), sum(rules.opening)];

@@ -11,8 +11,8 @@
  */
 import { z } from "zod";
 import {
-  type Ask,
   type History,
+  type Invocation,
   type ObjectKind,
   type Operation,
   type Outcome,
@@ -27,7 +27,7 @@ export type HistoryEvent =
       readonly number: number;
       readonly client: number;
       readonly at: number;
-      readonly ask: Ask;
+      readonly ask: Invocation;
     }
   | { readonly kind: "answered"; readonly number: number; readonly at: number; readonly outcome: Outcome }
   | { readonly kind: "stored"; readonly numbers: readonly number[] };
@@ -77,7 +77,7 @@ const told = {
   list: z.strictObject({ values: z.array(whole) }),
   transfer: z.strictObject({ done: z.boolean() }),
   balances: z.strictObject({ balances: z.array(whole) }),
-} satisfies Readonly<Record<Ask["kind"], z.ZodType>>;
+} satisfies Readonly<Record<Invocation["kind"], z.ZodType>>;
 
 const outcome = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("ok"), told: z.record(z.string(), z.unknown()), by }),
@@ -169,7 +169,7 @@ export class EventReader {
     return { operations, ...(this.#stored && { stored: this.#stored }) };
   }
 
-  #checkAsk(ask: Ask, refuse: (because: string) => never): void {
+  #checkAsk(ask: Invocation, refuse: (because: string) => never): void {
     const object = objectOf(ask);
     const known = this.#objects.get(ask.key);
     if (known !== undefined && known !== object) refuse(`${ask.key} is a ${known}, not a ${object}`);

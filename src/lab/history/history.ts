@@ -19,7 +19,7 @@ import { checkAcknowledgements } from "./acknowledgements.ts";
 import { checkBank } from "./banks.ts";
 import type { Checked, Finding, FindingKind, Verdict } from "./finding.ts";
 import { checkList } from "./lists.ts";
-import { type History, mayWrite, type ObjectKind, type Operation, objectOf, toldOf } from "./operation.ts";
+import { type History, mayWrite, type ObjectKind, type Operation, objectOf, resultOf } from "./operation.ts";
 import { checkRegister } from "./registers.ts";
 
 export interface CheckOptions {
@@ -140,7 +140,7 @@ function worstOf(verdicts: readonly Verdict[]): Verdict {
 
 /** HISTORY-5: a write without a later read may be lost, and a history without writes or reads shows nothing. */
 function whyItProvesNothing({ operations }: History): readonly string[] {
-  const acknowledged = operations.filter((operation) => toldOf(operation) !== null);
+  const acknowledged = operations.filter((operation) => resultOf(operation) !== null);
   const writes = acknowledged.filter(mayWrite);
   if (writes.length === 0) return ["no write was acknowledged"];
   const unseen = [...groupBy(acknowledged, ({ ask }) => ask.key)].flatMap(([key, some]) => {

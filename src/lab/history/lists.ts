@@ -2,7 +2,7 @@
 import { type Checked, type Finding, finding, found } from "./finding.ts";
 import { type Linearized, linearize } from "./linearize.ts";
 import { listModel } from "./models.ts";
-import { dueBy, mayWrite, type Operation, toldOf } from "./operation.ts";
+import { dueBy, mayWrite, type Operation, resultOf } from "./operation.ts";
 import { searchObject } from "./search.ts";
 
 /** `operations`: all operations on one list. Each value is appended at most once. */
@@ -34,7 +34,7 @@ function divide(operations: readonly Operation[]) {
   const isSeen = (operation: Operation) =>
     operation.ask.kind === "append"
       ? mayWrite(operation) && isThere.has(operation.ask.value)
-      : toldOf(operation) !== null;
+      : resultOf(operation) !== null;
   const seen = operations.filter(isSeen);
   const lastSentAt = seen.reduce((last, { sentAt }) => Math.max(last, sentAt), Number.NEGATIVE_INFINITY);
   const missed = operations.filter(
@@ -159,7 +159,7 @@ function missingFindings(
 }
 
 function valuesOf(operation: Operation): readonly number[] | null {
-  return operation.ask.kind === "list" ? (toldOf(operation)?.values ?? null) : null;
+  return operation.ask.kind === "list" ? (resultOf(operation)?.values ?? null) : null;
 }
 
 function elementOf({ ask }: Operation): number {

@@ -1,6 +1,6 @@
 /** The sequential behaviour of a register, a list and a bank, which the search compares with. */
 import type { Model } from "./linearize.ts";
-import { type BankRules, type Operation, toldOf } from "./operation.ts";
+import { type BankRules, type Operation, resultOf } from "./operation.ts";
 
 const everything = () => true;
 const nothing = () => false;
@@ -11,7 +11,7 @@ export const registerModel: Model<number | null> = {
   nameOf: (value) => String(value),
   step(value, operation) {
     const { ask } = operation;
-    const told = toldOf(operation);
+    const told = resultOf(operation);
     switch (ask.kind) {
       case "read":
         return told === null || told.value === value ? value : undefined;
@@ -59,7 +59,7 @@ export function listModel(order: readonly number[]): Model<number> {
     nameOf: (length) => length,
     step(length, operation) {
       const { ask } = operation;
-      const told = toldOf(operation);
+      const told = resultOf(operation);
       switch (ask.kind) {
         case "list":
           return told === null || told.values?.length === length ? length : undefined;
@@ -89,7 +89,7 @@ export function bankModel(rules: BankRules): Model<readonly number[]> {
     nameOf: (balances) => balances.join(),
     step(balances, operation) {
       const { ask } = operation;
-      const told = toldOf(operation);
+      const told = resultOf(operation);
       switch (ask.kind) {
         case "balances":
           return told === null || isSame(told.balances, balances) ? balances : undefined;

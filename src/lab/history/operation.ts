@@ -6,7 +6,7 @@ import type { InstantMs } from "../../core/model/time.ts";
  * An operation on one of three kinds of objects, each named by its key: a register with a whole number or nothing, a list that
  * only grows at its end, and a bank with accounts 0, 1, 2, ...
  */
-export type Ask =
+export type Invocation =
   | { readonly kind: "read"; readonly key: string }
   | { readonly kind: "write"; readonly key: string; readonly value: number }
   /** Compare-and-set. */
@@ -24,7 +24,7 @@ export type Ask =
   /** All accounts in one snapshot. */
   | { readonly kind: "balances"; readonly key: string };
 
-export interface Told {
+export interface OperationResult {
   /** Result of `read`; null: never written. */
   readonly value?: number | null;
   /** Result of `swap` and `transfer`: whether it took effect. */
@@ -42,7 +42,7 @@ export interface AcknowledgedBy {
 }
 
 export type Outcome =
-  | { readonly kind: "ok"; readonly told: Told; readonly by: AcknowledgedBy | null }
+  | { readonly kind: "ok"; readonly told: OperationResult; readonly by: AcknowledgedBy | null }
   /** The operation has certainly no effect, now or later. */
   | { readonly kind: "failed"; readonly because: string }
   /** The operation takes effect once, at any time after it was sent, or never. */
@@ -56,7 +56,7 @@ export interface Operation {
   readonly sentAt: InstantMs;
   /** When the client got its answer, or gave up. */
   readonly doneAt: InstantMs;
-  readonly ask: Ask;
+  readonly ask: Invocation;
   readonly outcome: Outcome;
 }
 
@@ -79,7 +79,7 @@ export interface History {
 
 export type ObjectKind = "register" | "list" | "bank";
 
-export function objectOf(ask: Ask): ObjectKind {
+export function objectOf(ask: Invocation): ObjectKind {
   switch (ask.kind) {
     case "read":
     case "write":
@@ -97,7 +97,7 @@ export function objectOf(ask: Ask): ObjectKind {
 }
 
 /** The answer to the operation; null: it was not acknowledged. */
-export function toldOf(operation: Operation): Told | null {
+export function resultOf(operation: Operation): OperationResult | null {
   return operation.outcome.kind === "ok" ? operation.outcome.told : null;
 }
 
@@ -121,7 +121,7 @@ export function describe(operation: Operation): string {
   return `#${number} client ${client}: ${askText(ask)}${outcomeText(outcome)} [${sentAt.toFixed(3)}, ${until}]`;
 }
 
-function askText(ask: Ask): string {
+function askText(ask: Invocation): string {
   switch (ask.kind) {
     case "write":
     case "append":

@@ -3,7 +3,7 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { type Checked, type Finding, finding, found } from "./finding.ts";
 import { type Linearized, linearize } from "./linearize.ts";
 import { registerModel } from "./models.ts";
-import { mayWrite, type Operation, toldOf } from "./operation.ts";
+import { mayWrite, type Operation, resultOf } from "./operation.ts";
 import { searchObject } from "./search.ts";
 
 /** `operations`: all operations on one register. */
@@ -22,7 +22,7 @@ export function searchRegister(operations: readonly Operation[], stepsMax: numbe
 
 function namedFindings(key: string, operations: readonly Operation[]): readonly Finding[] {
   const writersOf = groupBy(operations.filter(writes), (operation) => writtenBy(operation));
-  const acknowledged = operations.filter((operation) => mayWrite(operation) && toldOf(operation) !== null);
+  const acknowledged = operations.filter((operation) => mayWrite(operation) && resultOf(operation) !== null);
   const looks = operations.filter((operation) => seenBy(operation) !== undefined);
   const last = looks.filter(({ ask }) => ask.kind === "read").sort((a, b) => b.sentAt - a.sentAt)[0];
 
@@ -34,7 +34,7 @@ function namedFindings(key: string, operations: readonly Operation[]): readonly 
       (newer) =>
         newer.doneAt < look.sentAt &&
         writers.every(
-          (writer) => writer !== newer && toldOf(writer) !== null && writer.doneAt < newer.sentAt,
+          (writer) => writer !== newer && resultOf(writer) !== null && writer.doneAt < newer.sentAt,
         ),
     );
   };
@@ -82,7 +82,7 @@ function writtenBy({ ask }: Operation): number | undefined {
 
 /** The value that the operation proves to have existed; undefined: it proves none. */
 function seenBy(operation: Operation): number | null | undefined {
-  const told = toldOf(operation);
+  const told = resultOf(operation);
   if (told === null) return undefined;
   if (operation.ask.kind === "read") return told.value;
   return operation.ask.kind === "swap" && told.done === true ? operation.ask.from : undefined;

@@ -2,20 +2,20 @@
 import { Socket } from "node:net";
 import pg from "pg";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { Ask, Outcome } from "./operation.ts";
+import type { Invocation, Outcome } from "./operation.ts";
 import {
   acknowledgedBy,
   beginSnapshot,
-  give,
-  leaderNow,
+  credit,
+  currentPrimary,
+  debit,
   type Mark,
   marked,
   openBank,
   type Row,
+  resultFrom,
   type Statement,
   statementOf,
-  take,
-  toldFrom,
 } from "./statements.ts";
 
 export interface SessionTimes {
@@ -65,7 +65,7 @@ export class Session {
   }
 
   /** The session can be used again only if the outcome is `ok`. */
-  async perform(ask: Ask, mark: Mark): Promise<Outcome> {
+  async perform(ask: Invocation, mark: Mark): Promise<Outcome> {
     try {
       const isBank = ask.kind === "transfer" || ask.kind === "balances";
       if (isBank && !this.#banks.has(ask.key)) {
@@ -88,26 +88,26 @@ export class Session {
     this.#socket.destroy();
   }
 
-  async #single(ask: Exclude<Ask, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
+  async #single(ask: Exclude<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
     const isLook = ask.kind === "read" || ask.kind === "list" || ask.kind === "balances";
     try {
       const row = (await this.query(isLook ? statementOf(ask) : marked(statementOf(ask), mark)))[0];
       if (row === undefined) return { kind: "failed", because: "no epoch has begun" };
       if (this.#doubt !== "") return { kind: "unknown", because: this.#doubt };
-      return { kind: "ok", told: toldFrom(ask, row), by: acknowledgedBy(row) };
+      return { kind: "ok", told: resultFrom(ask, row), by: acknowledgedBy(row) };
     } catch (error) {
       return { kind: isLook || isRolledBack(error) ? "failed" : "unknown", because: messageOf(error) };
     }
   }
 
-  async #transfer(ask: Extract<Ask, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
+  async #transfer(ask: Extract<Invocation, { kind: "transfer" }>, mark: Mark): Promise<Outcome> {
     let row: Row | undefined;
     let done = false;
     try {
       await this.#client.query(beginSnapshot);
-      row = (await this.query(marked(leaderNow, mark)))[0];
-      done = (await this.query(take(ask))).length === 1;
-      if (done) await this.query(give(ask));
+      row = (await this.query(marked(currentPrimary, mark)))[0];
+      done = (await this.query(debit(ask))).length === 1;
+      if (done) await this.query(credit(ask));
       if (row === undefined) throw new Error("no epoch has begun");
     } catch (error) {
       // No COMMIT was sent, so the transaction cannot take effect.

@@ -5,8 +5,9 @@
  * in order, and visible data is replicated (a commit becomes visible after its wait for standbys). Transfers and balances use
  * repeatable read, which is snapshot isolation. A transfer has several statements, so that faults hit open transactions.
  */
-import { accounts, openingBalance } from "./choice.ts";
-import type { AcknowledgedBy, Ask, Told } from "./operation.ts";
+
+import type { AcknowledgedBy, Invocation, OperationResult } from "./operation.ts";
+import { accounts, openingBalance } from "./operation-generator.ts";
 
 export interface Statement {
   readonly text: string;
@@ -25,7 +26,7 @@ export const schema = `
 const leader = "leader AS (SELECT epoch, member FROM holdfast.epoch)";
 
 /** The statement of a single-statement transaction. Transfers have their own code. */
-export function statementOf(ask: Exclude<Ask, { kind: "transfer" }>): Statement {
+export function statementOf(ask: Exclude<Invocation, { kind: "transfer" }>): Statement {
   switch (ask.kind) {
     case "read":
       return {
@@ -90,7 +91,7 @@ export function marksOf(run: string): Statement {
   return { text: "SELECT number FROM history_writes WHERE run = $1 ORDER BY number", values: [run] };
 }
 
-export function toldFrom(ask: Ask, row: Row): Told {
+export function resultFrom(ask: Invocation, row: Row): OperationResult {
   switch (ask.kind) {
     case "read":
       return { value: row.value === null ? null : Number(row.value) };
@@ -118,17 +119,20 @@ export function openBank(key: string): Statement {
   };
 }
 
-export const leaderNow: Statement = { text: `WITH ${leader} SELECT epoch, member FROM leader`, values: [] };
+export const currentPrimary: Statement = {
+  text: `WITH ${leader} SELECT epoch, member FROM leader`,
+  values: [],
+};
 export const beginSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ";
 
-export function take(ask: Extract<Ask, { kind: "transfer" }>): Statement {
+export function debit(ask: Extract<Invocation, { kind: "transfer" }>): Statement {
   return {
     text: "UPDATE history_accounts SET balance = balance - $3 WHERE key = $1 AND account = $2 AND $3 <= balance RETURNING 1",
     values: [ask.key, ask.from, ask.amount],
   };
 }
 
-export function give(ask: Extract<Ask, { kind: "transfer" }>): Statement {
+export function credit(ask: Extract<Invocation, { kind: "transfer" }>): Statement {
   return {
     text: "UPDATE history_accounts SET balance = balance + $3 WHERE key = $1 AND account = $2 RETURNING 1",
     values: [ask.key, ask.to, ask.amount],

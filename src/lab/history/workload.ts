@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { accounts, Choice, openingBalance } from "./choice.ts";
 import { HistoryRecorder } from "./history-file.ts";
-import type { Ask, History, ObjectKind, Outcome } from "./operation.ts";
+import type { History, Invocation, ObjectKind, Outcome } from "./operation.ts";
+import { accounts, OperationGenerator, openingBalance } from "./operation-generator.ts";
 import { Session, type SessionTimes } from "./session.ts";
 import { marksOf, schema } from "./statements.ts";
 
@@ -67,7 +67,13 @@ export async function runWorkload(
     run: options.run,
     bank: { opening, mayOverdraw: false },
   });
-  const run: Run = { options, recorder, choice: new Choice(options.run, options.seed), sent: 0, until: 0 };
+  const run: Run = {
+    options,
+    recorder,
+    choice: new OperationGenerator(options.run, options.seed),
+    sent: 0,
+    until: 0,
+  };
   run.until = monotonicNow() + options.forMs;
   const clients = Array.from({ length: options.clients }, (_, number) => new Client(number, run));
   await Promise.all(clients.map((client) => client.work()));
@@ -82,7 +88,7 @@ export async function runWorkload(
 interface Run {
   readonly options: WorkloadOptions;
   readonly recorder: HistoryRecorder;
-  readonly choice: Choice;
+  readonly choice: OperationGenerator;
   sent: number;
   until: number;
 }
@@ -142,7 +148,7 @@ class Client {
     return left.map(({ key }) => key);
   }
 
-  async #ask(session: Session, ask: Ask): Promise<Outcome> {
+  async #ask(session: Session, ask: Invocation): Promise<Outcome> {
     const { recorder, options } = this.#run;
     const number = this.#run.sent++;
     recorder.take({ kind: "sent", number, client: this.#number, at: monotonicNow(), ask });
@@ -173,11 +179,11 @@ class Client {
   }
 }
 
-function looks(keys: Readonly<Record<ObjectKind, readonly string[]>>): Ask[] {
+function looks(keys: Readonly<Record<ObjectKind, readonly string[]>>): Invocation[] {
   return [
-    ...keys.register.map((key): Ask => ({ kind: "read", key })),
-    ...keys.list.map((key): Ask => ({ kind: "list", key })),
-    ...keys.bank.map((key): Ask => ({ kind: "balances", key })),
+    ...keys.register.map((key): Invocation => ({ kind: "read", key })),
+    ...keys.list.map((key): Invocation => ({ kind: "list", key })),
+    ...keys.bank.map((key): Invocation => ({ kind: "balances", key })),
   ];
 }
 

@@ -13,7 +13,7 @@ import { jsonIfAny } from "../../host/files/json.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
 /** A location of clients with the edges that they know, nearest first, as DNS would return several addresses. */
-export interface Place {
+export interface ClientLocation {
   readonly name: string;
   /** Scheme, host and port, such as `http://10.1.0.2:8000`. */
   readonly edges: readonly string[];
@@ -34,7 +34,7 @@ export interface ClientTimes {
   readonly avoidMs: SpanMs;
 }
 
-export interface Ask {
+export interface ClientRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -44,7 +44,7 @@ export interface Ask {
   readonly dueAt: InstantMs;
 }
 
-export interface Told {
+export interface ClientResult {
   readonly status: number;
   readonly headers: IncomingMessage["headers"];
   /** null: the body is not JSON. */
@@ -62,12 +62,12 @@ const bodyMaxBytes = 1 << 20;
 const roundPauseMs = 50;
 
 export class Client {
-  readonly #place: Place;
+  readonly #place: ClientLocation;
   readonly #times: ClientTimes;
   readonly #agents: ReadonlyMap<string, Agent>;
   readonly #avoidUntil = new Map<string, InstantMs>();
 
-  constructor(place: Place, times: ClientTimes) {
+  constructor(place: ClientLocation, times: ClientTimes) {
     this.#place = place;
     this.#times = times;
     const lookup = place.resolver === undefined ? {} : { lookup: lookupBy(place.resolver) };
@@ -76,9 +76,9 @@ export class Client {
     );
   }
 
-  async ask(ask: Ask): Promise<Told> {
+  async ask(ask: ClientRequest): Promise<ClientResult> {
     const deadline = ask.dueAt + this.#times.deadlineMs;
-    let last: Told | null = null;
+    let last: ClientResult | null = null;
     let withinMs = this.#times.attemptTimeoutMs;
     for (let tries = 0, connectMs = withinMs; ; connectMs = Math.min(withinMs, 2 * connectMs)) {
       for (const edge of this.#edges()) {
@@ -107,7 +107,12 @@ export class Client {
     return [...edges.filter((edge) => !avoided(edge)), ...edges.filter(avoided)];
   }
 
-  #attempt(edge: string, ask: Ask, deadline: InstantMs, { connectMs, withinMs }: Waits): Promise<Attempt> {
+  #attempt(
+    edge: string,
+    ask: ClientRequest,
+    deadline: InstantMs,
+    { connectMs, withinMs }: Waits,
+  ): Promise<Attempt> {
     const { promise, resolve } = deferred<Attempt>();
     const state: { sent: boolean; timer?: NodeJS.Timeout } = { sent: false };
     const failed = (failure: string) =>

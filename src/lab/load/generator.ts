@@ -4,14 +4,20 @@ import { chanceFrom } from "../../core/model/primitives/random.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { type Ask, Client, type ClientTimes, type Place, type Told } from "./client.ts";
+import {
+  Client,
+  type ClientLocation,
+  type ClientRequest,
+  type ClientResult,
+  type ClientTimes,
+} from "./client.ts";
 import { type Receipt, Recorder, type RequestKind, type RequestRecord } from "./record.ts";
 import { type LiveStats, StatsWindow } from "./stats.ts";
 
 export interface LoadConfig extends ClientTimes {
   /** Name of the run, unique in the database: prefix of every key and item. Letters, digits and dashes, up to 40. */
   readonly run: string;
-  readonly places: readonly Place[];
+  readonly places: readonly ClientLocation[];
   readonly ordersPerSecond: number;
   readonly readsPerSecond: number;
   /** Share of the orders without an Idempotency-Key, 0 to 1. They must not be repeated, so they may fail. */
@@ -165,7 +171,7 @@ export class LoadGenerator {
       });
   }
 
-  #compose(kind: RequestKind, number: number, dueAt: InstantMs): Ask {
+  #compose(kind: RequestKind, number: number, dueAt: InstantMs): ClientRequest {
     if (kind === "list" || kind === "read") {
       const id = this.#known[Math.floor(this.#chance() * this.#known.length)];
       const path = kind === "list" ? "/orders?limit=10" : `/orders/${id}`;
@@ -230,7 +236,7 @@ function unsent(now: InstantMs): Judged {
  * Decides whether a request succeeded. Success is a 2xx with the expected content, such as the complete receipt of an order.
  * Everything else is a failure, and so is a 404 for an acknowledged order.
  */
-function judge(kind: RequestKind, told: Told): Judged {
+function judge(kind: RequestKind, told: ClientResult): Judged {
   const isOrder = kind === "order" || kind === "unsafe-order";
   const succeeded = told.failure === "" && 200 <= told.status && told.status < 300;
   const receipt = succeeded && isOrder ? receiptFrom(told) : null;
@@ -250,7 +256,7 @@ function judge(kind: RequestKind, told: Told): Judged {
   };
 }
 
-function receiptFrom(told: Told): Receipt | null {
+function receiptFrom(told: ClientResult): Receipt | null {
   if (typeof told.body !== "object" || told.body === null) return null;
   const { id, member, epoch } = told.body as Record<string, unknown>;
   if (typeof id !== "string" || typeof member !== "string" || typeof epoch !== "number") return null;
@@ -261,6 +267,6 @@ function receiptFrom(told: Told): Receipt | null {
   return { id, member, epoch, byMember: by[1] ?? "", byEpoch: Number(by[2]), replayed };
 }
 
-function headerOf(told: Told, name: string): string {
+function headerOf(told: ClientResult, name: string): string {
   return told.headers[name]?.toString() ?? "";
 }

@@ -41,7 +41,7 @@ export interface Load extends AsyncDisposable {
   stop(): Promise<LoadHistory>;
 }
 
-export interface LoadSurroundings {
+export interface LoadEnvironment {
   readonly onLive?: (stats: LiveStats) => void;
   /** Prefix of the command, such as `["nsenter", "--net=/run/netns/clients"]`. */
   readonly prefix?: readonly string[];
@@ -51,7 +51,7 @@ const main = programFile("src/lab/load/load-main.ts");
 /** Time to write the record after the deadline of the last request. */
 const writeMs: SpanMs = 10_000;
 
-export function startLoad(request: LoadRequest, surroundings: LoadSurroundings = {}): Load {
+export function startLoad(request: LoadRequest, surroundings: LoadEnvironment = {}): Load {
   const config = configFrom(request);
   const configFile = `${config.recordFile}.config.json`;
   writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });

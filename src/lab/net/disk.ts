@@ -14,7 +14,7 @@ import { join, sep } from "node:path";
 import type { SpanMs } from "../../core/model/time.ts";
 import { commandLineOf, textIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
-import { findTool, runTool, tryTool, waitHere } from "./tool.ts";
+import { findTool, runTool, sleepSync, tryTool } from "./tool.ts";
 
 /** Enough for PostgreSQL and a journal of ext4, and small enough to fill in a moment. */
 const diskMb = 768;
@@ -188,13 +188,13 @@ function lasting(mountPoint: string, fault: DiskFault, forMs: SpanMs): ChildProc
   return fork("sh", ["-c", script, mark, mountPoint, seconds]);
 }
 
-/** Makes the disk fail until `bringBack`, and drops unsynced data. */
+/** Makes the disk fail until `restoreDisk`, and drops unsynced data. */
 export function loseUnsynced(mountPoint: string): void {
   runTool("perl", ["-e", shutDown, mountPoint]);
 }
 
 /** Mounts the disk again with the data that is on it. */
-export async function bringBack(mountPoint: string, signal: AbortSignal): Promise<void> {
+export async function restoreDisk(mountPoint: string, signal: AbortSignal): Promise<void> {
   await over(fork("sh", ["-c", mountAnew, mark, mountPoint]), mountPoint, signal);
 }
 
@@ -218,7 +218,7 @@ export function thawDisksBelow(folder: string): void {
     if (faults.length === 0 || until < performance.now()) break;
     // Each process leads a group with a shell and its sleep.
     for (const pid of faults) signalTo(-pid, "SIGKILL");
-    waitHere(20);
+    sleepSync(20);
   }
 }
 

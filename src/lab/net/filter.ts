@@ -6,24 +6,24 @@
  * - The kernel ends each entry after its timeout, even if the lab, its reaper and this command are dead.
  */
 import { groupBy } from "../../core/model/primitives/group-by.ts";
-import type { NetworkPlace } from "./place.ts";
+import type { NetworkSite } from "./site.ts";
 import { runTool } from "./tool.ts";
 
 /** One direction between two places. */
 export interface Direction {
-  readonly from: NetworkPlace;
-  readonly to: NetworkPlace;
+  readonly from: NetworkSite;
+  readonly to: NetworkSite;
 }
 
 /** `port`: only packets to or from this TCP port at either end; null: all packets. */
-export type Swallow =
+export type DropRule =
   | { readonly kind: "all"; readonly port: number | null }
   /** More than 0 and at most 100. */
   | { readonly kind: "loss"; readonly percent: number };
 
 const table = "inet holdfast";
 
-export function installFilter(place: NetworkPlace): void {
+export function installFilter(place: NetworkSite): void {
   nft(
     place,
     `add table ${table}
@@ -38,7 +38,7 @@ add rule ${table} arriving ip saddr . tcp sport @cut_port counter drop
 }
 
 /** Takes effect before it returns, and ends after `forMs`. Replaces an existing entry for the same direction. */
-export function swallow(directions: readonly Direction[], what: Swallow, forMs: number): void {
+export function dropPackets(directions: readonly Direction[], what: DropRule, forMs: number): void {
   const timeout = `timeout ${Math.max(1, Math.round(forMs))}ms`;
   for (const [to, own] of groupBy(directions, (direction) => direction.to)) {
     const lines: string[] = [];
@@ -70,7 +70,7 @@ export function swallow(directions: readonly Direction[], what: Swallow, forMs: 
 }
 
 /** Removes all entries at once. */
-export function heal(places: readonly NetworkPlace[]): void {
+export function heal(places: readonly NetworkSite[]): void {
   for (const place of places)
     nft(
       place,
@@ -81,7 +81,7 @@ export function heal(places: readonly NetworkPlace[]): void {
 }
 
 /** Number of entries in effect at the place. */
-export function countSwallowing(place: NetworkPlace): number {
+export function countDropRules(place: NetworkSite): number {
   return setsOf(place).reduce((sum, { elem }) => sum + (elem?.length ?? 0), 0);
 }
 
@@ -90,12 +90,12 @@ interface FilterSet {
   readonly elem?: readonly unknown[];
 }
 
-function setsOf(place: NetworkPlace): readonly FilterSet[] {
+function setsOf(place: NetworkSite): readonly FilterSet[] {
   const list = runTool("nsenter", [...place.prefix.slice(1), "nft", "-j", "list", "ruleset"]);
   const { nftables } = JSON.parse(list) as { nftables: readonly { readonly set?: FilterSet }[] };
   return nftables.flatMap(({ set }) => set ?? []);
 }
 
-function nft(place: NetworkPlace, script: string): void {
+function nft(place: NetworkSite, script: string): void {
   runTool("nsenter", [...place.prefix.slice(1), "nft", "-f", "-"], { input: script });
 }

@@ -11,7 +11,7 @@ export interface LineQuality {
 }
 
 /** Buffer size, beyond which packets are dropped, as in a router: 8 MiB are a second at 67 Mbit/s, and little memory for a lab. */
-export const keptMaxBytes = 8 << 20;
+export const bufferMaxBytes = 8 << 20;
 
 export interface Line {
   /** When the last packet leaves. Packets do not overtake one another, as on a single path. */
@@ -33,7 +33,7 @@ export function enter(
   chance: { readonly loss: number; readonly jitter: number },
 ): InstantMs | null {
   if (chance.loss * 100 < quality.lossPercent) return null;
-  if (line.keptBytes + packet.bytes > keptMaxBytes) return null;
+  if (line.keptBytes + packet.bytes > bufferMaxBytes) return null;
   const occupiesMs = quality.rateMbit > 0 ? (packet.bytes * 8) / (quality.rateMbit * 1000) : 0;
   line.busyUntil = Math.max(line.busyUntil, packet.now) + occupiesMs;
   const leavesAt = line.busyUntil + quality.delayMs + chance.jitter * quality.jitterMs;

@@ -7,7 +7,7 @@
  */
 import { read, readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { comeFirst } from "../../host/priority.ts";
+import { raiseOwnPriority } from "../../host/priority.ts";
 import { enter, type Line, type LineQuality, leave, newLine } from "./hub-line.ts";
 
 export interface HubConfig {
@@ -31,7 +31,7 @@ const failuresMax = 400;
 const destinationAt = 16;
 
 // A high priority, because a real network does not slow down when its users are busy.
-comeFirst(-15);
+raiseOwnPriority(-15);
 
 const config = JSON.parse(readFileSync(process.argv[2] ?? "", "utf8")) as HubConfig;
 const { quality } = config;

@@ -13,7 +13,7 @@ import { programFile } from "../../host/program-file.ts";
 import { installFilter } from "./filter.ts";
 import type { HubConfig } from "./hub-main.ts";
 import { machineAddress, type Network, subnetOf } from "./network.ts";
-import type { NetworkPlace } from "./place.ts";
+import type { NetworkSite } from "./site.ts";
 import { findTool, runTool } from "./tool.ts";
 
 const main = programFile("src/lab/net/hub-main.ts");
@@ -120,7 +120,7 @@ export async function makeDistantNetwork(
  * the current WAL segment from its beginning, over a new connection, and TCP starts with 14 KB per round trip and doubles from
  * there. The machine's own choice is replaced: BBR adapts to recent traffic, which is low before a commit of whole pages.
  */
-function tuneForDistance({ namespace, address, prefix }: NetworkPlace, subnet: string): void {
+function tuneForDistance({ namespace, address, prefix }: NetworkSite, subnet: string): void {
   const known = readFileSync("/proc/sys/net/ipv4/tcp_available_congestion_control", "utf8");
   const control = /\bcubic\b/.test(known) ? "cubic" : "reno";
   const begin = ["route", "replace", subnet, "dev", "eth0", "src", address];

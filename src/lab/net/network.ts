@@ -14,8 +14,8 @@
 import { textIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
 import { installFilter } from "./filter.ts";
-import type { NetworkPlace } from "./place.ts";
-import { runTool, tryTool, waitHere } from "./tool.ts";
+import type { NetworkSite } from "./site.ts";
+import { runTool, sleepSync, tryTool } from "./tool.ts";
 
 /** Enough to remove the whole network. It is written down before anything is created. */
 export interface NetworkRecord {
@@ -28,8 +28,8 @@ export interface NetworkRecord {
 
 export interface Network {
   readonly record: NetworkRecord;
-  readonly regions: readonly NetworkPlace[];
-  readonly clients: NetworkPlace;
+  readonly regions: readonly NetworkSite[];
+  readonly clients: NetworkSite;
 }
 
 /** Most labs at the same time on one machine. Each uses its own 10.N.0.0/16. */
@@ -39,7 +39,7 @@ const clientsNumber = 100;
 
 export function describeNetwork(slot: number, regionNames: readonly string[]): Network {
   const net = `10.${firstNet + slot}`;
-  const place = (name: string, number: number): NetworkPlace => {
+  const place = (name: string, number: number): NetworkSite => {
     const namespace = `hf${slot}-${name}`;
     return {
       name,
@@ -67,7 +67,7 @@ export function machineAddress(slot: number): string {
 }
 
 /** An unused address. */
-export function nobodyAddress(slot: number): string {
+export function unusedAddress(slot: number): string {
   return `10.${firstNet + slot}.0.253`;
 }
 
@@ -161,7 +161,7 @@ export function removeNetwork(record: NetworkRecord): void {
   for (const pid of processesIn(record)) signalTo(pid, "SIGKILL");
   // A namespace lives as long as a process in it, and the kernel needs a moment to remove a dead one.
   const until = performance.now() + 5000;
-  while (processesIn(record).some(isAlive) && performance.now() < until) waitHere(20);
+  while (processesIn(record).some(isAlive) && performance.now() < until) sleepSync(20);
   const problems: string[] = [];
   const remove = (...args: string[]) => {
     const told = tryTool("ip", args);

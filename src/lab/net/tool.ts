@@ -19,7 +19,7 @@ const folders = [
 export const pathOfTools = folders.join(":");
 
 /** Blocks this thread, for cleanup that must finish before the process exits. */
-export function waitHere(ms: number): void {
+export function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 

@@ -53,7 +53,7 @@ export function wrapPostgres(folder: string, binDir: string, prefix: readonly st
 }
 
 /** Removes the shared memory that libfaketime leaves behind for killed processes. That of other users stays. */
-export function dropClocksOfTheDead(): void {
+export function removeOrphanedClocks(): void {
   for (const name of existsSync(sharedMemory) ? readdirSync(sharedMemory) : []) {
     const pid = /^(?:sem\.faketime_sem|faketime_shm)_(\d+)$/.exec(name)?.[1];
     if (pid === undefined || existsSync(`/proc/${pid}`)) continue;

@@ -3,11 +3,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { signalTo } from "../../host/signal.ts";
 import { inject } from "../faults.ts";
 import type { World } from "../world.ts";
-import type { PracticeNames } from "./name-server.ts";
+import type { PracticeDns } from "./dns-server.ts";
 
 export interface PracticeParts {
   readonly world: World;
-  readonly names: PracticeNames;
+  readonly names: PracticeDns;
   /** New customers come in place of those who are there. */
   readonly renewCustomers: () => Promise<void>;
   /** Regions, that of the primary first. */

@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Demo } from "../demo.ts";
+import { clientLocationsOf } from "../drill.ts";
 import { type Load, startLoad } from "../load/load.ts";
-import { placesOf } from "../rehearsal.ts";
 import type { Objective } from "../report/report.ts";
-import type { PracticeNames } from "./name-server.ts";
+import type { PracticeDns } from "./dns-server.ts";
 import { callable, type Outage } from "./outages.ts";
 
 /** What a person did, or what came of it. */
@@ -27,7 +27,7 @@ export interface Practised {
 
 export interface PracticeOptions {
   readonly demo: Demo;
-  readonly names: PracticeNames;
+  readonly names: PracticeDns;
   readonly outage: Outage;
   readonly say: (text: string) => void;
   /** Calls back with a number of `callable`, from 0. */
@@ -49,7 +49,7 @@ export async function practise(options: PracticeOptions): Promise<Practised> {
   const come = (): Load =>
     startLoad({
       run: `practice-${++lives}`,
-      places: placesOf(world),
+      places: clientLocationsOf(world),
       ordersPerSecond: 10,
       readsPerSecond: 20,
       recordFile: join(world.layout.root, `practice-${lives}.json`),

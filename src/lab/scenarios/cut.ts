@@ -1,8 +1,8 @@
 /** The faults of the network by name: which places each one separates, and in which direction. */
 import type { SpanMs } from "../../core/model/time.ts";
-import { type Direction, swallow } from "../net/filter.ts";
+import { type Direction, dropPackets } from "../net/filter.ts";
 import type { Network } from "../net/network.ts";
-import type { NetworkPlace } from "../net/place.ts";
+import type { NetworkSite } from "../net/site.ts";
 
 export type Cut =
   /** Drops all packets to and from the region, as if it were gone. */
@@ -29,27 +29,27 @@ export function cut(network: Network, what: Cut, forMs: SpanMs): string {
   const { region } = what;
   switch (what.kind) {
     case "blackhole":
-      swallow(both(around(network, region)), all, forMs);
+      dropPackets(both(around(network, region)), all, forMs);
       return `${region} is cut off in both directions`;
     case "cut-in":
-      swallow(around(network, region), all, forMs);
+      dropPackets(around(network, region), all, forMs);
       return `${region} can send, but receives nothing`;
     case "cut-out":
-      swallow(around(network, region).map(turned), all, forMs);
+      dropPackets(around(network, region).map(turned), all, forMs);
       return `${region} can receive, but nothing that it sends arrives`;
     case "link":
-      swallow(both([{ from: placeOf(network, what.to), to: placeOf(network, region) }]), all, forMs);
+      dropPackets(both([{ from: placeOf(network, what.to), to: placeOf(network, region) }]), all, forMs);
       return `${region} and ${what.to} cannot reach each other`;
     case "port": {
       const others = around(network, region).filter(({ from }) => from !== network.clients);
-      swallow(both(others), { kind: "all", port: what.port }, forMs);
+      dropPackets(both(others), { kind: "all", port: what.port }, forMs);
       return `port ${what.port} of ${region} is unreachable from other regions; everything else works`;
     }
     case "loss":
-      swallow(both(around(network, region)), { kind: "loss", percent: what.percent }, forMs);
+      dropPackets(both(around(network, region)), { kind: "loss", percent: what.percent }, forMs);
       return `${region} loses ${what.percent} % of its packets in both directions`;
     case "clients-cut":
-      swallow(both([{ from: network.clients, to: placeOf(network, region) }]), all, forMs);
+      dropPackets(both([{ from: network.clients, to: placeOf(network, region) }]), all, forMs);
       return `clients cannot reach ${region}; other regions can`;
     default:
       return what satisfies never;
@@ -70,7 +70,7 @@ function turned({ from, to }: Direction): Direction {
   return { from: to, to: from };
 }
 
-function placeOf(network: Network, region: string): NetworkPlace {
+function placeOf(network: Network, region: string): NetworkSite {
   const found = network.regions.find(({ name }) => name === region);
   if (!found)
     throw new Error(

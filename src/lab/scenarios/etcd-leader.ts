@@ -7,7 +7,7 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { poll } from "../../host/poll.ts";
 
 /** The part of `LabLayout` that is needed here. */
-export interface EtcdPlaces {
+export interface EtcdLayout {
   readonly regions: readonly {
     readonly name: string;
     readonly host: string;
@@ -25,7 +25,7 @@ interface MemberStatus {
 }
 
 /** null: no majority of the members agrees on a leader. */
-export async function etcdLeader(layout: EtcdPlaces): Promise<string | null> {
+export async function etcdLeader(layout: EtcdLayout): Promise<string | null> {
   const members = await statuses(layout);
   const votes = groupBy(members, ({ leader }) => leader);
   for (const [leader, voters] of votes)
@@ -35,18 +35,18 @@ export async function etcdLeader(layout: EtcdPlaces): Promise<string | null> {
 }
 
 /** Waits for the end of an election. Rejects after 5 s without a leader. */
-export async function untilEtcdLeads(layout: EtcdPlaces): Promise<string> {
+export async function awaitEtcdLeader(layout: EtcdLayout): Promise<string> {
   const leader = await poll(100, 5000, () => etcdLeader(layout));
   if (leader === null) throw new Error("etcd has had no leader for 5 s");
   return leader;
 }
 
 /** Moves the leadership to `region`; null: to any other member that can lead. Resolves with the new region, and rejects after 10 s. */
-export async function moveEtcdLeader(layout: EtcdPlaces, region: string | null): Promise<string> {
+export async function moveEtcdLeader(layout: EtcdLayout, region: string | null): Promise<string> {
   const until = performance.now() + 10_000;
-  const from = await untilEtcdLeads(layout);
+  const from = await awaitEtcdLeader(layout);
   for (let tried = 0; ; tried++) {
-    const leader = await untilEtcdLeads(layout);
+    const leader = await awaitEtcdLeader(layout);
     if (region === null ? leader !== from : leader === region) return leader;
     if (until < performance.now())
       throw new Error(`the leadership of etcd could not be moved from ${from} to ${region ?? "another"}`);
@@ -58,7 +58,7 @@ export async function moveEtcdLeader(layout: EtcdPlaces, region: string | null):
   }
 }
 
-async function statuses(layout: EtcdPlaces): Promise<MemberStatus[]> {
+async function statuses(layout: EtcdLayout): Promise<MemberStatus[]> {
   const told = await Promise.all(
     layout.regions.map(async ({ name }) => {
       const status = (await ask(layout, name, "status", {}).catch(() => null)) as {
@@ -73,7 +73,7 @@ async function statuses(layout: EtcdPlaces): Promise<MemberStatus[]> {
 }
 
 /** Without `fetch`, whose first use compiles for a third of a second, and the lab calls this just before a fault. */
-async function ask(layout: EtcdPlaces, region: string, method: string, body: object): Promise<unknown> {
+async function ask(layout: EtcdLayout, region: string, method: string, body: object): Promise<unknown> {
   const place = layout.regions.find(({ name }) => name === region);
   const asked = request(`http://${place?.host}:${place?.ports.etcdClient}/v3/maintenance/${method}`, {
     method: "POST",

@@ -8,28 +8,34 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { discover, findOsUser, loadOrMakeSecrets } from "../../adapters/adapters.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { untilRedundant } from "../drill.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
 import { compileLayout, type LabLayout, layOut, regionNames } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
-import { asPlainUser, ownEnclosure, ownUserId } from "../net/enclosure.ts";
+import { assignHostNames } from "../net/host-names.ts";
 import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
-import { nameThem } from "../net/names.ts";
 import {
   describeNetwork,
   makeNetwork,
   type Network,
-  nobodyAddress,
   removeNetwork,
   takeSlot,
+  unusedAddress,
 } from "../net/network.ts";
-import type { NetworkPlace } from "../net/place.ts";
+import type { NetworkSite } from "../net/site.ts";
 import { type LabState, writeState } from "../net/state-file.ts";
-import { clockPrefix, dropClocksOfTheDead, findFaketime, setClock, wrapPostgres } from "../net/wall-clock.ts";
+import { asPlainUser, currentUserNamespace, ownUserId } from "../net/user-namespace.ts";
+import {
+  clockPrefix,
+  findFaketime,
+  removeOrphanedClocks,
+  setClock,
+  wrapPostgres,
+} from "../net/wall-clock.ts";
 import { Observer } from "../observer.ts";
-import { untilRedundant } from "../rehearsal.ts";
-import { giveDelays, prepareFolders, World } from "../world.ts";
-import { clockFileOf } from "./break.ts";
-import { claim, folderPrefix, makeLabsFolder, stateFileOf } from "./labs.ts";
+import { giveDelays, prepareDirectories, World } from "../world.ts";
+import { clockFileOf } from "./inject-fault.ts";
+import { claim, directoryPrefix, makeLabsDirectory, stateFileOf } from "./labs.ts";
 import type { Scenario } from "./scenario.ts";
 
 const storeWithinMs = 180_000;
@@ -67,12 +73,12 @@ export interface Lab {
 /** Resolves when everything runs, with redundancy and routes. If that fails, ends and removes everything and rejects. */
 export async function startLab(options: LabOptions): Promise<Lab> {
   const { say, signal } = options;
-  makeLabsFolder();
-  const enclosure = ownEnclosure();
+  makeLabsDirectory();
+  const enclosure = currentUserNamespace();
   const slot = enclosure ? takeSlot(claim) : takeSlot();
   const stateFile = stateFileOf(slot);
   const network = describeNetwork(slot, regionNames);
-  const root = mkdtempSync(join(tmpdir(), folderPrefix));
+  const root = mkdtempSync(join(tmpdir(), directoryPrefix));
   const known = { network: network.record, ...(enclosure ? { enclosure: enclosure.id } : {}) };
   writeState(stateFile, emptyState(known, root, options.topology.profile));
   let world: World | null = null;
@@ -84,14 +90,16 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     hub?.kill("SIGKILL");
     removeNetwork(network.record);
     removeDisksBelow(root);
-    dropClocksOfTheDead();
+    removeOrphanedClocks();
     rmSync(root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
     rmSync(stateFile, { force: true });
   };
   try {
     if (areLinksPlain(options.links)) makeNetwork(network);
     else hub = await makeDistantNetwork(network, options.links, join(root, "hub.json"));
-    const named = options.withNames ? nameThem(network.regions, nobodyAddress(slot), root) : network.regions;
+    const named = options.withNames
+      ? assignHostNames(network.regions, unusedAddress(slot), root)
+      : network.regions;
     const own = enclosure
       ? named.map((place) => ({ ...place, prefix: [...place.prefix, ...asPlainUser] }))
       : named;
@@ -108,7 +116,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),
     });
-    prepareFolders(layout);
+    prepareDirectories(layout);
     if (options.topology.delays !== undefined) await giveDelays(layout, options.topology.delays);
     const { disks: wanted } = options;
     const disks = layout.regions.flatMap(({ member, dir }) => {
@@ -146,7 +154,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
 }
 
 /** Places whose commands use a wall clock that can be set wrong. */
-async function onClocks(places: readonly NetworkPlace[], root: string): Promise<readonly NetworkPlace[]> {
+async function onClocks(places: readonly NetworkSite[], root: string): Promise<readonly NetworkSite[]> {
   const library = findFaketime();
   if (library === null)
     throw new Error("wrong wall clocks need libfaketime, which is not installed (Debian: libfaketime)");
@@ -163,7 +171,7 @@ async function onClocks(places: readonly NetworkPlace[], root: string): Promise<
 
 /** The operating-system user of the members, found in the same way as their agents do. */
 function accountOfMembers() {
-  return ownEnclosure() === null
+  return currentUserNamespace() === null
     ? findOsUser(undefined)
     : { name: String(ownUserId()), uid: ownUserId(), gid: -1, switches: false };
 }

@@ -9,7 +9,6 @@ import { commandLineOf, jsonIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
 import { regionNames } from "../layout.ts";
 import { removeDisksBelow, thawDisksBelow } from "../net/disk.ts";
-import { endEnclosure, isEnclosedIn, ownUserId, processesOf } from "../net/enclosure.ts";
 import {
   describeNetwork,
   leftOverNetworks,
@@ -18,14 +17,15 @@ import {
   removeNetwork,
 } from "../net/network.ts";
 import type { LabState } from "../net/state-file.ts";
-import { dropClocksOfTheDead } from "../net/wall-clock.ts";
+import { closeUserNamespace, isInUserNamespace, ownUserId, processesOf } from "../net/user-namespace.ts";
+import { removeOrphanedClocks } from "../net/wall-clock.ts";
 
 const user = ownUserId();
 const isRoots = user === 0;
 /** One state file per lab. Those of root disappear at a reboot, like the namespaces. */
-export const labsFolder = isRoots ? "/run/holdfast-lab" : join(tmpdir(), `holdfast-labs-${user}`);
+export const labsDirectory = isRoots ? "/run/holdfast-lab" : join(tmpdir(), `holdfast-labs-${user}`);
 /** Prefix of every folder that a lab may remove. */
-export const folderPrefix = "holdfast-lab-";
+export const directoryPrefix = "holdfast-lab-";
 
 export interface FoundLab {
   readonly slot: number;
@@ -44,7 +44,7 @@ export function findLabs(): FoundLab[] {
   for (const network of networks)
     found.set(network.slot, { slot: network.slot, network, state: null, isRunning: false });
   for (const file of stateFiles()) {
-    const state = jsonIn<LabState>(join(labsFolder, file));
+    const state = jsonIn<LabState>(join(labsDirectory, file));
     if (!state?.network) continue;
     const { network } = state;
     found.set(network.slot, { slot: network.slot, network, state, isRunning: isRunning(state) });
@@ -70,25 +70,25 @@ export async function takeDown(lab: FoundLab): Promise<void> {
   const inside = new Set(enclosure === undefined ? processesIn(lab.network) : processesOf(enclosure));
   for (const { pid } of state?.processes ?? []) if (inside.has(pid)) signalTo(pid, "SIGKILL");
   for (const { dataDir } of state?.members ?? []) await terminateServer(dataDir).catch(() => undefined);
-  if (enclosure !== undefined) await endEnclosure(enclosure);
+  if (enclosure !== undefined) await closeUserNamespace(enclosure);
   else if (isRoots) removeNetwork(lab.network);
-  if (root !== null && basename(root).startsWith(folderPrefix)) {
+  if (root !== null && basename(root).startsWith(directoryPrefix)) {
     removeDisksBelow(root);
     rmSync(root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
   }
-  dropClocksOfTheDead();
+  removeOrphanedClocks();
   rmSync(stateFile, { force: true });
 }
 
 export function stateFileOf(slot: number): string {
-  return join(labsFolder, `${slot}.json`);
+  return join(labsDirectory, `${slot}.json`);
 }
 
-export function makeLabsFolder(): void {
-  mkdirSync(labsFolder, { recursive: true, mode: isRoots ? 0o755 : 0o700 });
-  if (!isOurs(labsFolder))
+export function makeLabsDirectory(): void {
+  mkdirSync(labsDirectory, { recursive: true, mode: isRoots ? 0o755 : 0o700 });
+  if (!isOurs(labsDirectory))
     throw new Error(
-      `${labsFolder} belongs to another user or is writable by others: remove it, or set TMPDIR to a directory of your own`,
+      `${labsDirectory} belongs to another user or is writable by others: remove it, or set TMPDIR to a directory of your own`,
     );
 }
 
@@ -105,8 +105,8 @@ export function claim(slot: number): boolean {
 
 /** State files of labs. Ignores the folder if another user owns it. */
 function stateFiles(): string[] {
-  if (!isOurs(labsFolder)) return [];
-  return readdirSync(labsFolder).filter((name) => /^\d\.json$/.test(name));
+  if (!isOurs(labsDirectory)) return [];
+  return readdirSync(labsDirectory).filter((name) => /^\d\.json$/.test(name));
 }
 
 function isOurs(folder: string): boolean {
@@ -121,7 +121,7 @@ function isOurs(folder: string): boolean {
 
 /** Whether this id still belongs to the lab, because the kernel reuses ids and the caller will kill the process. */
 function isRunning({ pid, enclosure }: LabState): boolean {
-  if (enclosure !== undefined) return isEnclosedIn(enclosure, pid);
+  if (enclosure !== undefined) return isInUserNamespace(enclosure, pid);
   const words = commandLineOf(pid);
   return words.includes("lab") && words.some((word) => /cli\.ts$|holdfast/.test(word));
 }

@@ -6,17 +6,17 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AgentClient, operatorConnector } from "../../adapters/adapters.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import { readOrders } from "../oracle/rows.ts";
-import { leaseOf, regionsByMember, runDrill } from "../rehearsal.ts";
-import { type Broken, breakIt, regionOf } from "./break.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
-import { clientsFolder } from "./keep-logs.ts";
+import { type InjectedFault, injectFault, regionOf } from "./inject-fault.ts";
 import type { Lab } from "./lab.ts";
 import { MachineWatch } from "./machine-watch.ts";
 import { recoveredCommitsIn } from "./recovered-commits.ts";
+import { clientsDirectory } from "./save-logs.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { judge, type Verdict } from "./verdict.ts";
 
@@ -76,7 +76,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
         const { statusSays } = scenario.expect;
         const said = statusSays === null ? null : askStatus(lab, new RegExp(statusSays, "i"), asking.signal);
         const [loadAverage = 0] = loadavg();
-        const faults = await breakAll(scenario.faults, parts, options).finally(() => asking.abort());
+        const faults = await injectAllFaults(scenario.faults, parts, options).finally(() => asking.abort());
         const healedAt = monotonicNow();
         say(`the faults are over: ${await leaders()}; waiting until every standby streams`);
         return { faults, healedAt, loadAverage, said };
@@ -117,7 +117,7 @@ function logsOf({ world }: Lab): string {
     .join("");
 }
 
-type Parts = Parameters<typeof breakIt>[0];
+type Parts = Parameters<typeof injectFault>[0];
 
 async function placeEtcdLeader({ scenario, lab, say }: PlayOptions, parts: Parts): Promise<void> {
   if (scenario.etcdLeader === null) return;
@@ -135,7 +135,7 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
     name,
     url: `http://${host}:${ports.edge}`,
   }));
-  const folder = clientsFolder(world.layout);
+  const folder = clientsDirectory(world.layout);
   mkdirSync(folder, { recursive: true });
   const recordFile = (run: string) => join(folder, `${run}.json`);
   const outside = `${id}-outside`;
@@ -186,7 +186,7 @@ function startHistory({ lab: { world, network } }: PlayOptions): RunningWorkload
       resting: restingClients,
       thinkMs: historyThinkMs,
       forMs: historyForAtMostMs,
-      historyFile: join(clientsFolder(world.layout), `history-${run}.jsonl`),
+      historyFile: join(clientsDirectory(world.layout), `history-${run}.jsonl`),
     },
     network.clients.prefix,
   );
@@ -199,11 +199,11 @@ function withProblems(verdict: HistoryVerdict, problems: readonly string[]): His
 type Telling = Pick<PlayOptions, "say" | "signal">;
 
 /** Resolves when all faults are over. If one fails, ends the others at once, and rejects after they have ended. */
-export async function breakAll(
+export async function injectAllFaults(
   faults: readonly ScenarioFault[],
   parts: Parts,
   { say, signal }: Telling,
-): Promise<readonly Broken[]> {
+): Promise<readonly InjectedFault[]> {
   const failing = new AbortController();
   const telling = { say, signal: AbortSignal.any([signal, failing.signal]) };
   const all = faults.map((fault) => breakFor(telling, parts, fault));
@@ -218,9 +218,13 @@ export async function breakAll(
 }
 
 /** Injects a fault and waits for its end. Undoes it if it does not end by itself. */
-async function breakFor({ say, signal }: Telling, parts: Parts, fault: ScenarioFault): Promise<Broken> {
+async function breakFor(
+  { say, signal }: Telling,
+  parts: Parts,
+  fault: ScenarioFault,
+): Promise<InjectedFault> {
   await sleep(fault.after, undefined, { signal });
-  const broken = await breakIt(parts, fault);
+  const broken = await injectFault(parts, fault);
   say(`${fault.fault}: ${broken.text}, for ${fault.for / 1000} s`);
   try {
     await sleep(Math.max(0, broken.at + fault.for - monotonicNow()), undefined, { signal });

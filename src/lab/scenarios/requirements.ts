@@ -1,9 +1,9 @@
 /** What this machine lacks for a lab with networks, and how to install it. */
 import { closeSync, existsSync, openSync } from "node:fs";
 import { disksFor } from "../net/disk.ts";
-import { isRootOfMachine } from "../net/enclosure.ts";
 import { areLinksPlain, linksWithRoundTrip } from "../net/hub.ts";
 import { findTool } from "../net/tool.ts";
+import { isRootOfMachine } from "../net/user-namespace.ts";
 import type { Scenario } from "./scenario.ts";
 
 const tools: Readonly<Record<string, string>> = {
@@ -16,7 +16,7 @@ const tools: Readonly<Record<string, string>> = {
 const toolsOfUsers: Readonly<Record<string, string>> = { unshare: "util-linux", mount: "mount" };
 
 /** What is missing to create networks here, one sentence each; empty: nothing. */
-export function whatIsMissing(): readonly string[] {
+export function missingForNetworks(): readonly string[] {
   if (process.platform !== "linux")
     return [
       `the lab needs Linux (network namespaces), but this is ${process.platform}; use "holdfast demo" here`,
@@ -29,9 +29,9 @@ export function whatIsMissing(): readonly string[] {
   return missing;
 }
 
-/** Like `whatIsMissing`, but without root the lab uses its own namespaces, and only a try can show whether that works. */
-export function whatLabsMiss(): readonly string[] {
-  if (process.platform !== "linux" || isRoot()) return whatIsMissing();
+/** Like `missingForNetworks`, but without root the lab uses its own namespaces, and only a try can show whether that works. */
+export function missingForLabs(): readonly string[] {
+  if (process.platform !== "linux" || isRoot()) return missingForNetworks();
   return withoutTools({ ...tools, ...toolsOfUsers });
 }
 
@@ -41,11 +41,11 @@ export function whyNoDistance(roundTripMs: number): string | null {
     return '--distance needs Linux and root; "holdfast test lab up --distance" also runs without root';
   const { etcd: _, ...networkTools } = tools;
   const links = linksWithRoundTrip(roundTripMs);
-  return [...withoutTools(networkTools), ...whatScenarioMisses({ links, faults: [] })].join("; ") || null;
+  return [...withoutTools(networkTools), ...missingForScenario({ links, faults: [] })].join("; ") || null;
 }
 
 /** What a scenario needs in addition. */
-export function whatScenarioMisses({ faults, links }: Pick<Scenario, "faults" | "links">): readonly string[] {
+export function missingForScenario({ faults, links }: Pick<Scenario, "faults" | "links">): readonly string[] {
   const missing: string[] = [];
   const noDisks = disksFor(faults) === null ? null : whyNoDisks();
   if (noDisks !== null) missing.push(noDisks);

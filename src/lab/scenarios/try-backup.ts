@@ -12,11 +12,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { Verdict } from "../../core/config/analysis/fit.ts";
+import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { LabLayout } from "../layout.ts";
-import { type Answer, cli } from "./ask.ts";
+import { cli, type RequestOutcome } from "./operator-request.ts";
 import type { ScenarioFault } from "./scenario.ts";
 
 type Damage = Extract<ScenarioFault, { fault: "backup" }>["damage"];
@@ -26,7 +26,11 @@ const runFile = promisify(execFile);
 const answers = [0, 7, 8];
 
 /** `withinMs`: time limit of each of the three commands. Rejects if a command fails without an answer. */
-export async function tryBackup(layout: LabLayout, damage: Damage, withinMs: SpanMs): Promise<Answer> {
+export async function tryBackup(
+  layout: LabLayout,
+  damage: Damage,
+  withinMs: SpanMs,
+): Promise<RequestOutcome> {
   // As the guide recommends: beside a member with a lease, and with a lower priority.
   const before = [...(layout.regions[0]?.prefix ?? []), "nice", "-n", "10", process.execPath, cli, "backup"];
   const run = async <T>(...words: readonly string[]): Promise<T> => {

@@ -20,8 +20,8 @@ import { type Findings, judgeRun } from "../oracle/oracle.ts";
 import { lostAge } from "../oracle/orders.ts";
 import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle/writers.ts";
 import type { Objective } from "../report/report.ts";
-import { type Asked, nameOf } from "./ask.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
+import { nameOf, type SubmittedRequest } from "./operator-request.ts";
 import { isRecovered, type RecoveredCommit } from "./recovered-commits.ts";
 import type { Scenario } from "./scenario.ts";
 
@@ -52,7 +52,7 @@ export interface Evidence {
   /** The status of an agent during the fault; null: not requested. */
   readonly statusSaid: string | null;
   /** Requests of people during the run, with their answers. */
-  readonly asked: readonly Asked[];
+  readonly asked: readonly SubmittedRequest[];
   /** The verdict on the registers, lists and banks that clients outside used during the run; null: there were none. */
   readonly history: HistoryVerdict | null;
 }

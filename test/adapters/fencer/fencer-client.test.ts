@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { FencerClient } from "../../../src/adapters/fencer/fencer-client.ts";
-import { parseQuestion } from "../../../src/adapters/fencer/wire.ts";
+import { parseRequest } from "../../../src/adapters/fencer/wire.ts";
 
 function folder(t: TestContext): string {
   const made = mkdtempSync(join(tmpdir(), "holdfast-client-"));
@@ -22,7 +22,7 @@ async function stand(path: string, answer: ((id: number) => object) | null) {
     socket.on("error", () => {});
     socket.on("data", (chunk) => {
       for (const line of chunk.toString().trimEnd().split("\n")) {
-        const question = parseQuestion(line);
+        const question = parseRequest(line);
         if (question !== null && answer !== null) socket.write(`${JSON.stringify(answer(question.id))}\n`);
       }
     });
@@ -96,7 +96,7 @@ test("a refusal is false and keeps its reason; after closing every question is r
 });
 
 test("what is not a question to the letter is none", () => {
-  const check = (line: string, expected: object | null) => assert.deepEqual(parseQuestion(line), expected);
+  const check = (line: string, expected: object | null) => assert.deepEqual(parseRequest(line), expected);
   check(`{"id":1,"ask":"pet","epoch":2,"deadline":3.5}`, { id: 1, ask: "pet", epoch: 2, deadline: 3.5 });
   check(`{"id":1,"ask":"disarm","epoch":2,"more":1}`, { id: 1, ask: "disarm", epoch: 2 });
   check(`{"id":0,"ask":"state"}`, { id: 0, ask: "state" });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
 import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
-import { longJob } from "../../../src/adapters/objects/open.ts";
+import { longJobOutagePolicy } from "../../../src/adapters/objects/open.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { keepsItsPromises } from "./contract.ts";
 import { s3Error, startFakeS3 } from "./fake-s3.ts";
@@ -90,7 +90,10 @@ test("a listing that cannot be continued, or that lists buckets, is an error", a
 test("a long job outlasts ten minutes of each passing error, and gives up on an outage that does not end", async () => {
   using s3 = await startFakeS3();
   let pausedMs = 0;
-  const place = new BucketObjects(s3.bucket, "db", { ...longJob, pause: async (ms) => (pausedMs += ms) });
+  const place = new BucketObjects(s3.bucket, "db", {
+    ...longJobOutagePolicy,
+    pause: async (ms) => (pausedMs += ms),
+  });
   const fail = (forMs: number, status: number, code: string) => {
     pausedMs = 0;
     s3.quirks.intercept = () => (pausedMs < forMs ? s3Error(status, code) : undefined);
@@ -115,5 +118,5 @@ test("a long job outlasts ten minutes of each passing error, and gives up on an 
   assert.equal(pausedMs, 0, "a refusal is not retried");
   fail(Number.POSITIVE_INFINITY, 503, "SlowDown");
   await assert.rejects(place.remove("RequestTimeout", signal), refused);
-  assert.ok(longJob.retryForMs <= pausedMs);
+  assert.ok(longJobOutagePolicy.retryForMs <= pausedMs);
 });

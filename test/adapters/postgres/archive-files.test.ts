@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { promisify } from "node:util";
-import { FolderObjects } from "../../../src/adapters/objects/folder.ts";
+import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
 import { planRestore } from "../../../src/adapters/postgres/archive/plan-restore.ts";
@@ -29,7 +29,7 @@ import type { Objects } from "../../../src/ports/objects.ts";
 const root = mkdtempSync(join(tmpdir(), "holdfast-archive-files-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const within = () => AbortSignal.timeout(20_000);
-const placeIn = () => new PackedObjects(new FolderObjects(mkdtempSync(join(root, "place-")), "orders-db"));
+const placeIn = () => new PackedObjects(new DirectoryObjects(mkdtempSync(join(root, "place-")), "orders-db"));
 
 const page = 8192;
 const segment = 8 * page;
@@ -384,7 +384,7 @@ test("RESTORE-7: a place that has missed a timeline refuses the moments at which
 
 test("RESTORE-7: the WAL of a history that a restore has left is verified too", async () => {
   const folder = mkdtempSync(join(root, "place-"));
-  const place = new PackedObjects(new FolderObjects(folder, "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(folder, "orders-db"));
   await restoredInPlace(place);
   await place.put("wal/7-00000002-b/00000002.history", Buffer.from("another"), within());
   const [left] = await place.list(`wal/${id}/`, within());
@@ -595,7 +595,7 @@ test("WAL that only a lost member had becomes a gap after a while, and the archi
 
 test("a disk that is unmounted while an agent runs is noticed, and gets nothing", async () => {
   const base = mkdtempSync(join(root, "disk-"));
-  const place = new PackedObjects(new FolderObjects(base, "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(base, "orders-db"));
   const wal = new MadeWal();
   wal.commit(noon);
   const shipper = new WalShipper(memberWith(wal), () => noon);

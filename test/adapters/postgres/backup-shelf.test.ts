@@ -6,8 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
+import {
+  backupName,
+  backupsToPrune,
+  removeBackup,
+} from "../../../src/adapters/postgres/backup/backup-directory.ts";
 import { FileSum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
-import { backupName, removeBackup, whatGoes } from "../../../src/adapters/postgres/backup/shelf.ts";
 import type { StoredBackup } from "../../../src/core/model/database/backup.ts";
 
 /** `passed`, `failed`, `untested`, or `unreadable`; all that is looked at. */
@@ -42,7 +46,7 @@ test("the newest stay, the last that passed and the last that was tested too, an
   fc.assert(
     fc.property(fc.array(states, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (all, keep) => {
       const kept = shelf(all);
-      const going = new Set(whatGoes(kept, keep));
+      const going = new Set(backupsToPrune(kept, keep));
       const whole = kept.filter(({ record }) => record !== null);
       assert.ok(whole.slice(-keep).every((one) => !going.has(one)));
       assert.ok(kept.every((one) => one.record !== null || !going.has(one)));

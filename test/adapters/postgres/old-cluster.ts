@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Client } from "pg";
-import { connectToFormer } from "../../../src/adapters/postgres/adopt/former.ts";
+import { connectToFormer } from "../../../src/adapters/postgres/adopt/original-service.ts";
 import { findOsUser, type OsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { type Binaries, findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
 import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../src/adapters/system/host-trust.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
 

@@ -4,9 +4,17 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { readOwnPasswords, readReplicatorPassword, SecretsFolder } from "../../../src/adapters/adapters.ts";
+import {
+  readOwnPasswords,
+  readReplicatorPassword,
+  SecretsDirectory,
+} from "../../../src/adapters/adapters.ts";
 import { unseal } from "../../../src/adapters/system/sealed-files.ts";
-import { readBaggage, readBaggageFor, writeBaggage } from "../../../src/agent/process/join/baggage.ts";
+import {
+  readSecretsBundle,
+  readSecretsBundleFor,
+  writeSecretsBundle,
+} from "../../../src/agent/process/join/secrets-bundle.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import type { SecretName, SecretsRecord } from "../../../src/core/model/secrets.ts";
@@ -43,20 +51,20 @@ function topologyWith(keyFile: string) {
 
 /** As `init` and `join` set them up. */
 function installation(name: string, hasKey = true) {
-  const west = new SecretsFolder(join(root, name, "west"));
-  writeBaggage(west.folder, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
+  const west = new SecretsDirectory(join(root, name, "west"));
+  writeSecretsBundle(west.folder, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
   const topology = topologyWith(join(west.folder, "archive.key"));
   const joined = (region: string) => {
-    writeBaggage(join(root, name, region), readBaggageFor(topology, region, west.folder));
-    return new SecretsFolder(join(root, name, region));
+    writeSecretsBundle(join(root, name, region), readSecretsBundleFor(topology, region, west.folder));
+    return new SecretsDirectory(join(root, name, region));
   };
   return { west, east: joined("east"), north: joined("north") };
 }
 
 async function rotate(
-  from: SecretsFolder,
+  from: SecretsDirectory,
   name: SecretName,
-  ...takers: SecretsFolder[]
+  ...takers: SecretsDirectory[]
 ): Promise<SecretsRecord> {
   const number = from.number + 1;
   const change = await from.change(
@@ -70,10 +78,14 @@ async function rotate(
 }
 
 /** The secrets of `full` that `witness` finds in its folder, or in what it can decrypt of `record`. */
-function leaked(witness: SecretsFolder, full: SecretsFolder, record?: SecretsRecord): readonly string[] {
+function leaked(
+  witness: SecretsDirectory,
+  full: SecretsDirectory,
+  record?: SecretsRecord,
+): readonly string[] {
   const opened = record && unseal(record.sealed, witness.signingKey.derive("secrets"), record.number);
   assert.notEqual(opened, null);
-  const seen = JSON.stringify([readBaggage(witness.folder), opened]);
+  const seen = JSON.stringify([readSecretsBundle(witness.folder), opened]);
   const key = readFileSync(join(full.folder, "passwords.key"), "utf8");
   const secrets = { ...full.postgres, key, clerk: "password of clerk", archive: "key of the archive" };
   return Object.entries(secrets).flatMap(([name, value]) => (seen.includes(value) ? [name] : []));
@@ -82,7 +94,7 @@ function leaked(witness: SecretsFolder, full: SecretsFolder, record?: SecretsRec
 test("a witness joins with the replicator's password only, and a region with a member gets everything", () => {
   const { west, east, north } = installation("join");
   assert.deepEqual(leaked(north, west), ["replicator"]);
-  assert.deepEqual(readBaggage(east.folder), readBaggage(west.folder));
+  assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder));
   assert.equal(readReplicatorPassword(north.folder), west.postgres.replicator);
   assert.throws(() => readOwnPasswords(north.folder).admin, { code: "HOLDFAST_SECRET_INVALID" });
 });
@@ -101,7 +113,7 @@ test("no rotation brings a witness another password", async () => {
   ] as const) {
     const record = await rotate(west, name, east, north);
     assert.deepEqual(leaked(north, west, record), ["replicator"], name);
-    assert.deepEqual(readBaggage(east.folder), readBaggage(west.folder), name);
+    assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder), name);
     assert.deepEqual([north.token, north.keyId, north.number], [west.token, west.keyId, west.number]);
   }
 });
@@ -140,11 +152,11 @@ test("an earlier installation shares all passwords until its database hosts get 
   await rotate(west, "holdfast", east, north);
   assert.deepEqual(north.postgres, west.postgres);
   writeFileSync(join(west.folder, "passwords.key"), makeToken());
-  const before = readBaggage(east.folder);
+  const before = readSecretsBundle(east.folder);
   const record = await rotate(west, "holdfast", north);
   assert.deepEqual(leaked(north, west, record), ["replicator"]);
   await assert.rejects(east.take(record), { code: "HOLDFAST_SECRET_INVALID" });
-  assert.deepEqual(readBaggage(east.folder), before);
+  assert.deepEqual(readSecretsBundle(east.folder), before);
   cpSync(join(west.folder, "passwords.key"), join(east.folder, "passwords.key"));
   await east.take(record);
   assert.deepEqual(east.postgres, west.postgres);

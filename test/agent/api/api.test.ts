@@ -9,7 +9,7 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import { openApi, routes } from "../../../src/agent/api/routes.ts";
-import { peopleRoutes } from "../../../src/features/auth/routes.ts";
+import { authRoutes } from "../../../src/features/auth/routes.ts";
 import { fakeHandlers, statusView } from "./fake-handlers.ts";
 
 const token = "secret-token";
@@ -59,7 +59,7 @@ test("every guarded route refuses who has no token or a wrong one, and the other
   const { call } = await scene(t);
   for (const [name, route] of Object.entries(routes)) {
     // Those for people: `people.test.ts`.
-    if (name in peopleRoutes) continue;
+    if (name in authRoutes) continue;
     const path = route.path.replace(":id", "i1");
     const method = route.method.toUpperCase();
     for (const headers of [{}, { authorization: "Bearer wrong" }, { authorization: token }]) {

@@ -4,7 +4,7 @@ import type { ApiEvent, ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
 import type { SecretsView } from "../../../src/core/model/secrets.ts";
 import type { RequestBody, StatusView } from "../../../src/core/model/status.ts";
-import type { PeerQuestion, SealNotice } from "../../../src/ports/peers.ts";
+import type { PeerRequest, SealNotice } from "../../../src/ports/peers.ts";
 import { problem } from "../../../src/runtime/problem.ts";
 
 const faultOrder = {
@@ -43,7 +43,7 @@ export const secretsView: SecretsView = {
 };
 
 export interface FakeHandlers extends ApiHandlers {
-  readonly questions: PeerQuestion[];
+  readonly questions: PeerRequest[];
   readonly notices: SealNotice[];
   readonly records: Map<string, RequestRecord>;
   /** Listeners to events that have not ended. */

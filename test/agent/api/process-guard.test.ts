@@ -3,14 +3,18 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { createSecureContext } from "node:tls";
 import { Agent, request } from "undici";
-import { type Authority, issueLeaf, makeAuthority } from "../../../src/adapters/system/authority.ts";
+import {
+  type Authority,
+  issueLeaf,
+  makeAuthority,
+} from "../../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { type Api, createApi } from "../../../src/agent/api/api.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import { connectorTo } from "../../../src/host/trust/connector.ts";
 import { Credentials } from "../../../src/host/trust/credentials.ts";
 import { agentOf, type Identity } from "../../../src/host/trust/identity.ts";
-import type { Shown } from "../../../src/host/trust/known-servers.ts";
+import type { ClientCredentials } from "../../../src/host/trust/known-servers.ts";
 import { LiveTrust } from "../../../src/host/trust/live-trust.ts";
 import { fakeHandlers } from "./fake-handlers.ts";
 
@@ -40,7 +44,7 @@ after(async () => {
 });
 
 /** null: in plain text. */
-async function ask(shown: Shown | null, path: string, body?: object): Promise<string> {
+async function ask(shown: ClientCredentials | null, path: string, body?: object): Promise<string> {
   const trust = { credentials: shown, isRequired: false, onChange: () => undefined };
   const dispatcher = new Agent({ connect: connectorTo(trust, 5000, () => ({})) });
   clients.push(dispatcher);

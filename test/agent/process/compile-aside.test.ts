@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { test } from "node:test";
-import { compileAside, compileFor } from "../../../src/agent/process/kept-topology.ts";
+import { compileFor, compileInThread } from "../../../src/agent/process/stored-topology.ts";
 import { exampleText } from "../../core/config/text.ts";
 
 test("a topology of 80 services is compiled in a thread", async () => {
@@ -16,7 +16,7 @@ test("a topology of 80 services is compiled in a thread", async () => {
   const delay = monitorEventLoopDelay({ resolution: 1 });
   delay.enable();
   const began = performance.now();
-  const aside = await compileAside(file, text);
+  const aside = await compileInThread(file, text);
   const tookMs = performance.now() - began;
   delay.disable();
   assert.deepEqual(aside, here);

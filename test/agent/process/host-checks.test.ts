@@ -4,12 +4,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
 import { firstStart, setTiming } from "../../../src/agent/process/etcd-settings.ts";
 import { checkEtcdSize } from "../../../src/agent/process/host-checks/etcd-size.ts";
 import { checkExpiry } from "../../../src/agent/process/host-checks/expiry.ts";
-import { findUnmet } from "../../../src/agent/process/host-checks/requirements.ts";
-import { makeKit, neededBesides } from "../../../src/cli/setup/kit.ts";
+import { findUnmetRequirements } from "../../../src/agent/process/host-checks/requirements.ts";
+import { makeKit, otherRequirements } from "../../../src/cli/setup/kit.ts";
 import { refuseVersionChange } from "../../../src/core/archive/version-change.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
@@ -55,7 +55,12 @@ test("each requirement is reported until it is met, and the kit contains or name
   const commandsFile = join(root, "commands.yaml");
   const data = (major: number) => ({ "shop-db": { major, extensions: ["postgis"] } });
   const unmet = async (name: string, major = 16) => {
-    const all = await findUnmet(topology, data(major), { name, commandsFile, pgBin, runsEtcd: true });
+    const all = await findUnmetRequirements(topology, data(major), {
+      name,
+      commandsFile,
+      pgBin,
+      runsEtcd: true,
+    });
     return all.map(({ requirement }) => requirement.kind);
   };
   assert.deepEqual(await unmet("west"), ["directory", "extension", "hook", "file", "tool"]);
@@ -69,7 +74,7 @@ test("each requirement is reported until it is met, and the kit contains or name
 
   const kit = makeKit(topology, text, { secretsDir, commandsFile, requirements: data(16) });
   assert.deepEqual(Object.keys(kit.files), [`${root}/archive.key`, commandsFile]);
-  const named = neededBesides(kit, topology, secretsDir).map((one) => one.split(" ").at(-1));
+  const named = otherRequirements(kit, topology, secretsDir).map((one) => one.split(" ").at(-1));
   assert.deepEqual(named, [`${root}/archive`, "16", "postgis", "notify"]);
 });
 

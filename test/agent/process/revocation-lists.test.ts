@@ -5,13 +5,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { makeAuthority, revocationList } from "../../../src/adapters/system/authority.ts";
+import { makeAuthority, revocationList } from "../../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import {
-  askForLists,
-  type ListsElsewhere,
-  lateElsewhere,
+  fetchRemoteLists,
+  overdueRemoteLists,
+  type RemoteRevocationLists,
   revocationListsIn,
 } from "../../../src/agent/process/revocation-lists.ts";
 import { agentMetrics } from "../../../src/agent/telemetry/metrics.ts";
@@ -50,16 +50,16 @@ test("an agent hears of a list that is late on the host of another region, and c
       roles: ["agent"],
     }),
   );
-  const known: ListsElsewhere = new Map();
-  await askForLists(known, regions, "t0", connector);
-  const [found, ...more] = lateElsewhere(known, now);
+  const known: RemoteRevocationLists = new Map();
+  await fetchRemoteLists(known, regions, "t0", connector);
+  const [found, ...more] = overdueRemoteLists(known, now);
   assert.deepEqual([found?.region, found?.authority, more], ["north", "ours", []]);
-  const [condition] = conditionsOf({ ...statusView, revocationLists: lateElsewhere(known, now) });
+  const [condition] = conditionsOf({ ...statusView, revocationLists: overdueRemoteLists(known, now) });
   assert.match(condition?.text ?? "", /of "ours" on the host of north expires in 24 h/);
   await api.close();
-  await askForLists(known, regions, "t0", connector);
+  await fetchRemoteLists(known, regions, "t0", connector);
   assert.deepEqual(
-    lateElsewhere(known, now + 31 * dayMs).map(({ authority, lateMs = 0 }) => [authority, lateMs < 0]),
+    overdueRemoteLists(known, now + 31 * dayMs).map(({ authority, lateMs = 0 }) => [authority, lateMs < 0]),
     [
       ["ours", true],
       ["fresh", true],

@@ -18,7 +18,7 @@ import { AgentClient, operatorConnector } from "../../../src/adapters/client.ts"
 import { logFileIn } from "../../../src/cli/setup/background.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
-import { packageFolder } from "../../../src/host/program-file.ts";
+import { packageDirectory } from "../../../src/host/program-file.ts";
 import { readToken } from "../../../src/host/token.ts";
 import { holdfast, type Run } from "../run.ts";
 import { Machines } from "./machines.ts";
@@ -137,7 +137,7 @@ export class Installation implements Disposable {
   }
 
   #command(machine: string): readonly string[] {
-    const program = join(this.versions.get(machine) ?? packageFolder, "bin/holdfast.mjs");
+    const program = join(this.versions.get(machine) ?? packageDirectory, "bin/holdfast.mjs");
     // A private /dev/shm and IPC namespace, so that a killed PostgreSQL leaves no shared memory behind.
     // The runner's temporary directory may be in the shared one, and must stay visible.
     const script = `exec 9<"$0" && mount -t tmpfs shm /dev/shm && mkdir -p "$0" &&

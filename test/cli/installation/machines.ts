@@ -3,7 +3,7 @@ import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { signalTo } from "../../../src/host/signal.ts";
-import { heal, swallow } from "../../../src/lab/net/filter.ts";
+import { dropPackets, heal } from "../../../src/lab/net/filter.ts";
 import { makeDistantNetwork } from "../../../src/lab/net/hub.ts";
 import {
   describeNetwork,
@@ -13,7 +13,7 @@ import {
   removeNetwork,
   takeSlot,
 } from "../../../src/lab/net/network.ts";
-import type { NetworkPlace } from "../../../src/lab/net/place.ts";
+import type { NetworkSite } from "../../../src/lab/net/site.ts";
 import { runTool } from "../../../src/lab/net/tool.ts";
 
 /** The same behind every gateway, so that a private address that leaks reaches the wrong machine. */
@@ -101,7 +101,7 @@ export class Machines {
           { from: other, to: one },
         ]),
       );
-    swallow(directions, { kind: "all", port: null }, 600_000);
+    dropPackets(directions, { kind: "all", port: null }, 600_000);
   }
 
   heal(): void {
@@ -132,7 +132,7 @@ export class Machines {
     return this.#inner.get(name) ?? this.#place(name).namespace;
   }
 
-  #place(name: string): NetworkPlace {
+  #place(name: string): NetworkSite {
     const found = this.#network.regions.find((place) => place.name === name);
     if (found === undefined) throw new Error(`no machine ${name}`);
     return found;

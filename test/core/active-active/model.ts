@@ -1,7 +1,7 @@
 /** One row in several regions, as the core says that it goes, with the oracle that knows from the writes alone how it must end. */
 import assert from "node:assert/strict";
-import { join, type Lost, type Row, type Values } from "../../../src/core/active-active/row.ts";
-import { isWhole, partOf } from "../../../src/core/active-active/rule.ts";
+import { type LosingVersion, mergeRows, type Row, type Values } from "../../../src/core/active-active/row.ts";
+import { isWholeRow, partOf } from "../../../src/core/active-active/rule.ts";
 import { type Version, versionAfter } from "../../../src/core/active-active/version.ts";
 import { write } from "../../../src/core/active-active/write.ts";
 import type { TableRule } from "../../../src/core/model/database/active-active.ts";
@@ -12,7 +12,7 @@ interface State {
   readonly row: Row | null;
   readonly knows: number;
   /** The versions that this region saw lose. */
-  readonly lost: readonly Lost[];
+  readonly lost: readonly LosingVersion[];
 }
 
 /** What the oracle knows of a write. It never looks at what was joined. */
@@ -44,7 +44,7 @@ export class Model {
     return this.#regions[region]?.row ?? null;
   }
 
-  get lost(): readonly Lost[] {
+  get lost(): readonly LosingVersion[] {
     return this.#regions.flatMap(({ lost }) => lost);
   }
 
@@ -97,7 +97,9 @@ export class Model {
   #hear(region: number, mine: State, theirs: State): void {
     if (theirs.row === null) return;
     const knows = mine.knows | theirs.knows;
-    const { row, lost } = mine.row ? join(this.#rule, mine.row, theirs.row) : { row: theirs.row, lost: [] };
+    const { row, lost } = mine.row
+      ? mergeRows(this.#rule, mine.row, theirs.row)
+      : { row: theirs.row, lost: [] };
     this.#regions[region] = { row, knows, lost: [...mine.lost, ...lost] };
     // What lost is on disk before anybody hears of the winner from here.
     if (lost.length > 0) this.#durable[region] = this.#regions[region] as State;
@@ -139,7 +141,7 @@ export class Model {
         return String(Math.max(...values));
       }
       default: {
-        const touching = writes.filter(({ changed }) => isWhole(this.#rule) || changed.has(part));
+        const touching = writes.filter(({ changed }) => isWholeRow(this.#rule) || changed.has(part));
         return touching.reduce((a, b) => (a.version < b.version ? b : a)).values[column] ?? null;
       }
     }
@@ -184,7 +186,7 @@ export class Model {
       for (const part of registers) {
         const isPart = (column: string) => partOf(this.#rule, column) === part;
         const touches = ({ changed, isRemoval }: Write) =>
-          isRemoval || isWhole(this.#rule) || changed.has(part);
+          isRemoval || isWholeRow(this.#rule) || changed.has(part);
         if (!touches(one) || later.some(touches)) continue;
         const isIn = (values: Values | null) =>
           values !== null &&
@@ -198,7 +200,7 @@ export class Model {
         );
       }
     }
-    if (!isWhole(this.#rule)) return;
+    if (!isWholeRow(this.#rule)) return;
     const byVersion = new Map(this.#writes.map((one, number) => [one.version, { one, number }]));
     for (const { version, winner } of lost) {
       const [loser, by] = [byVersion.get(version), byVersion.get(winner)];

@@ -1,7 +1,7 @@
 /** Rows whose versions are the same although their values are not: they end the same everywhere, and nothing is emptied. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { join, type Row } from "../../../src/core/active-active/row.ts";
+import { mergeRows, type Row } from "../../../src/core/active-active/row.ts";
 
 const seen = [3201, 1602];
 const row = (values: Row["values"]): Row => ({
@@ -20,12 +20,15 @@ for (const rule of ["last-writer", "last-writer-per-column"] as const)
       [here, there],
       [there, here],
     ] as const)
-      assert.deepEqual(join({ row: rule, columns: {} }, one, other).row.values, { id: "a", label: "tea" });
+      assert.deepEqual(mergeRows({ row: rule, columns: {} }, one, other).row.values, {
+        id: "a",
+        label: "tea",
+      });
   });
 
 for (const rule of ["last-writer", "last-writer-per-column"] as const)
   test(`of two values with the same version, the one that is replaced is kept, by the rule ${rule}`, () => {
-    const { row: joined, lost } = join(
+    const { row: joined, lost } = mergeRows(
       { row: rule, columns: {} },
       row({ city: "Bern" }),
       row({ city: "none" }),
@@ -35,5 +38,5 @@ for (const rule of ["last-writer", "last-writer-per-column"] as const)
       lost.map(({ values, instead }) => [values, instead]),
       [[{ city: "Bern" }, { city: "none" }]],
     );
-    assert.deepEqual(join({ row: rule, columns: {} }, joined, joined).lost, []);
+    assert.deepEqual(mergeRows({ row: rule, columns: {} }, joined, joined).lost, []);
   });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { describeProgress, progressOf, ratesOf, usualRates } from "../../../src/core/archive/estimate.ts";
+import { defaultRates, describeProgress, progressOf, ratesOf } from "../../../src/core/archive/estimate.ts";
 import {
   plainName,
   readWalName,
@@ -21,7 +21,7 @@ import {
   earlierRanges,
   isMarkDue,
   lastHour,
-  nextProof,
+  nextRestoreTest,
   restorableFrom,
   restoreMsOf,
   retainedFrom,
@@ -29,8 +29,8 @@ import {
 } from "../../../src/features/archive/decisions/schedule.ts";
 import {
   completeUntil,
-  givesAway,
   isOurTurn,
+  shouldYieldTurn,
   sourceOf,
 } from "../../../src/features/archive/decisions/turn.ts";
 
@@ -110,8 +110,8 @@ test("the agent that writes goes on, and others take over once it is silent, sta
   assert.equal(isOurTurn({ ...turn, isAlive: false, isPrimary: true }), false);
   assert.equal(isOurTurn({ ...turn, isAlive: false, isPrimary: true, unchangedMs: 10_000 }), true);
   assert.equal(isOurTurn({ ...turn, isAlive: false, gaveMs: 1000 }), false);
-  assert.equal(givesAway(60_000, 0), false);
-  assert.equal(givesAway(60_000, 2), true);
+  assert.equal(shouldYieldTurn(60_000, 0), false);
+  assert.equal(shouldYieldTurn(60_000, 2), true);
 });
 
 test("a base backup is due at its hour, after a gap, and when a restore would take too long", () => {
@@ -134,8 +134,8 @@ test("after a gap, the archive promises and proves only what comes after the nex
   assert.equal(restorableFrom(gapAt(noon - day)), last);
   assert.equal(restorableFrom(gapAt(noon - 1)), null);
   const marks = [1, 2].map((n) => ({ xid: String(n), begunAt: first + n * 1000, doneAt: first + n * 1000 }));
-  assert.notEqual(nextProof(record({ marks }), noon, policy, 0), null);
-  assert.equal(nextProof({ ...gapAt(noon - day), marks }, noon, policy, 0), null);
+  assert.notEqual(nextRestoreTest(record({ marks }), noon, policy, 0), null);
+  assert.equal(nextRestoreTest({ ...gapAt(noon - day), marks }, noon, policy, 0), null);
 });
 
 test("a standby that is behind makes the archive complete only up to where its primary was", () => {
@@ -159,17 +159,17 @@ test("a trial restore goes to a moment between two known transactions", () => {
     begunAt: noon - 5000 + n * 1000,
     doneAt: noon - 4900 + n * 1000,
   }));
-  assert.equal(nextProof(record(), noon, policy, 0.5), null);
+  assert.equal(nextRestoreTest(record(), noon, policy, 0.5), null);
   fc.assert(
     fc.property(fc.double({ min: 0, max: 1, noNaN: true }), (chance) => {
-      const proof = nextProof(record({ marks }), noon, policy, chance);
+      const proof = nextRestoreTest(record({ marks }), noon, policy, chance);
       const before = marks.find(({ xid }) => xid === proof?.xids.before);
       const after = marks.find(({ xid }) => xid === proof?.xids.after);
       assert.ok(proof && before && after && before.doneAt <= proof.to && proof.to <= after.begunAt);
     }),
   );
   const proof = { at: noon - day, to: 0, problem: "", copyRate: 1, replayRate: 1, tables: 0, rows: 0 };
-  assert.equal(nextProof(record({ marks, proof }), noon, policy, 0.5), null);
+  assert.equal(nextRestoreTest(record({ marks, proof }), noon, policy, 0.5), null);
   assert.equal(isMarkDue(record(), noon), true);
   assert.equal(isMarkDue(record({ marks }), noon), false);
   assert.equal(withMark(Array(60).fill(marks[0]), marks[1] as never).length, 48);
@@ -177,7 +177,7 @@ test("a trial restore goes to a moment between two known transactions", () => {
 
 test("a small restore sets no rate, and one that runs tells its time by its own pace", () => {
   const took = { bytes: 1e9, copyMs: 2000, walBytes: 4e6, recoveryMs: 1000 };
-  assert.deepEqual(ratesOf(took), { copy: 5e8, replay: usualRates.replay });
+  assert.deepEqual(ratesOf(took), { copy: 5e8, replay: defaultRates.replay });
   const [sizes, rates] = [
     { bytes: 1e9, walBytes: 1e9 },
     { copy: 1e8, replay: 1e8 },

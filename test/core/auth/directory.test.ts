@@ -1,21 +1,21 @@
 /** Changes of the record of people that are refused. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changePeople } from "../../../src/core/auth/directory.ts";
+import { changeUsers } from "../../../src/core/auth/directory.ts";
 import {
   noUsers,
-  type PeopleChange,
-  type PeopleRecord,
   type Role,
+  type UsersChange,
+  type UsersRecord,
 } from "../../../src/core/model/access/users.ts";
 
 const add = (name: string, role: Role) =>
   ({ act: "add", name, role, kind: "person", services: [], regions: [], tokenForMs: 0 }) as const;
-const change = (record: PeopleRecord, what: PeopleChange, by: string) =>
-  changePeople(record, what, { id: "1", hash: "h" }, by, 1);
+const change = (record: UsersRecord, what: UsersChange, by: string) =>
+  changeUsers(record, what, { id: "1", hash: "h" }, by, 1);
 
-function withAdmins(...names: readonly string[]): PeopleRecord {
-  let record: PeopleRecord = { ...noUsers, sharedToken: "processes" };
+function withAdmins(...names: readonly string[]): UsersRecord {
+  let record: UsersRecord = { ...noUsers, sharedToken: "processes" };
   for (const name of names) {
     const changed = change(record, add(name, "admin"), "root");
     assert.ok(changed.kind === "changed");

@@ -1,8 +1,8 @@
 /** Each guardrail with each act: what it refuses, with which words, and what it leaves alone. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLifted, judgeGuardrails } from "../../../src/core/auth/guardrails.ts";
-import { type Act, rules, whyNotOther } from "../../../src/core/auth/rules.ts";
+import { checkGuardrails, isOverridden } from "../../../src/core/auth/guardrails.ts";
+import { type Action, approvalRefusal, rules } from "../../../src/core/auth/rules.ts";
 import { type Guardrail, guardedActs, type Refusal } from "../../../src/core/model/access/guardrail.ts";
 import type { Actor, Subject } from "../../../src/core/model/access/users.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
@@ -10,7 +10,7 @@ import { type Seen, seen, topology } from "../../features/plans/decisions/seen.t
 
 const everything = { acts: [], regions: [], services: [], dataStores: [] };
 
-function judge(refuse: Refusal, act: Act, on: Subject, more: Partial<Guardrail> = {}, now: Seen = {}) {
+function judge(refuse: Refusal, act: Action, on: Subject, more: Partial<Guardrail> = {}, now: Seen = {}) {
   const guardrail: Guardrail = {
     name: "calm",
     about: "the shops are full",
@@ -20,7 +20,7 @@ function judge(refuse: Refusal, act: Act, on: Subject, more: Partial<Guardrail> 
     ...more,
   };
   const view = seen(now);
-  return judgeGuardrails([{ act, on }], {
+  return checkGuardrails([{ act, on }], {
     topology: { ...topology, guardrails: [guardrail] },
     view,
     now: "2026-12-23T03:55:50.000Z",
@@ -34,7 +34,7 @@ const west = { region: "west", dataStore: storeName };
 const frozen: Refusal = { kind: "between", from: "2026-12-20", until: "2027-01-02T06:00Z" };
 
 test("a frozen time refuses every planned change, and nothing that ends an outage", () => {
-  for (const act of Object.keys(rules) as Act[]) {
+  for (const act of Object.keys(rules) as Action[]) {
     const isPlanned = guardedActs.some((one) => one === act);
     assert.equal(
       told(frozen, act, west),
@@ -51,8 +51,8 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
 });
 
 test("each guardrail refuses each act that it forbids by its name, and says why", () => {
-  const moves: readonly Act[] = ["switchover", "failback"];
-  const table: readonly (readonly [Refusal, readonly Act[], RegExp])[] = [
+  const moves: readonly Action[] = ["switchover", "failback"];
+  const table: readonly (readonly [Refusal, readonly Action[], RegExp])[] = [
     [{ kind: "always" }, guardedActs, /a second user must confirm it$/],
     [frozen, guardedActs, /changes are frozen from 2026-12-20 until/],
     [
@@ -63,7 +63,7 @@ test("each guardrail refuses each act that it forbids by its name, and says why"
     [{ kind: "outside", jurisdictions: ["elsewhere"] }, moves, /west is in /],
   ];
   for (const [refuse, forbidden, why] of table)
-    for (const act of Object.keys(rules) as Act[]) {
+    for (const act of Object.keys(rules) as Action[]) {
       const said = judge(refuse, act, west)?.because ?? "";
       const isForbidden = forbidden.some((one) => one === act);
       assert.equal(
@@ -78,7 +78,7 @@ test("each guardrail refuses each act that it forbids by its name, and says why"
 test("limits of acts, regions, services and data stores leave the others alone, but not what is about everything", () => {
   const always: Refusal = { kind: "always" };
   const [service = ""] = topology.services.map(({ name }) => name);
-  const table: readonly (readonly [Partial<Guardrail>, Act, Subject, boolean])[] = [
+  const table: readonly (readonly [Partial<Guardrail>, Action, Subject, boolean])[] = [
     [{ acts: ["apply"] }, "switchover", west, false],
     [{ acts: ["apply"] }, "apply", {}, true],
     [{ regions: ["east"] }, "drain", { region: "west" }, false],
@@ -129,7 +129,7 @@ test("an admin lifts what an approver may not, an emergency lifts both, and what
   ];
   const lifted = (liftedBy: Guardrail["liftedBy"]) =>
     actors.map((actor) =>
-      isLifted(judge({ kind: "always" }, "apply", {}, { liftedBy }) ?? assert.fail(), actor),
+      isOverridden(judge({ kind: "always" }, "apply", {}, { liftedBy }) ?? assert.fail(), actor),
     );
   assert.deepEqual(lifted("approver"), [false, true, true, true]);
   assert.deepEqual(lifted("admin"), [false, false, true, true]);
@@ -142,7 +142,7 @@ test("the approval of a plan takes another person than the one who has started i
   });
   const grant = { role: "approver", services: [], regions: [] } as const;
   const accounts = [{ ...grant, name: "robot", kind: "service", by: "anna", at: 1, tokens: [] }] as const;
-  const why = (who: Actor, starter = "anna") => whyNotOther(who, starter, { accounts });
+  const why = (who: Actor, starter = "anna") => approvalRefusal(who, starter, { accounts });
   assert.equal(why(actor("ben", "approver")), "");
   assert.match(why(actor("anna", "admin")), /^anna has started the plan/);
   assert.match(why(actor("anna", "admin"), "anna, confirmed by ben"), /^anna has started the plan/);
@@ -168,9 +168,9 @@ test("lifting one guardrail does not lift a stricter one, in either order", () =
     const both = [against("drain", "approver"), against("switchover", stricter)];
     for (const guardrails of [both, both.toReversed()]) {
       const guarded =
-        judgeGuardrails(steps, { topology: { ...topology, guardrails }, view: seen({}), now: "" }) ??
+        checkGuardrails(steps, { topology: { ...topology, guardrails }, view: seen({}), now: "" }) ??
         assert.fail();
-      const lifts = (confirmedAs: string) => isLifted(guarded, { confirmedAs } as Actor);
+      const lifts = (confirmedAs: string) => isOverridden(guarded, { confirmedAs } as Actor);
       assert.deepEqual([lifts("approver"), lifts("admin")], [false, stricter === "admin"]);
       for (const { name } of both) assert.ok(guarded.because.includes(`"${name}"`));
     }

@@ -1,7 +1,7 @@
 /** Arbitrary topologies that are valid: small numbers of everything, names and ports that never meet. */
 import fc from "fast-check";
 import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
-import type { Notifier } from "../../../src/core/model/notice.ts";
+import type { Notifier } from "../../../src/core/model/notification.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 import type { DnsZone, EdgeServing, Region, Topology } from "../../../src/core/model/topology.ts";
 import type { AffinityRules } from "../../../src/core/model/traffic/traffic.ts";

@@ -1,7 +1,7 @@
 /** When backups are as they were asked for, and what is said where they are not. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fitBackups } from "../../../src/core/config/analysis/fit-backups.ts";
+import { rateBackups } from "../../../src/core/config/analysis/backup-rating.ts";
 import type { BackupTest, StoredBackup } from "../../../src/core/model/database/backup.ts";
 
 const policy = { region: "west", folder: "/backups", maxAgeMs: 26 * 3_600_000, testMaxAgeMs: 8 * 86_400_000 };
@@ -56,7 +56,7 @@ function backup(
 
 function check(what: string, kept: readonly StoredBackup[], fit: string, advice: RegExp): void {
   test(what, () => {
-    const verdict = fitBackups(policy, kept, now);
+    const verdict = rateBackups(policy, kept, now);
     assert.equal(verdict.fit, fit, verdict.advice);
     assert.match(verdict.advice, advice);
   });

@@ -4,16 +4,16 @@ import { test } from "node:test";
 import fc from "fast-check";
 import {
   attemptMs,
-  fitCommit,
-  fitDrift,
-  fitElection,
-  fitElections,
-  fitFsync,
-  fitLoopDelay,
-  fitOffset,
-  fitPeer,
+  rateCommit,
+  rateDrift,
+  rateElection,
+  rateElections,
+  rateFsync,
+  rateLoopDelay,
+  rateOffset,
+  ratePeer,
   shortestFitting,
-} from "../../../src/core/config/analysis/fit.ts";
+} from "../../../src/core/config/analysis/ratings.ts";
 import { timing } from "../../../src/core/machine/timing.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
 
@@ -35,7 +35,7 @@ test("a try is as long as the machine gives one, and an endpoint of etcd gets tw
 test("a measured commit that fits lets a renewal be tried twice before the freeze", () => {
   fc.assert(
     fc.property(profile, kind, fc.integer({ min: 0, max: 5000 }), (each, store, p99) => {
-      const { fit } = fitCommit(each, store, p99);
+      const { fit } = rateCommit(each, store, p99);
       assert.equal(fit !== "problem", p99 <= attemptMs(each, store));
       if (fit !== "problem") assert.ok(each.renewMs + 2 * p99 <= each.freezeMs);
       if (fit === "ok") assert.ok(each.renewMs + 4 * p99 <= each.freezeMs);
@@ -47,9 +47,9 @@ test("the advice names a profile that fits, or says that none does", () => {
   fc.assert(
     fc.property(kind, fc.integer({ min: 0, max: 5000 }), (store, p99) => {
       const best = shortestFitting(store, p99);
-      if (best !== null) assert.equal(fitCommit(leaseProfiles[best], store, p99).fit, "ok");
-      else assert.notEqual(fitCommit(cautious, store, p99).fit, "ok");
-      const { fit, advice } = fitCommit(fast, store, p99);
+      if (best !== null) assert.equal(rateCommit(leaseProfiles[best], store, p99).fit, "ok");
+      else assert.notEqual(rateCommit(cautious, store, p99).fit, "ok");
+      const { fit, advice } = rateCommit(fast, store, p99);
       if (fit === "problem") assert.match(advice, best === null ? /no profile fits/ : new RegExp(best));
     }),
   );
@@ -61,7 +61,7 @@ test("the advice names a profile that fits, or says that none does", () => {
 
 test("an election and one write fit before the freeze, or the advice says what holds the primary", () => {
   const check = (each: typeof fast, electionMs: number, p99: number) => {
-    const { fit, worstMs, advice } = fitElection(each, electionMs, p99);
+    const { fit, worstMs, advice } = rateElection(each, electionMs, p99);
     return [fit, worstMs, /other regions/.test(advice)];
   };
   assert.deepEqual(check(fast, 400, 50), ["ok", 850, false]);
@@ -74,26 +74,26 @@ test("an election and one write fit before the freeze, or the advice says what h
 
 test("limits are where they are said to be", () => {
   const table: readonly (readonly [string, string])[] = [
-    [fitElections(0).fit, "ok"],
-    [fitElections(1).fit, "warning"],
-    [fitElections(2).fit, "problem"],
-    [fitFsync(10).fit, "ok"],
-    [fitFsync(10.1).fit, "warning"],
-    [fitFsync(101).fit, "problem"],
-    [fitLoopDelay(fast, 50).fit, "ok"],
-    [fitLoopDelay(fast, 250).fit, "warning"],
-    [fitLoopDelay(fast, 251).fit, "problem"],
-    [fitLoopDelay(balanced, 251).fit, "warning"],
-    [fitPeer(fast, 212).fit, "ok"],
-    [fitPeer(fast, 425).fit, "warning"],
-    [fitPeer(fast, 426).fit, "problem"],
-    [fitOffset(-1000, 0).fit, "ok"],
-    [fitOffset(-1500, 400).fit, "warning"],
-    [fitDrift(fast, 0.0001, 0.005).fit, "ok"],
-    [fitDrift(fast, 0.0001, 0.02).fit, "ok"],
-    [fitDrift(fast, 0.015, 0.02).fit, "ok"],
-    [fitDrift(fast, 0.025, 0.02).fit, "warning"],
-    [fitDrift(fast, -0.02, 0.005).fit, "problem"],
+    [rateElections(0).fit, "ok"],
+    [rateElections(1).fit, "warning"],
+    [rateElections(2).fit, "problem"],
+    [rateFsync(10).fit, "ok"],
+    [rateFsync(10.1).fit, "warning"],
+    [rateFsync(101).fit, "problem"],
+    [rateLoopDelay(fast, 50).fit, "ok"],
+    [rateLoopDelay(fast, 250).fit, "warning"],
+    [rateLoopDelay(fast, 251).fit, "problem"],
+    [rateLoopDelay(balanced, 251).fit, "warning"],
+    [ratePeer(fast, 212).fit, "ok"],
+    [ratePeer(fast, 425).fit, "warning"],
+    [ratePeer(fast, 426).fit, "problem"],
+    [rateOffset(-1000, 0).fit, "ok"],
+    [rateOffset(-1500, 400).fit, "warning"],
+    [rateDrift(fast, 0.0001, 0.005).fit, "ok"],
+    [rateDrift(fast, 0.0001, 0.02).fit, "ok"],
+    [rateDrift(fast, 0.015, 0.02).fit, "ok"],
+    [rateDrift(fast, 0.025, 0.02).fit, "warning"],
+    [rateDrift(fast, -0.02, 0.005).fit, "problem"],
   ];
   for (const [index, [found, expected]] of table.entries()) assert.equal(found, expected, `row ${index}`);
 });

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
-import { processChanges, whatItCosts, whatLasts, whyNotApplicable } from "../../../src/core/config/plan.ts";
+import {
+  irreversibleChanges,
+  processChanges,
+  regressionsOf,
+  whyNotApplicable,
+} from "../../../src/core/config/plan.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
@@ -25,14 +30,14 @@ test("services, weights and the lease profile need no restart, and nothing is ag
   };
   assert.deepEqual(whyNotApplicable(before, after, facts), []);
   assert.deepEqual(processChanges(before, after), []);
-  assert.deepEqual(whatLasts(diffTopologies(before, after)), []);
-  const costs = whatItCosts(before, after);
+  assert.deepEqual(irreversibleChanges(diffTopologies(before, after)), []);
+  const costs = regressionsOf(before, after);
   assert.match(
     costs[0] ?? "",
     /^when a region stops responding, writes stop for [\d.]+ s at worst, instead of [\d.]+ s$/,
   );
   assert.match(costs.slice(1).join(), /Service\//, "one endpoint is lost with its region");
-  assert.deepEqual(whatItCosts(after, after), []);
+  assert.deepEqual(regressionsOf(after, after), []);
 });
 
 const refused: readonly (readonly [Change, RegExp])[] = [
@@ -78,7 +83,7 @@ test("a region whose agent is silent may go, and a member that does not lead", (
   const one = withMembers((members) => members.filter(({ name }) => name !== "pg-central"))(before);
   assert.deepEqual(whyNotApplicable(before, one, facts), []);
   assert.match(
-    whatLasts(diffTopologies(before, one)).join(),
+    irreversibleChanges(diffTopologies(before, one)).join(),
     /members\.pg-central: the removed member falls behind/,
   );
   assert.deepEqual(processChanges(before, one), [{ region: "central", act: "stop", process: "fencer" }]);

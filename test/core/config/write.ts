@@ -5,7 +5,7 @@ import { formatAddress } from "../../../src/core/config/decoding/units.ts";
 import { postgresFields } from "../../../src/core/config/fields/postgres.ts";
 import { apiVersion, type KindName } from "../../../src/core/config/language.ts";
 import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
-import type { Notifier } from "../../../src/core/model/notice.ts";
+import type { Notifier } from "../../../src/core/model/notification.ts";
 import { formatDuration } from "../../../src/core/model/primitives/describe.ts";
 import type {
   DataStore,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { judge, type Vantage } from "../../../src/core/judge/judge.ts";
-import type { Sight } from "../../../src/core/observe/window.ts";
+import type { Observation } from "../../../src/core/observe/window.ts";
 
 const target = "orders/west";
 
@@ -48,10 +48,10 @@ test("VERDICT-3: whoever is silent says nothing, neither for nor against", () =>
 
 test("one more accuser never makes it better, and the order of witnesses does not matter", () => {
   const worse = { up: 0, unknown: 1, suspected: 1, down: 2 };
-  const sight = fc.constantFrom<Sight>("up", "suspected", "down");
+  const sight = fc.constantFrom<Observation>("up", "suspected", "down");
   fc.assert(
     fc.property(fc.array(sight, { minLength: 1, maxLength: 7 }), fc.nat(6), (sights, at) => {
-      const build = (list: readonly Sight[]): Vantage[] =>
+      const build = (list: readonly Observation[]): Vantage[] =>
         list.map((seen, index) => ({
           region: `r${index}`,
           fresh: true,

@@ -2,7 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type Delays, delaysFrom, fit as fitAt, keptFrom, withDelay } from "../../../src/core/lease/fit.ts";
+import {
+  type Delays,
+  delaysFrom,
+  fit as fitAt,
+  toStoredDelays,
+  withDelay,
+} from "../../../src/core/lease/fit.ts";
 import { holderDeadlines, inForce, namedFittedMs } from "../../../src/core/lease/lease.ts";
 import { fittedTo, leaseProfiles, shortestFittedMs } from "../../../src/core/model/profile.ts";
 
@@ -38,7 +44,7 @@ test("FIT-2: a delay counts at once, is kept over a restart, and is forgotten af
   let delays = withDelay(after(10), 1000, 900);
   const long = fit(delays).leaseMs;
   assert.ok(shortestFittedMs < long);
-  delays = delaysFrom(keptFrom(delays, 2000), 50);
+  delays = delaysFrom(toStoredDelays(delays, 2000), 50);
   assert.equal(fit(delays).leaseMs, long);
   for (let at = 50 + hour; at <= 71 * hour; at += hour) delays = withDelay(delays, at, 10);
   assert.equal(fit(delays).leaseMs, long);

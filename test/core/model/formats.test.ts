@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { everyAgentReads, formats, toldOfVersions } from "../../../src/core/model/formats.ts";
+import { everyAgentReads, formats, reportedVersions } from "../../../src/core/model/formats.ts";
 import { version } from "../../../src/core/model/version.ts";
 
 type Reads = readonly string[] | undefined;
@@ -29,24 +29,24 @@ for (const [told, expected, why] of [
 test("an agent lists a routing table format only if all its edges read it too", () => {
   const own = { version: "2", reads: ["open-records", "open-tables"] };
   const edge = (reads: readonly string[]) => ({ version: "1", reads });
-  assert.deepEqual(toldOfVersions(own, {}, []), { ...own, beside: {} });
+  assert.deepEqual(reportedVersions(own, {}, []), { ...own, beside: {} });
   // An edge that has not responded yet may run any version.
-  assert.deepEqual(toldOfVersions(own, {}, ["a"]).reads, ["open-records"]);
+  assert.deepEqual(reportedVersions(own, {}, ["a"]).reads, ["open-records"]);
   const mixed = { "edge a": edge(["open-tables"]), "edge b": edge([]), "fencer pg-west": edge([]) };
-  assert.deepEqual(toldOfVersions(own, mixed, ["a", "b"]), {
+  assert.deepEqual(reportedVersions(own, mixed, ["a", "b"]), {
     version: "2",
     reads: ["open-records"],
     beside: { "edge a": "1", "edge b": "1", "fencer pg-west": "1" },
   });
   const same = { "edge a": edge(["open-tables"]), "fencer pg-west": edge([]) };
-  assert.deepEqual(toldOfVersions(own, same, ["a"]).reads, own.reads);
+  assert.deepEqual(reportedVersions(own, same, ["a"]).reads, own.reads);
 });
 
 test("an agent lists singletons only if its edges and fencers do", () => {
   const own = { version: "2", reads: ["singletons"] };
   const older = { version: "1", reads: [] };
   const readsWith = (edge: typeof own, fencer: typeof own) =>
-    toldOfVersions(own, { "edge a": edge, "fencer pg-west": fencer }, ["a"]).reads;
+    reportedVersions(own, { "edge a": edge, "fencer pg-west": fencer }, ["a"]).reads;
   assert.deepEqual([readsWith(own, own), readsWith(older, own), readsWith(own, older)], [own.reads, [], []]);
 });
 

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  type Hearings,
-  hear,
-  hearingOf,
   judgeLinks,
+  type LinkMeasurements,
   linkName,
+  measureLink,
+  recordBeacon,
   type Trace,
 } from "../../../src/core/observe/links.ts";
 
@@ -14,7 +14,7 @@ const regions = ["west", "central", "north"];
 
 /** `lost`: "west -> north" -> per cent; all else is well. */
 function matrix(lost: Readonly<Record<string, number>>, without: readonly string[] = []) {
-  const rows = new Map<string, Hearings>();
+  const rows = new Map<string, LinkMeasurements>();
   for (const to of regions)
     if (!without.includes(to))
       rows.set(
@@ -28,7 +28,7 @@ function matrix(lost: Readonly<Record<string, number>>, without: readonly string
   return rows;
 }
 
-const bad = (rows: ReadonlyMap<string, Hearings>, before?: ReadonlySet<string>) =>
+const bad = (rows: ReadonlyMap<string, LinkMeasurements>, before?: ReadonlySet<string>) =>
   judgeLinks(rows, before)
     .filter(({ isBad }) => isBad)
     .map(linkName);
@@ -66,25 +66,26 @@ test("while a region comes back from a cut its links lose alike, give or take a 
 
 function heard(numbers: readonly number[], boot = "one"): Trace {
   let trace: Trace | null = null;
-  for (const number of numbers) trace = hear(trace, { boot, number, at: number * 500, roundTripMs: number });
+  for (const number of numbers)
+    trace = recordBeacon(trace, { boot, number, at: number * 500, roundTripMs: number });
   return trace as Trace;
 }
 
 test("numbers that are missing are losses, silence too, and a sender that is late is not", () => {
   const all = Array.from({ length: 40 }, (_, at) => at);
   const at = 39 * 500;
-  assert.equal(hearingOf(heard(all), at).lostPercent, 0);
-  assert.equal(hearingOf(heard(all.filter((number) => number % 2 === 0)), at).lostPercent, 50);
-  assert.equal(hearingOf(heard(all), at + 900).lostPercent, 0);
-  assert.ok(20 <= hearingOf(heard(all), at + 3000).lostPercent, "after three seconds");
-  assert.equal(hearingOf(heard(all), at + 60_000).lostPercent, 100);
-  assert.equal(hearingOf(heard(all), at).roundTripMs, 30);
+  assert.equal(measureLink(heard(all), at).lostPercent, 0);
+  assert.equal(measureLink(heard(all.filter((number) => number % 2 === 0)), at).lostPercent, 50);
+  assert.equal(measureLink(heard(all), at + 900).lostPercent, 0);
+  assert.ok(20 <= measureLink(heard(all), at + 3000).lostPercent, "after three seconds");
+  assert.equal(measureLink(heard(all), at + 60_000).lostPercent, 100);
+  assert.equal(measureLink(heard(all), at).roundTripMs, 30);
 });
 
 test("after a cut its losses leave the window one by one", () => {
   const numbers = Array.from({ length: 60 }, (_, at) => at).filter((number) => number < 30 || 38 <= number);
   const lost = [45, 50, 52, 54, 57].map(
-    (last) => hearingOf(heard(numbers.filter((number) => number <= last)), last * 500).lostPercent,
+    (last) => measureLink(heard(numbers.filter((number) => number <= last)), last * 500).lostPercent,
   );
   assert.deepEqual(lost, [40, 35, 25, 15, 0]);
 });
@@ -92,13 +93,16 @@ test("after a cut its losses leave the window one by one", () => {
 test("of two senders that fall silent at once the one that was known for longer loses as much", () => {
   const all = Array.from({ length: 20 }, (_, at) => at);
   const at = 19 * 500 + 2500;
-  assert.deepEqual(hearingOf(heard(all), at).lostPercent, hearingOf(heard(all.slice(14)), at).lostPercent);
+  assert.deepEqual(
+    measureLink(heard(all), at).lostPercent,
+    measureLink(heard(all.slice(14)), at).lostPercent,
+  );
 });
 
 test("a sender that was started again begins anew, and beacons that come twice or late count once", () => {
   const old = heard([0, 1, 2, 3, 4, 5, 6, 7]);
-  const anew = hear(old, { boot: "two", number: 0, at: 9000, roundTripMs: null });
-  assert.deepEqual([anew.numbers, hearingOf(anew, 9000).lostPercent], [[0], 0]);
+  const anew = recordBeacon(old, { boot: "two", number: 0, at: 9000, roundTripMs: null });
+  assert.deepEqual([anew.numbers, measureLink(anew, 9000).lostPercent], [[0], 0]);
   const mixed = heard([0, 1, 3, 2, 2, 4, 5]);
   assert.deepEqual(mixed.numbers, [0, 1, 2, 3, 4, 5]);
 });

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { observe, unseen, type Window } from "../../../src/core/observe/window.ts";
+import { emptyWindow, observe, type Window } from "../../../src/core/observe/window.ts";
 
 function sightsOf(samples: string): string {
-  let window: Window = unseen;
+  let window: Window = emptyWindow;
   return [...samples]
     .map((sample) => {
       window = observe(window, sample === "+");
@@ -23,13 +23,13 @@ test("down after three failures in a row, up again only after five successes in 
 });
 
 test("what nobody has looked at is not accused", () => {
-  assert.equal(unseen.sight, "up");
+  assert.equal(emptyWindow.sight, "up");
 });
 
 test("WINDOW-1: what flaps faster than five good samples in a row stays down", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 50 }), (runs) => {
-      let window: Window = [false, false, false].reduce(observe, unseen);
+      let window: Window = [false, false, false].reduce(observe, emptyWindow);
       for (const run of runs) {
         for (let good = 0; good < run; good++) window = observe(window, true);
         window = observe(window, false);

@@ -6,7 +6,7 @@ import {
   type EdgeCounts,
   extentsOf,
   growthOf,
-  isNews,
+  isWorthRecording,
   loadOfCopies,
   mostCarried,
   peakDemand,
@@ -128,11 +128,11 @@ test("clients of a lost region who come to another edge count once", () => {
 
 test("only a busier moment or a new hour is worth a write", () => {
   const known = { at: 0, asked: 100, carried: { west: 100 }, wrote: { orders: 1000 } };
-  assert.equal(isNews({ ...known, asked: 104 }, known), false);
-  assert.equal(isNews({ ...known, asked: 106 }, known), true);
-  assert.equal(isNews({ ...known, carried: { west: 90, east: 10 } }, known), true);
-  assert.equal(isNews({ ...known, wrote: { orders: 2000 } }, known), true);
-  assert.equal(isNews({ ...known, at: hourMs }, known), true);
+  assert.equal(isWorthRecording({ ...known, asked: 104 }, known), false);
+  assert.equal(isWorthRecording({ ...known, asked: 106 }, known), true);
+  assert.equal(isWorthRecording({ ...known, carried: { west: 90, east: 10 } }, known), true);
+  assert.equal(isWorthRecording({ ...known, wrote: { orders: 2000 } }, known), true);
+  assert.equal(isWorthRecording({ ...known, at: hourMs }, known), true);
 });
 
 test("edges of several regions add up, and demand of more than a week ago is past", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
-import { drillCommand, failureKinds, isDue, rehearsedOf } from "../../../src/core/review/failures.ts";
+import { drillCommand, drillCoverageOf, failureKinds, isDue } from "../../../src/core/review/failures.ts";
 import { faultTexts } from "../../../src/lab/faults.ts";
 
 const drill = (failure: string, at: number, outcome: DrillRecord["outcome"] = "met") =>
@@ -23,7 +23,7 @@ test("each fault of the demo and each scenario of the lab belongs to one kind of
 test("what was never rehearsed comes first, and a run that proves nothing does not count", () => {
   const day = 86_400_000;
   const now = 1000 * day;
-  const found = rehearsedOf([
+  const found = drillCoverageOf([
     drill("region-kill", now - 40 * day),
     drill("blackhole-primary", now - 50 * day),
     drill("etcd-down", now - day, "missed"),

@@ -4,8 +4,8 @@ import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { describeArchive } from "../../../src/core/model/archive-text.ts";
 import { failbackWaitText, type ServiceView, type StatusView } from "../../../src/core/model/status.ts";
-import { restTexts } from "../../../src/core/review/account.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
+import { operatorActionTexts } from "../../../src/core/review/situation.ts";
 import { about, led, lost, member, regions, unprotected, whole } from "./worlds.ts";
 
 const silent = (name: string, more = {}) =>
@@ -148,7 +148,7 @@ const elsewhere: Readonly<Record<string, string>> = {
 
 const saidOf = (view: StatusView) => {
   const account = about(view);
-  return `${account.customers.text}; ${restTexts[account.you]}; ${[...account.byItself, ...(account.writes ?? [])].join("; ")}`;
+  return `${account.customers.text}; ${operatorActionTexts[account.you]}; ${[...account.byItself, ...(account.writes ?? [])].join("; ")}`;
 };
 
 for (const [sentence, [holds, ...fails]] of Object.entries(worlds))

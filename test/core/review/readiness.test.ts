@@ -1,16 +1,16 @@
 /** What a failure would bring: measured where it was measured, and never better than its weakest part. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readinessAnswer } from "../../../src/agent/api/review-routes.ts";
+import { readinessResponse } from "../../../src/agent/api/review-routes.ts";
 import { computedFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
-import { noUsers, type PeopleRecord } from "../../../src/core/model/access/users.ts";
+import { noUsers, type UsersRecord } from "../../../src/core/model/access/users.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import type { DemandRecord } from "../../../src/core/model/traffic/demand.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
-import { changesSince } from "../../../src/core/review/since.ts";
+import { changesSince } from "../../../src/core/review/readiness-changes.ts";
 import { shapeWith } from "../../../src/sim/host-plans.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
@@ -275,7 +275,7 @@ test("the growth of three months is carried on, and held against capacity and th
 });
 
 test("a review names what has changed since an earlier one, and not the noise of measurements", () => {
-  const before = readinessAnswer.parse(JSON.parse(JSON.stringify(readiness()))) as ReadinessView;
+  const before = readinessResponse.parse(JSON.parse(JSON.stringify(readiness()))) as ReadinessView;
   assert.deepEqual(changesSince(before, readiness({ demand: demandOf(75) })), []);
   const later = readiness({ demand: demandOf(140), topology: { ...topology, digest: "0123456789abcdef" } });
   const changes = changesSince(before, later);
@@ -339,7 +339,7 @@ test("regions that share a failure domain are lost together, and with them the v
 
 test("an identity provider may fail while somebody has a token of their own", () => {
   const provider = { issuer: "https://login.example", clientId: "h", claim: "email", groups: {} };
-  const without: PeopleRecord = { ...noUsers, provider };
+  const without: UsersRecord = { ...noUsers, provider };
   const found = readiness({ people: without });
   assert.deepEqual([found.grade, found.keys], ["weak", ["identity-provider"]]);
   const tokens = [{ id: "1", hash: "", until: now + dayMs, by: "ada", at: 0 }];

@@ -1,14 +1,14 @@
 /** A review from the evidence of several regions: one line of time, and text of people that stays text. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { AlarmRecord } from "../../../src/core/model/notice.ts";
+import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
 import type { EvidenceRecord } from "../../../src/core/model/review/review.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { changedReview, reviewMarkdown, reviewOf } from "../../../src/core/review/review.ts";
 
-const alarm: AlarmRecord = {
+const alarm: AlertRecord = {
   schema: 1,
   id: "alarm-1",
   openedAt: 10_000,

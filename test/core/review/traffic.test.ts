@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TrafficView } from "../../../src/core/model/traffic/traffic-failover.ts";
-import { ofTraffic } from "../../../src/core/review/conditions/traffic.ts";
+import { trafficConditions } from "../../../src/core/review/conditions/traffic.ts";
 import { verdictOf } from "../../../src/core/review/verdict.ts";
 import { seen } from "../../features/plans/decisions/seen.ts";
 
@@ -11,7 +11,7 @@ function verdictWith(traffic: Partial<TrafficView>) {
     ...seen({}),
     traffic: { clients: [], succeededMsAgo: 0, failing: [], held: [], ...traffic },
   };
-  return verdictOf(view, ofTraffic(view));
+  return verdictOf(view, trafficConditions(view));
 }
 
 test("customers count as served only while their requests succeed", () => {

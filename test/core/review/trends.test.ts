@@ -1,7 +1,7 @@
 /** Figures of months: one trouble counts once, and few values are said to be few. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { AlarmRecord } from "../../../src/core/model/notice.ts";
+import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import {
@@ -21,7 +21,7 @@ function failover(impactAt: number, writableMs: number, kind: IncidentRecord["ki
   return { id: `orders-${impactAt}`, kind, impactAt, chronicle } as unknown as IncidentRecord;
 }
 
-function alarm(openedAt: number): AlarmRecord {
+function alarm(openedAt: number): AlertRecord {
   return {
     schema: 1,
     id: `alarm-${openedAt}`,

@@ -1,9 +1,9 @@
 /** The WAL that a witness keeps counts wherever commits may wait for a copy. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { leastOf } from "../../../src/agent/process/open-wal-copies.ts";
+import { lowestWalEnd } from "../../../src/agent/process/open-wal-copies.ts";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
-import { whatLasts, whyNotApplicable } from "../../../src/core/config/plan.ts";
+import { irreversibleChanges, whyNotApplicable } from "../../../src/core/config/plan.ts";
 import { isUnmeasured } from "../../../src/core/review/changes.ts";
 import { watchedIn } from "../../../src/features/rollout/decisions/progress.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
@@ -39,7 +39,7 @@ test("a new topology is judged by it too, and does not move it", () => {
   assert.ok(watchedIn(keptIn("/wal")).has("orders-db-wal"));
   assert.match(whyNotApplicable(keptIn("/wal"), keptIn("/other"), facts).join(), /would start empty/);
   assert.deepEqual(whyNotApplicable(plain, keptIn("/wal"), facts), []);
-  assert.match(whatLasts(diffTopologies(plain, keptIn("/wal"))).join(), /WAL contains row data/);
+  assert.match(irreversibleChanges(diffTopologies(plain, keptIn("/wal"))).join(), /WAL contains row data/);
 });
 
 test("it keeps what the members of today lack, not those that it was opened with", () => {
@@ -50,7 +50,7 @@ test("it keeps what the members of today lack, not those that it was opened with
     ]),
   );
   const least = (topology: typeof plain) =>
-    leastOf("orders-db", { topology, agents } as unknown as Parameters<typeof leastOf>[1]);
+    lowestWalEnd("orders-db", { topology, agents } as unknown as Parameters<typeof lowestWalEnd>[1]);
   const dataStores = plain.dataStores.map((store) => ({ ...store, members: store.members.slice(0, 1) }));
   assert.deepEqual([least(plain), least({ ...plain, dataStores })], [200, 300]);
 });

@@ -7,7 +7,7 @@ import type {
   ServiceView,
   StatusView,
 } from "../../../src/core/model/status.ts";
-import { accountOf } from "../../../src/core/review/account.ts";
+import { summarizeSituation } from "../../../src/core/review/situation.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
 export const region = (name: string, more: Partial<RegionView> = {}): RegionView => ({
@@ -58,6 +58,6 @@ export const outlook = (): OutlookView => ({
     { region: "east", severity: "down", writesWithinMs: null, effects: ["writes to orders stop"] },
   ],
 });
-export const about = (view: StatusView) => accountOf(view, outlook);
+export const about = (view: StatusView) => summarizeSituation(view, outlook);
 /** The data store while all is well. */
 export const led = whole.dataStores[0] as DataStoreView;

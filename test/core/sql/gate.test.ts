@@ -3,19 +3,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
+  applyCommand,
   closedGate,
   type GateState,
   mayLogIn,
-  obey,
-  seeEpoch,
+  observeEpoch,
   startDrain,
   verdictAt,
 } from "../../../src/core/sql/gate.ts";
 
 const open: GateState = { epoch: 3, mode: "open", draining: false, holdAt: 100, cutAt: 200 };
 
-function told(state: GateState, command: Parameters<typeof obey>[1]): GateState {
-  const outcome = obey(state, command);
+function told(state: GateState, command: Parameters<typeof applyCommand>[1]): GateState {
+  const outcome = applyCommand(state, command);
   assert.equal(outcome.kind, "obeyed");
   return outcome.kind === "obeyed" ? outcome.state : state;
 }
@@ -52,14 +52,14 @@ test("clients may log in at an open gate, and at one that waits for its commit, 
 
 test("a lower epoch is refused, a higher one cuts what the lower had opened (GATE-2)", () => {
   const order = { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 } as const;
-  assert.equal(obey(open, { ...order, epoch: 2 }).kind, "refused");
-  const same = obey(open, order);
+  assert.equal(applyCommand(open, { ...order, epoch: 2 }).kind, "refused");
+  const same = applyCommand(open, order);
   assert.ok(same.kind === "obeyed" && !same.cutSessions);
-  const higher = obey(open, { ...order, epoch: 4 });
+  const higher = applyCommand(open, { ...order, epoch: 4 });
   assert.ok(higher.kind === "obeyed" && higher.cutSessions);
-  assert.equal(verdictAt(seeEpoch(open, 4), 0), "cut");
-  assert.equal(seeEpoch(open, 3), open);
-  assert.equal(obey(seeEpoch(open, 4), order).kind, "refused");
+  assert.equal(verdictAt(observeEpoch(open, 4), 0), "cut");
+  assert.equal(observeEpoch(open, 3), open);
+  assert.equal(applyCommand(observeEpoch(open, 4), order).kind, "refused");
 });
 
 test("a drain survives the holder's renewals, and ends with open, closed or a new epoch (GATE-4)", () => {
@@ -89,11 +89,11 @@ test("after any sequence of orders, nothing passes past a deadline or below the 
       let highest = 0;
       for (const each of events) {
         if (each.kind === "order") {
-          const outcome = obey(state, each.order);
+          const outcome = applyCommand(state, each.order);
           if (outcome.kind === "obeyed") state = outcome.state;
           highest = Math.max(highest, each.order.epoch);
         } else if (each.kind === "epoch") {
-          state = seeEpoch(state, each.epoch);
+          state = observeEpoch(state, each.epoch);
           highest = Math.max(highest, each.epoch);
         } else state = startDrain(state);
         assert.equal(state.epoch, highest);

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  afterAnswer,
+  afterResponse,
   type ConcurrencyLimit,
   concurrencyRules,
-  firstLimit,
+  initialLimit,
   mayEnter,
 } from "../../../src/core/traffic/concurrency.ts";
 import { serve } from "./pool.ts";
@@ -15,9 +15,9 @@ const twentyMs = { workers: 16, serviceMs: () => 20 };
 const easy = { fromMs: 0, forMs: 5000, perSecond: 200, priority: "standard" } as const;
 
 test("an idle upstream's limit stays, and a busy and fast one's grows to what is asked of it", () => {
-  assert.equal(serve(firstLimit, twentyMs, easy).limit.limit, firstLimit.limit);
+  assert.equal(serve(initialLimit, twentyMs, easy).limit.limit, initialLimit.limit);
   const busy = serve(
-    firstLimit,
+    initialLimit,
     { workers: 1000, serviceMs: () => 20 },
     { ...easy, perSecond: 10_000, forMs: 10_000 },
   );
@@ -26,7 +26,7 @@ test("an idle upstream's limit stays, and a busy and fast one's grows to what is
 });
 
 test("an overload of ten minutes is not taken for usual: answers stay fast, and the upstream stays busy", () => {
-  const before = serve(firstLimit, twentyMs, easy);
+  const before = serve(initialLimit, twentyMs, easy);
   for (const priority of ["sheddable", "critical"] as const) {
     const load = { fromMs: 5000, forMs: 600_000, perSecond: 2400, priority };
     const after = serve(before.limit, twentyMs, load);
@@ -36,7 +36,7 @@ test("an overload of ten minutes is not taken for usual: answers stay fast, and 
 });
 
 test("at three times the capacity what matters most is let in, trials or not, and the upstream is kept busy", () => {
-  const before = serve(firstLimit, twentyMs, easy);
+  const before = serve(initialLimit, twentyMs, easy);
   // 0.4 of the capacity critical, 0.4 standard, and 2.2 sheddable.
   const priority = (n: number) => (n % 15 < 2 ? "critical" : n % 15 < 4 ? "standard" : "sheddable");
   const after = serve(before.limit, twentyMs, { fromMs: 5000, forMs: 120_000, perSecond: 2400, priority });
@@ -49,8 +49,8 @@ test("at three times the capacity what matters most is let in, trials or not, an
 
 test("an overload right from the start, or one that was learnt in a jam, is found out by trials", () => {
   const load = { fromMs: 0, forMs: 60_000, perSecond: 2400, priority: "critical" as const };
-  assert.ok(serve(firstLimit, twentyMs, load).longestMs <= 80);
-  const jammed = { ...firstLimit, limit: 512, usualMs: 640, learnt: 100 };
+  assert.ok(serve(initialLimit, twentyMs, load).longestMs <= 80);
+  const jammed = { ...initialLimit, limit: 512, usualMs: 640, learnt: 100 };
   const after = serve(jammed, twentyMs, load);
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.usualMs}`);
 });
@@ -58,7 +58,7 @@ test("an overload right from the start, or one that was learnt in a jam, is foun
 test("no queue outlasts the patience of those who wait: a few slow workers go on answering", () => {
   // Two sessions to a database whose commits took 5 ms, and take 300.
   const quick = { workers: 2, serviceMs: () => 5 };
-  const before = serve(firstLimit, quick, { ...easy, perSecond: 40 });
+  const before = serve(initialLimit, quick, { ...easy, perSecond: 40 });
   const slow = { workers: 2, serviceMs: () => 300 };
   const load = { ...easy, fromMs: 5000, perSecond: 40, patienceMs: 1000 };
   const first = serve(before.limit, slow, { ...load, forMs: 5000 });
@@ -70,7 +70,7 @@ test("no queue outlasts the patience of those who wait: a few slow workers go on
 });
 
 test("a service that became slower, but can take as many at once, is not kept small for long", () => {
-  const before = serve(firstLimit, { workers: 1000, serviceMs: () => 20 }, easy);
+  const before = serve(initialLimit, { workers: 1000, serviceMs: () => 20 }, easy);
   const slower = { workers: 1000, serviceMs: () => 200 };
   // 200 under way at once, all the time.
   const load = { ...easy, fromMs: 5000, perSecond: 1000 };
@@ -82,31 +82,31 @@ test("a service that became slower, but can take as many at once, is not kept sm
 test("answers that differ a hundredfold by themselves are no queue", () => {
   const mixed = { workers: 1000, serviceMs: (n: number) => (n % 2 === 0 ? 1 : 100) };
   const load = { ...easy, perSecond: 2000 };
-  const before = serve(firstLimit, mixed, load);
+  const before = serve(initialLimit, mixed, load);
   const grown = serve(before.limit, mixed, { ...load, fromMs: 5000, forMs: 10_000 });
   const after = serve(grown.limit, mixed, { ...load, fromMs: 15_000, forMs: 20_000 });
   assert.equal(after.refused, 0, `limit ${after.limit.limit}, usual ${after.limit.usualMs}`);
 });
 
 test("a few milliseconds more are no queue: what is fast and asked by 64 at once is not held back", () => {
-  let limit: ConcurrencyLimit = { ...firstLimit, usualMs: 0.3, learnt: 100 };
+  let limit: ConcurrencyLimit = { ...initialLimit, usualMs: 0.3, learnt: 100 };
   for (let n = 0; n < 20_000; n++)
-    limit = afterAnswer(limit, { now: n / 20, tookMs: 2, inFlight: 64, dropped: false }, concurrencyRules);
+    limit = afterResponse(limit, { now: n / 20, tookMs: 2, inFlight: 64, dropped: false }, concurrencyRules);
   assert.ok(128 <= limit.limit, `${limit.limit}`);
 });
 
 test("the limit never leaves its bounds, whatever is answered", () => {
-  let limit = firstLimit;
+  let limit = initialLimit;
   for (let n = 0; n < 1000; n++)
-    limit = afterAnswer(limit, { now: n, tookMs: 1, inFlight: 1, dropped: true }, concurrencyRules);
+    limit = afterResponse(limit, { now: n, tookMs: 1, inFlight: 1, dropped: true }, concurrencyRules);
   assert.equal(limit.limit, concurrencyRules.least);
   for (let n = 0; n < 200_000; n++)
-    limit = afterAnswer(limit, { now: n, tookMs: 0, inFlight: 1000, dropped: false }, concurrencyRules);
+    limit = afterResponse(limit, { now: n, tookMs: 0, inFlight: 1000, dropped: false }, concurrencyRules);
   assert.equal(limit.limit, concurrencyRules.most);
 });
 
 test("when a jam is over, what was usual in it is forgotten", () => {
-  const after = serve({ ...firstLimit, usualMs: 2000, learnt: 100 }, twentyMs, easy);
+  const after = serve({ ...initialLimit, usualMs: 2000, learnt: 100 }, twentyMs, easy);
   assert.ok(after.limit.usualMs < 25, `${after.limit.usualMs}`);
 });
 

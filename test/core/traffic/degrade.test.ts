@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { Service, Topology } from "../../../src/core/model/topology.ts";
 import type { Levels } from "../../../src/core/model/traffic/degradation.ts";
 import { levelStateAt, treatmentOf } from "../../../src/core/traffic/degrade.ts";
-import { capacityOf, entitledRps, placesOf } from "../../../src/core/traffic/share.ts";
+import { capacityOf, entitledRps, sharedCapacitiesOf } from "../../../src/core/traffic/share.ts";
 import { compile, facts, topology } from "./tables.ts";
 
 const levels: Levels = {
@@ -123,7 +123,7 @@ test("what a region can carry is shared by demand, and unknown where somebody do
   const other = { ...orders, name: "other", demandRps: 200, endpoints: orders.endpoints.slice(1, 2) };
   const of = (demandRps: number, others: readonly Service[]) => {
     const service = { ...orders, demandRps };
-    const places = placesOf({ ...topology, regions, services: [service, ...others] });
+    const places = sharedCapacitiesOf({ ...topology, regions, services: [service, ...others] });
     return capacityOf(places, service).map(({ region, rps }) => [region, rps]);
   };
   assert.deepEqual(of(0, []), [
@@ -137,7 +137,7 @@ test("what a region can carry is shared by demand, and unknown where somebody do
     ["central", 900],
   ]);
   assert.deepEqual(of(0, [other]), []);
-  assert.deepEqual(capacityOf(placesOf(topology), orders), []);
+  assert.deepEqual(capacityOf(sharedCapacitiesOf(topology), orders), []);
 });
 
 test("an edge may send its part of what is left, and the edge of a lost region is lost with it", () => {

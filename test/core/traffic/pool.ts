@@ -1,6 +1,6 @@
 /** A service with a bounded pool of workers and a queue before it, under arrivals that do not wait: on virtual time. */
 import {
-  afterAnswer,
+  afterResponse,
   type ConcurrencyLimit,
   concurrencyRules,
   mayEnter,
@@ -55,7 +55,7 @@ export function serve(
     const now = load.fromMs + (n * 1000) / load.perSecond;
     for (const { began, ends, among, dropped } of under.filter(({ ends }) => ends <= now)) {
       const answer = { now: ends, tookMs: ends - began, inFlight: among, dropped };
-      limit = afterAnswer(limit, answer, concurrencyRules);
+      limit = afterResponse(limit, answer, concurrencyRules);
       if (dropped) continue;
       answered++;
       if (untilMs - 1000 <= ends) last.push(ends - began);

@@ -13,12 +13,12 @@ import {
   isOpen,
   mayProbe,
 } from "../../../src/core/traffic/breaker.ts";
-import { mayRepeat } from "../../../src/core/traffic/budget.ts";
 import { canonicalJson, inCanonicalOrder } from "../../../src/core/traffic/canonical.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { decideHold } from "../../../src/core/traffic/hold.ts";
 import { admitByMode, holdForWriter } from "../../../src/core/traffic/mode.ts";
-import { afterTry, isIdempotent, type RetryHint, type TryEnd } from "../../../src/core/traffic/repeat.ts";
+import { afterTry, isIdempotent, type RetryHint, type TryEnd } from "../../../src/core/traffic/retry.ts";
+import { isWithinRetryBudget } from "../../../src/core/traffic/retry-budget.ts";
 import { compileServiceFinder } from "../../../src/core/traffic/service.ts";
 import { compile } from "./tables.ts";
 
@@ -90,7 +90,7 @@ test("repeats are a fifth of the requests under way, and three at least", () => 
     [100, 20, false],
   ];
   for (const [active, repeating, expected] of rows)
-    assert.equal(mayRepeat(budget, active, repeating), expected);
+    assert.equal(isWithinRetryBudget(budget, active, repeating), expected);
 });
 
 test("pauses double up to 100 ms, up to a second where news are told, and end with the hold", () => {

@@ -4,9 +4,13 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { inNetwork, parseNetwork } from "../../../src/core/model/traffic/network.ts";
 import type { RequestLimit, RequestSovereignty } from "../../../src/core/model/traffic/traffic.ts";
-import { compileSovereignty, type MarkedRequest, plainPath } from "../../../src/core/traffic/sovereignty.ts";
+import {
+  compileSovereignty,
+  plainPath,
+  type RequestAttributes,
+} from "../../../src/core/traffic/sovereignty.ts";
 
-const plain: MarkedRequest = { host: "shop.example", path: "/", headers: [], client: "192.0.2.1" };
+const plain: RequestAttributes = { host: "shop.example", path: "/", headers: [], client: "192.0.2.1" };
 const eu = ["west", "central"];
 const limits: readonly RequestLimit[] = [
   { when: { kind: "header", name: "X-Tenant", value: "acme" }, regions: eu },
@@ -17,7 +21,7 @@ const limits: readonly RequestLimit[] = [
   { when: { kind: "network", cidr: "10.2.0.0/16" }, regions: ["west"] },
 ];
 
-function regionsFor(request: Partial<MarkedRequest>, others: RequestSovereignty["others"] = "allow") {
+function regionsFor(request: Partial<RequestAttributes>, others: RequestSovereignty["others"] = "allow") {
   const allowed = compileSovereignty({ limits, others })({ ...plain, ...request });
   return allowed && [...allowed].sort();
 }
@@ -26,7 +30,7 @@ test("a header, a host, a path or a network says where a request may be served",
   assert.equal(regionsFor({}), null);
   assert.deepEqual(regionsFor({}, "refuse"), []);
   const west = ["central", "west"];
-  const rows: readonly (readonly [Partial<MarkedRequest>, readonly string[] | null])[] = [
+  const rows: readonly (readonly [Partial<RequestAttributes>, readonly string[] | null])[] = [
     [{ headers: ["accept", "*/*", "X-TENANT", "acme"] }, west],
     [{ headers: ["x_tenant", "acme"] }, west],
     [{ headers: ["x-tenant", "ACME"] }, null],

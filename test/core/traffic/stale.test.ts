@@ -1,10 +1,10 @@
 /** What may be kept, and when it may be served old (RFC 9111, RFC 5861). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { mayKeep, mayServe, parseCacheControl } from "../../../src/core/traffic/stale.ts";
+import { mayServe, parseCacheControl, stalePolicyOf } from "../../../src/core/traffic/stale.ts";
 
 const minute = 60_000;
-const facts = (cacheControl: string, more: Partial<Parameters<typeof mayKeep>[0]> = {}) => ({
+const facts = (cacheControl: string, more: Partial<Parameters<typeof stalePolicyOf>[0]> = {}) => ({
   status: 200,
   cacheControl: parseCacheControl(cacheControl),
   setsCookie: false,
@@ -35,12 +35,16 @@ test("what is one person's, what is forbidden and what nobody allowed is not kep
     ["max-age=60", { status: 404 }, true],
   ] as const;
   for (const [said, more, expected] of rows)
-    assert.equal(mayKeep(facts(said, more), minute) !== null, expected, `${said} ${JSON.stringify(more)}`);
-  assert.equal(mayKeep(facts("max-age=60"), 0), null);
+    assert.equal(
+      stalePolicyOf(facts(said, more), minute) !== null,
+      expected,
+      `${said} ${JSON.stringify(more)}`,
+    );
+  assert.equal(stalePolicyOf(facts("max-age=60"), 0), null);
 });
 
 test("it is served as long as the rules, the response and the client allow", () => {
-  const keeping = mayKeep(facts("max-age=10, stale-if-error=30"), minute);
+  const keeping = stalePolicyOf(facts("max-age=10, stale-if-error=30"), minute);
   assert.deepEqual(keeping, { freshForMs: 10_000, ageMs: 0, staleForMs: 30_000 });
   const serve = (now: number, asked = "", staleMaxMs = minute) =>
     mayServe(keeping!, 0, now, parseCacheControl(asked), staleMaxMs).kind;
@@ -55,7 +59,7 @@ test("it is served as long as the rules, the response and the client allow", () 
     ageMs: 15_000,
     ttlMs: -5000,
   });
-  assert.equal(mayKeep(facts("max-age=10"), minute)?.staleForMs, minute);
+  assert.equal(stalePolicyOf(facts("max-age=10"), minute)?.staleForMs, minute);
 });
 
 test("directives are read with quotes, blanks and in any case", () => {

@@ -10,13 +10,13 @@ import {
   breakerLimits,
   closedBreaker,
 } from "../../../src/core/traffic/breaker.ts";
-import { RetryLedger } from "../../../src/core/traffic/budget.ts";
-import { afterCheck, nextCheckIn, unchecked } from "../../../src/core/traffic/check.ts";
-import { leftOf, toldLeft, tryWithin } from "../../../src/core/traffic/deadline.ts";
+import { formatRemaining, remainingMs, tryTimeoutWithin } from "../../../src/core/traffic/deadline.ts";
+import { afterCheck, nextCheckIn, unchecked } from "../../../src/core/traffic/health-state.ts";
 import { afterLatency, costOf, unknownLatency } from "../../../src/core/traffic/latency.ts";
-import { afterValue } from "../../../src/core/traffic/percentile.ts";
+import { updatePercentile } from "../../../src/core/traffic/percentile.ts";
 import { rampAt } from "../../../src/core/traffic/ramp.ts";
-import { mergeRules, plainRules } from "../../../src/core/traffic/upstream-rules.ts";
+import { RetryLedger } from "../../../src/core/traffic/retry-budget.ts";
+import { defaultUpstreamRules, mergeRules } from "../../../src/core/traffic/upstream-rules.ts";
 
 function failTimes(breaker: Breaker, now: number): Breaker {
   let next = breaker;
@@ -144,25 +144,25 @@ test("a share grows from a tenth to all of it", () => {
 });
 
 test("time that is left is never more than the request's, and never promised", () => {
-  assert.equal(leftOf(5000, 1000, 4000), 2000);
-  assert.equal(tryWithin(500, 2000), 500);
-  assert.equal(tryWithin(500, 20), 20);
-  assert.equal(tryWithin(500, -5), 1);
-  assert.equal(toldLeft(19.9), "19");
-  assert.equal(toldLeft(-3), "0");
+  assert.equal(remainingMs(5000, 1000, 4000), 2000);
+  assert.equal(tryTimeoutWithin(500, 2000), 500);
+  assert.equal(tryTimeoutWithin(500, 20), 20);
+  assert.equal(tryTimeoutWithin(500, -5), 1);
+  assert.equal(formatRemaining(19.9), "19");
+  assert.equal(formatRemaining(-3), "0");
 });
 
 test("the estimate stands where as many answers come sooner as it says", () => {
   // Evenly from 0 to 1, in a fixed order without runs.
   const values = Array.from({ length: 5000 }, (_, n) => (n * 0.618_034) % 1);
   for (const share of [0.5, 0.9]) {
-    const estimate = values.reduce((before, value) => afterValue(before, value, share), 0);
+    const estimate = values.reduce((before, value) => updatePercentile(before, value, share), 0);
     assert.ok(Math.abs(estimate - share) < 0.15, `${estimate} for ${share}`);
   }
 });
 
 test("services that share an upstream get the strictest of what they ask", () => {
-  assert.equal(mergeRules([undefined, undefined]), plainRules);
+  assert.equal(mergeRules([undefined, undefined]), defaultUpstreamRules);
   const bulkhead = { connections: 10, pending: 5, requests: 20 };
   const merged = mergeRules([
     { bulkhead },

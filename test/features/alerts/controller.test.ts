@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import type { Notice } from "../../../src/core/model/notice.ts";
+import type { NotificationMessage } from "../../../src/core/model/notification.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
-import { type Notifying, startAlerts } from "../../../src/features/alerts/controller.ts";
+import { type Alerting, startAlerts } from "../../../src/features/alerts/controller.ts";
 import type { OpenChannel, SendOutcome } from "../../../src/ports/messenger.ts";
 import type { CasOutcome, Store, StoredRecord } from "../../../src/ports/store.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
@@ -26,7 +26,7 @@ const topology: Topology = {
 /** Three agents that share a store and a clock. */
 class Agents {
   now = 1_000_000;
-  readonly sent: Notice[] = [];
+  readonly sent: NotificationMessage[] = [];
   /** Region -> since when. */
   readonly silent = new Map<string, number>();
   answer: SendOutcome = { kind: "sent" };
@@ -40,7 +40,7 @@ class Agents {
   /** The store answers, and is full. */
   isFull = false;
   #record: StoredRecord | null = null;
-  readonly #agents = new Map<string, Notifying & Pick<ReturnType<typeof manualRuntime>, "hear" | "look">>();
+  readonly #agents = new Map<string, Alerting & Pick<ReturnType<typeof manualRuntime>, "hear" | "look">>();
 
   constructor() {
     for (const region of plan) {

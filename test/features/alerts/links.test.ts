@@ -7,13 +7,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { openChannel, systemClock } from "../../../src/adapters/adapters.ts";
-import type { AlarmRecord } from "../../../src/core/model/notice.ts";
+import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { createAlarmLinks } from "../../../src/features/alerts/links.ts";
-import { createAlarmPage } from "../../../src/features/alerts/page.ts";
+import { createAlertLinks } from "../../../src/features/alerts/links.ts";
+import { createAlertPage } from "../../../src/features/alerts/page.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 
-const open: AlarmRecord = {
+const open: AlertRecord = {
   schema: 1,
   id: "alarm-1797920000",
   openedAt: 1,
@@ -46,12 +46,12 @@ const pager = { kind: "pagerduty", keyFile: "", url: "", webhookSecretFile } as 
 const channels = new Map([["on-call", openChannel(pager)]]);
 
 /** Another agent than the one that made the link. */
-function agentOf(tokens: readonly string[], alarm: AlarmRecord | null = open) {
+function agentOf(tokens: readonly string[], alarm: AlertRecord | null = open) {
   let last = alarm;
   const noted: unknown[] = [];
-  const ask = createAlarmPage({
+  const ask = createAlertPage({
     clock: systemClock,
-    links: createAlarmLinks("shop", () => tokens),
+    links: createAlertLinks("shop", () => tokens),
     topology: "shop",
     channels,
     view: () => ({ ...statusView, servedBy: "writes to orders are served by north" }),
@@ -68,7 +68,7 @@ function agentOf(tokens: readonly string[], alarm: AlarmRecord | null = open) {
 }
 
 test("a message has a link to each agent that is alive, and any of them takes the answer", async () => {
-  const links = createAlarmLinks("shop", () => ["the shared token"]).of(linked, view);
+  const links = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   assert.deepEqual(
     links.map((link) => link.region),
     ["central", "north"],
@@ -89,7 +89,7 @@ test("a message has a link to each agent that is alive, and any of them takes th
 });
 
 test("a link that was changed, of another alarm, or of one that is over does nothing", async () => {
-  const [link] = createAlarmLinks("shop", () => ["the shared token"]).of(linked, view);
+  const [link] = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   const url = link?.url ?? "";
   const post = async (agent: ReturnType<typeof agentOf>, to: string) =>
     (await agent.ask(new Request(to, { method: "POST" })))?.status;
@@ -103,8 +103,8 @@ test("a link that was changed, of another alarm, or of one that is over does not
 });
 
 test("a region that has not heard of an alarm does not say that it is over", async () => {
-  const [link] = createAlarmLinks("shop", () => ["the shared token"]).of(linked, view);
-  const headingFor = async (alarm: AlarmRecord | null) => {
+  const [link] = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
+  const headingFor = async (alarm: AlertRecord | null) => {
     const response = await agentOf(["the shared token"], alarm).ask(new Request(link?.url ?? ""));
     assert.equal(response?.status, 410);
     return /<h1>(.*)<\/h1>/.exec((await response?.text()) ?? "")?.[1];

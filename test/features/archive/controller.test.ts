@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { wasHeard } from "../../../src/agent/status/served-by.ts";
+import { wasSeenAlive } from "../../../src/agent/status/served-by.ts";
 import type { ArchiveRecord, Shipped } from "../../../src/core/model/archive.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
-import { speaks } from "../../../src/core/model/formats.ts";
+import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import { startArchiving } from "../../../src/features/archive/controller.ts";
-import type { BackUpOrder, ProveOrder } from "../../../src/ports/archive-tasks.ts";
+import type { BackUpOrder, RestoreTestOrder } from "../../../src/ports/archive-tasks.ts";
 import type { ShipRequest } from "../../../src/ports/member-wal.ts";
 import type { Ports } from "../../../src/runtime/runtime.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
@@ -37,7 +37,7 @@ function agentAt(
   const regions = members.map(({ region: name }) => ({ name, agent: {} }));
   const sight = { state: "standby", streaming: true, epoch: 1, timeline: 1, position, sealedBasis: 0 };
   const leader = { ...sight, state: "primary", position: 900 };
-  const record = { reads: speaks.reads, members: { "pg-east": leader } };
+  const record = { reads: ownVersionInfo.reads, members: { "pg-east": leader } };
   const primary = { member: "pg-east", incarnation: "i", epoch: 1 };
   const lease = { record: { phase: "committed", epoch: 1, holder: "pg-east", primary } };
   const state = {
@@ -75,7 +75,7 @@ function agentAt(
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
-  const options = { region: "west", parts, state: () => state, wasHeard };
+  const options = { region: "west", parts, state: () => state, wasHeard: wasSeenAlive };
   const archiving = startArchiving(runtime, options as unknown as Parameters<typeof startArchiving>[1]);
   return {
     archiving: { ...archiving, hear: runtime.hear },
@@ -272,7 +272,7 @@ test("restore tests of two destinations run one after the other, in separate dir
   const backup = { name: "20260101T000000Z", takenAt: wall, endedAt: wall, bytes: 3, end: 4 };
   const directories: string[] = [];
   let finish = () => {};
-  const runArchiveTask = async (order: BackUpOrder | ProveOrder) => {
+  const runArchiveTask = async (order: BackUpOrder | RestoreTestOrder) => {
     if (order.kind === "back-up") return { backups: { first: backup, last: backup } };
     directories.push(order.folder);
     await new Promise<void>((resolve) => {
@@ -298,7 +298,7 @@ test("restore tests of two destinations run one after the other, in separate dir
 test("a failed restore test does not delay a base backup", async (t) => {
   const kinds: string[] = [];
   const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
-  const runArchiveTask = async ({ kind }: BackUpOrder | ProveOrder) => {
+  const runArchiveTask = async ({ kind }: BackUpOrder | RestoreTestOrder) => {
     kinds.push(kind);
     if (kind === "prove") throw new Error("no free space");
     return { backups: { first: backup, last: backup } };
@@ -318,7 +318,7 @@ for (const [code, isPersistent] of [
     t.mock.timers.enable({ apis: ["setTimeout"] });
     let elapsed = 0;
     const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
-    const runArchiveTask = async ({ kind }: BackUpOrder | ProveOrder) => {
+    const runArchiveTask = async ({ kind }: BackUpOrder | RestoreTestOrder) => {
       if (kind === "prove") throw new HoldfastError(code, "it cannot run");
       return { backups: { first: backup, last: backup } };
     };

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
-import { backupDueAfter, nextProof } from "../../../src/features/archive/decisions/schedule.ts";
+import { backupDueAfter, nextRestoreTest } from "../../../src/features/archive/decisions/schedule.ts";
 
 const hour = 3_600_000;
 const policy = { places: [], backupHour: 2, keepMs: 336 * hour, proveEveryMs: 168 * hour };
@@ -33,7 +33,7 @@ test("a failed restore test is retried with the same target, after growing pause
       marks,
       proof,
     };
-    return nextProof(record, nowHour * hour, policy, 0.9);
+    return nextRestoreTest(record, nowHour * hour, policy, 0.9);
   };
   assert.deepEqual(next("damaged", 3, 5), { to, xids: { before: "1", after: "2" } });
   assert.equal(next("damaged", 5, 7), null);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type AgentState, type DataStoreState, initialState } from "../../../src/core/machine/state.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
-import { automaticActs } from "../../../src/features/auth/automatic.ts";
+import { automaticActions } from "../../../src/features/auth/automatic.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 
 const start = initialState({ self: "central", boot: "b", topology: threeRegions(), at: 0 });
@@ -34,8 +34,8 @@ const incident = {
 test("the agent that leads a failover says so once, with its reason and incident", () => {
   const claimed = change(change(start, lease("claimed", 2)), { incident });
   const led = change(claimed, lease("committed", 2));
-  assert.deepEqual(automaticActs(start, claimed), []);
-  const [act, ...more] = automaticActs(claimed, led);
+  assert.deepEqual(automaticActions(start, claimed), []);
+  const [act, ...more] = automaticActions(claimed, led);
   assert.deepEqual(more, []);
   assert.deepEqual(act, {
     id: `failover/${name}/2`,
@@ -48,19 +48,20 @@ test("the agent that leads a failover says so once, with its reason and incident
     epoch: 2,
     evidence: { incident: "db-2", from: "pg-west", to: "pg-central" },
   });
-  assert.deepEqual(automaticActs(led, change(led, { holding: "x" })), []);
+  assert.deepEqual(automaticActions(led, change(led, { holding: "x" })), []);
 });
 
 test("the others are silent, and so is an agent that finds the lease as it was before its start", () => {
   const elsewhere = change(start, lease("committed", 2, "pg-west"));
-  assert.deepEqual(automaticActs(start, elsewhere), []);
-  assert.deepEqual(automaticActs(null, change(start, lease("vacant", 2))), []);
-  assert.deepEqual(automaticActs(start, change(start, lease("vacant", 2))), []);
+  assert.deepEqual(automaticActions(start, elsewhere), []);
+  assert.deepEqual(automaticActions(null, change(start, lease("vacant", 2))), []);
+  assert.deepEqual(automaticActions(start, change(start, lease("vacant", 2))), []);
 });
 
 test("a fence, a freeze and a lease that was given up are in it", () => {
   const led = change(start, lease("committed", 2));
-  const acts = (more: Partial<DataStoreState>) => automaticActs(led, change(led, more)).map(({ id }) => id);
+  const acts = (more: Partial<DataStoreState>) =>
+    automaticActions(led, change(led, more)).map(({ id }) => id);
   const { local } = led.dataStores[name] as DataStoreState;
   assert.deepEqual(acts({ local: { ...local, firedEpoch: 2 } }), [`fence/${name}/2`]);
   const tenure = { epoch: 2, frozen: "lease" } as DataStoreState["tenure"];

@@ -2,15 +2,20 @@
 
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { FileAuditCopy, openStore, SecretsFolder, sealOf } from "../../../src/adapters/adapters.ts";
+import {
+  FileAuditCopy,
+  openStore,
+  recordSignerOf,
+  SecretsDirectory,
+} from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { Guard } from "../../../src/agent/api/access.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
-import type { Account, Grant, PeopleChange, Role } from "../../../src/core/model/access/users.ts";
-import { createAccess, toldOfAccess } from "../../../src/features/auth/access.ts";
+import type { Account, Grant, Role, UsersChange } from "../../../src/core/model/access/users.ts";
+import { accessStatusOf, createAccess } from "../../../src/features/auth/access.ts";
 import { Audit } from "../../../src/features/auth/audit.ts";
-import { People } from "../../../src/features/auth/people.ts";
-import { readFileIfAny, replaceFileLater } from "../../../src/host/files/atomic-file.ts";
+import { Users } from "../../../src/features/auth/users.ts";
+import { readFileIfAny, replaceFileAsync } from "../../../src/host/files/atomic-file.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { fakeHandlers } from "../../agent/api/fake-handlers.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
@@ -36,7 +41,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
   mkdirSync(folder, { recursive: true });
   const first = join(root, "west", "secrets");
   if (name !== "west" && !existsSync(secretsDir)) cpSync(first, secretsDir, { recursive: true });
-  const secrets = new SecretsFolder(secretsDir);
+  const secrets = new SecretsDirectory(secretsDir);
   const clock = { ...systemClock, shift: 0, wall: () => Date.now() + clock.shift };
   const log: string[] = [];
   const say = (_: string, text: string) => void log.push(text);
@@ -57,14 +62,14 @@ export async function openRegion(root: string, name: string, store: Store, guard
     },
   });
   await audit.open();
-  const people = new People({
+  const people = new Users({
     store,
     clock,
     log: say,
-    seal: sealOf(secrets),
+    seal: recordSignerOf(secrets),
     disk: {
       load: () => readFileIfAny(join(folder, "people.json")),
-      save: (text) => replaceFileLater(join(folder, "people.json"), text),
+      save: (text) => replaceFileAsync(join(folder, "people.json"), text),
     },
     glass: { isEnded: (id) => audit.isGlassEnded(id), saw: () => undefined },
   });
@@ -145,8 +150,8 @@ export async function openRegion(root: string, name: string, store: Store, guard
     deafen() {
       isDeaf = true;
     },
-    told: () => toldOfAccess({ people, audit, clock }),
-    change: (token: string, change: PeopleChange) =>
+    told: () => accessStatusOf({ people, audit, clock }),
+    change: (token: string, change: UsersChange) =>
       ask(token, "POST", "/v1/people", { ...change, by: "root" }),
     /** With the shared token of a host. Returns the new token. */
     async add(account: string, role: Role, more: Partial<Grant & Pick<Account, "kind">> = {}) {

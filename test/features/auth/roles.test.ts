@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openApi } from "../../../src/agent/api/routes.ts";
-import { type Act, rules } from "../../../src/core/auth/rules.ts";
+import { type Action, rules } from "../../../src/core/auth/rules.ts";
 import { roles } from "../../../src/core/model/access/users.ts";
 import { compareTable } from "./guide.ts";
 import { openRegion, openSharedStore } from "./region.ts";
@@ -13,7 +13,7 @@ import { openRegion, openSharedStore } from "./region.ts";
 const request = { dataStore: "orders-db", toRegion: "west", ifEpoch: 7, by: "x", why: "a test" };
 const question = { from: "central", dataStore: "orders-db", epoch: 7, revision: 1 };
 /** Operation -> act -> a body that is this act. One without a body needs none. */
-const bodies: Readonly<Record<string, Readonly<Partial<Record<Act, object>>>>> = {
+const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>> = {
   submit: Object.fromEntries(
     ["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"].map((kind) => [
       kind,
@@ -74,7 +74,7 @@ const logins: ReadonlySet<string> = new Set(["login", "beginLogin", "endLogin"])
 interface Operation {
   readonly operationId: string;
   readonly requestBody?: object;
-  readonly "x-holdfast-needs": readonly Act[];
+  readonly "x-holdfast-needs": readonly Action[];
 }
 
 test("every route lets in who the guide says, and no other", async () => {

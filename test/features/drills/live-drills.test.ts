@@ -10,7 +10,7 @@ import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
 import { readIncidents } from "../../../src/agent/store/incidents.ts";
 import { edgeFaultMs, type FaultOrder } from "../../../src/core/model/review/fault.ts";
 import { createLiveDrills } from "../../../src/features/drills/live-drills.ts";
-import { createRehearsals } from "../../../src/features/drills/record.ts";
+import { createDrillRecords } from "../../../src/features/drills/record.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { crash, errors, regions, topology, view } from "../../core/review/drill/world.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
@@ -65,7 +65,7 @@ async function installation(t: TestContext, reads = ["faults"]) {
       },
     };
   };
-  return { world, agentOf, filed: createRehearsals({ store, clock }).all };
+  return { world, agentOf, filed: createDrillRecords({ store, clock }).all };
 }
 
 test("a primary is killed once, also if the order is sent twice and its agent restarts", async (t) => {

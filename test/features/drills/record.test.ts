@@ -9,7 +9,7 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { drillBodySchema } from "../../../src/agent/api/schema.ts";
 import { drillsIn } from "../../../src/cli/drill/drill-file.ts";
 import type { DrillBody } from "../../../src/core/model/review/drill.ts";
-import { createRehearsals } from "../../../src/features/drills/record.ts";
+import { createDrillRecords } from "../../../src/features/drills/record.ts";
 import { openSharedStore } from "../auth/region.ts";
 
 const report = {
@@ -105,7 +105,7 @@ test("records of earlier versions are simulated, except their scheduled switchov
     const value = JSON.stringify({ schema: 1, by: "ada", ...body, ...one });
     await store.compareAndSwap(`drill/${one.id}`, 0, value, AbortSignal.timeout(20_000));
   }
-  const all = await createRehearsals({ store, clock: systemClock }).all();
+  const all = await createDrillRecords({ store, clock: systemClock }).all();
   assert.deepEqual(
     all.map(({ isSimulated }) => isSimulated),
     [true, true, false],
@@ -117,7 +117,7 @@ test("a drill is filed once, and the oldest go, but not the last of its kind", a
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);
   t.after(() => store.close());
-  const rehearsals = createRehearsals({ store, clock: systemClock });
+  const rehearsals = createDrillRecords({ store, clock: systemClock });
   const signal = AbortSignal.timeout(20_000);
   const body = only(drillsIn(JSON.stringify(report)));
   const file = (change: Partial<DrillBody>) => rehearsals.file({ ...body, ...change }, "release-bot", signal);

@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
-import { wordsOf } from "../../../src/features/plans/decisions/step-words.ts";
+import { describeStep } from "../../../src/features/plans/decisions/step-description.ts";
 import { type EffectParts, perform } from "../../../src/features/plans/effects.ts";
-import { answerText } from "../../../src/host/network/response-text.ts";
+import { readResponseText } from "../../../src/host/network/response-text.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
@@ -49,8 +49,8 @@ test("an answer without an end is cut off, and a password in an address is shown
   const endless = new ReadableStream<Uint8Array<ArrayBuffer>>({
     pull: (controller) => controller.enqueue(new Uint8Array(100_000).fill(97)),
   });
-  assert.equal((await answerText({ body: endless })).length, 1_000_000);
-  assert.equal(await answerText({ body: null }), "");
+  assert.equal((await readResponseText({ body: endless })).length, 1_000_000);
+  assert.equal(await readResponseText({ body: null }), "");
   const request: StepAct = {
     kind: "request",
     ...{
@@ -60,7 +60,7 @@ test("an answer without an end is cut off, and a password in an address is shown
     },
     ...{ body: null, expectStatus: null, tokenFile: null, repeatable: false },
   };
-  const { text, command } = wordsOf({ act: request }, "a test");
+  const { text, command } = describeStep({ act: request }, "a test");
   assert.equal(text, "Send POST to https://pay.example.com/moved?a=b@c");
   assert.doesNotMatch(command, /pa%40ss/);
 });

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { digest, SecretsFolder, sealOf } from "../../../src/adapters/adapters.ts";
+import { digest, recordSignerOf, SecretsDirectory } from "../../../src/adapters/adapters.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { watchRuns } from "../../../src/features/plans/record.ts";
@@ -36,7 +36,7 @@ test("of plans that share an included plan only one starts, also at the same mom
   const root = mkdtempSync(join(tmpdir(), "holdfast-starts-"));
   const store = await openSharedStore(root);
   try {
-    const seal = sealOf(new SecretsFolder(join(root, "secrets")));
+    const seal = recordSignerOf(new SecretsDirectory(join(root, "secrets")));
     const marks = { read: () => ({}), keep: async () => undefined };
     const view = () => seen({});
     const expand = (name: string) =>

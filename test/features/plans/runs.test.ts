@@ -5,14 +5,14 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { digest, SecretsFolder, sealOf, systemClock } from "../../../src/adapters/adapters.ts";
+import { digest, recordSignerOf, SecretsDirectory, systemClock } from "../../../src/adapters/adapters.ts";
 import type { AgentState } from "../../../src/core/machine/state.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import type { RequestBody } from "../../../src/core/model/status.ts";
 import type { DuePlan } from "../../../src/features/plans/after-failover.ts";
 import { type Runs, startRuns } from "../../../src/features/plans/controller.ts";
 import type { ExpandedPlan } from "../../../src/features/plans/decisions/expand.ts";
-import { whyNot } from "../../../src/features/plans/decisions/measure.ts";
+import { unmetReason } from "../../../src/features/plans/decisions/measure.ts";
 import { inSequence } from "../../../src/features/plans/decisions/region-plans.ts";
 import { readRun, runText } from "../../../src/features/plans/record.ts";
 import type { CommandOutcome } from "../../../src/ports/host-commands.ts";
@@ -24,7 +24,7 @@ import { openSharedStore } from "../auth/region.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
-const seal = sealOf(new SecretsFolder(join(root, "secrets")));
+const seal = recordSignerOf(new SecretsDirectory(join(root, "secrets")));
 const soon = () => AbortSignal.timeout(5000);
 let store: Store;
 
@@ -122,7 +122,7 @@ class World {
           return { kind: "accepted", record: record as never, repeated: false };
         },
       },
-      measurements: { whyNot: (condition) => whyNot(condition, view()) ?? "", isHopeless: () => false },
+      measurements: { whyNot: (condition) => unmetReason(condition, view()) ?? "", isHopeless: () => false },
       expand: (name) => (name === plan.name ? plan : null),
       whyNoDrain: () => null,
       due: () => this.due,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { compileFor } from "../../../src/agent/process/kept-topology.ts";
+import { compileFor } from "../../../src/agent/process/stored-topology.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import { formats } from "../../../src/core/model/formats.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";

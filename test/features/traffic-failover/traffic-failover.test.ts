@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../../src/adapters/adapters.ts";
+import { desiredStateOf } from "../../../src/adapters/haproxy/desired-state.ts";
 import type { HaproxyLayout } from "../../../src/adapters/haproxy/layout.ts";
-import { wantedBy } from "../../../src/adapters/haproxy/wanted.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
 import { viewDrains } from "../../../src/agent/status/drains-view.ts";
@@ -22,7 +22,7 @@ import type { StatusView } from "../../../src/core/model/status.ts";
 import { wholeDrain } from "../../../src/core/model/status.ts";
 import type { DrainRecord } from "../../../src/core/model/traffic/drain.ts";
 import type { RequestSample, ServiceTraffic } from "../../../src/core/model/traffic/traffic-failover.ts";
-import { ofTraffic } from "../../../src/core/review/conditions/traffic.ts";
+import { trafficConditions } from "../../../src/core/review/conditions/traffic.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
 import { createTrafficFailover } from "../../../src/features/traffic-failover/traffic-failover.ts";
@@ -175,7 +175,7 @@ async function deployment(fields = "", mode = "auto") {
     /** As the agent of north, which is never the one at fault, sees them. */
     brakes: () => all[2]?.view(names)?.held.map(({ brake }) => brake),
     alerts: () =>
-      ofTraffic({ ...viewOf("north"), traffic: all[2]?.view(names) } as StatusView)
+      trafficConditions({ ...viewOf("north"), traffic: all[2]?.view(names) } as StatusView)
         .map(alertJson)
         .map(({ key, urgency }) => `${urgency} ${key}`),
     async order(percent: number) {
@@ -368,7 +368,7 @@ test("an automatic evacuation takes the region out of DNS and HAProxy, and the r
     assert.ok(table);
     const zone = compileZone({ plan, records: [], table, more: 0 }, plainView);
     const addresses = zone.nodes.get(zone.origin)?.get(types.A)?.data ?? [];
-    const wanted = wantedBy(layout, table, (_, { targets, allow }) =>
+    const wanted = desiredStateOf(layout, table, (_, { targets, allow }) =>
       orderTargets({ table, targets, allow, ownRegion: "west", isEjected: () => false }),
     );
     assert.ok(typeof wanted !== "string");

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EtcdCluster, readEtcdSecrets } from "../../../src/adapters/adapters.ts";
-import { whatIsMissing } from "../../../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../../../src/lab/scenarios/requirements.ts";
 import { Installation } from "../../cli/installation/installation.ts";
 import { underWrites } from "../../cli/installation/ledger.ts";
 import { until } from "../../edge/parts/edges.ts";
 
-const skip = whatIsMissing().join("; ") || false;
+const skip = missingForNetworks().join("; ") || false;
 
 test("a host is added, maintained and replaced under a new address, without a failed write", {
   skip,

@@ -12,16 +12,20 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import {
   findFreePorts,
-  knock,
   loadOrMakeSecrets,
   makeTrust,
-  trustFolderOf,
+  probeListener,
+  trustDirectoryOf,
 } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { invitationsIn, invitedForMs, writeInvitation } from "../../../src/agent/process/join/invitations.ts";
+import {
+  invitationsIn,
+  invitationValidityMs,
+  writeInvitation,
+} from "../../../src/agent/process/join/invitations.ts";
 import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
-import { welcomeGuests } from "../../../src/agent/process/join/welcome.ts";
-import { endRunning, runInBackground, runningIn } from "../../../src/cli/setup/background.ts";
+import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
+import { runInBackground, runningIn, stopRunning } from "../../../src/cli/setup/background.ts";
 import { makeEtcdAuthority } from "../../../src/cli/setup/etcd-certificates.ts";
 import { filesIn } from "../../../src/cli/setup/host.ts";
 import { pinIn } from "../../../src/cli/setup/inviter.ts";
@@ -82,18 +86,18 @@ test("a join that is killed at any step is completed by the next one", {
   const topology = requireValid(topologyText, "shop.yaml");
   assert.ok(topology);
   loadOrMakeSecrets(there.secretsDir);
-  await makeTrust(trustFolderOf(there.secretsDir), topology.name);
+  await makeTrust(trustDirectoryOf(there.secretsDir), topology.name);
   await makeEtcdAuthority(there.secretsDir, topology);
   const [port = 0] = await findFreePorts(1);
   const address = { host: inviter, port };
   const secret = makeSecret();
   writeInvitation(invitationsIn(there.stateDir), secret, {
-    ...{ region: "north", listen: address, until: Date.now() + invitedForMs },
+    ...{ region: "north", listen: address, until: Date.now() + invitationValidityMs },
   });
   const pin = pinIn(await inviterCertificate(there.stateDir, "shop", "west"));
   const welcoming = new AbortController();
   const endWelcome = () => welcoming.abort();
-  welcomeGuests(timedRuntime({ clock: systemClock }, welcoming.signal), {
+  startJoinServer(timedRuntime({ clock: systemClock }, welcoming.signal), {
     ...{ ...there, topology, topologyText, region: "west" },
     log: (_, said) => void reached(/has joined/.test(said) ? "taken" : said),
   });
@@ -125,7 +129,7 @@ test("a join that is killed at any step is completed by the next one", {
     existsSync(etcdFile) && /^ETCD_INITIAL_CLUSTER=north=[^,\n]+$/m.test(readFileSync(etcdFile, "utf8"));
 
   try {
-    await until(async () => (await knock(address, "tcp", 1000)).ok, "it answers guests", 20_000);
+    await until(async () => (await probeListener(address, "tcp", 1000)).ok, "it answers guests", 20_000);
     for (const step of steps) {
       await joinUntil(step);
       assert.ok(isBound() || !(await hasVote()), `killed at "${step}", etcd could start without its data`);
@@ -138,7 +142,7 @@ test("a join that is killed at any step is completed by the next one", {
     relay.close();
     relay.closeAllConnections();
     const pid = runningIn(host.stateDir);
-    if (pid !== null) await endRunning(pid);
+    if (pid !== null) await stopRunning(pid);
     rmSync(home, { recursive: true, force: true });
   }
 });

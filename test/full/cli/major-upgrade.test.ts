@@ -7,7 +7,7 @@ import pg from "pg";
 import { majorOf } from "../../../src/adapters/postgres/server/process/binaries.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
 import { blockersOf, type UpgradeRecord } from "../../../src/core/model/database/major-upgrade.ts";
-import { whatIsMissing } from "../../../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../../../src/lab/scenarios/requirements.ts";
 import { OldCluster } from "../../adapters/postgres/old-cluster.ts";
 import { Installation } from "../../cli/installation/installation.ts";
 import { underWrites } from "../../cli/installation/ledger.ts";
@@ -16,7 +16,7 @@ import { AdoptingRegion } from "../../lab/adopting-region.ts";
 import { programsOf } from "../../lab/major-upgrade.ts";
 
 const skip =
-  whatIsMissing().join("; ") ||
+  missingForNetworks().join("; ") ||
   ([15, 17, 18].map(programsOf).includes("") && "needs PostgreSQL 15, 17 and 18");
 process.env.HOLDFAST_PG_BIN = programsOf(15);
 process.env.PATH = [process.env.PATH, programsOf(17), programsOf(18)].join(":");

@@ -1,12 +1,12 @@
 /** Every host is behind its own NAT gateway, and none has or reaches the address that the topology gives it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { whatIsMissing } from "../../../src/lab/scenarios/requirements.ts";
+import { missingForNetworks } from "../../../src/lab/scenarios/requirements.ts";
 import { Installation } from "../../cli/installation/installation.ts";
 import { underWrites } from "../../cli/installation/ledger.ts";
 import { privateAddress } from "../../cli/installation/machines.ts";
 
-const skip = whatIsMissing().join("; ") || false;
+const skip = missingForNetworks().join("; ") || false;
 
 test("hosts behind NAT join, fail over and rejoin after a reboot", { skip }, async (t) => {
   using site = new Installation(["west", "east", "north"]);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { openPlace, planRestore, readCatalogue } from "../../../src/adapters/adapters.ts";
+import { openDestination, planRestore, readCatalogue } from "../../../src/adapters/adapters.ts";
 import { findProgram } from "../../../src/host/find-program.ts";
 import { Hosts, tokensIn } from "../../cli/hosts.ts";
 import { holdfast } from "../../cli/run.ts";
@@ -64,7 +64,7 @@ test("after the loss of all hosts the service is back from the archive alone, by
   assert.equal(statSync(kit).mode & 0o777, 0o600);
 
   const signal = AbortSignal.timeout(300_000);
-  const objects = openPlace(place, "shop-db");
+  const objects = openDestination(place, "shop-db");
   while ((await readCatalogue(objects, signal)).backups.length === 0) await sleep(200, undefined, { signal });
   const client = await connect();
   await client.query("create table kept as select n from generate_series(1, 1000) n");

@@ -11,10 +11,10 @@ import pg from "pg";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { openEtcdStore } from "../../../src/adapters/etcd/etcd.ts";
 import { openSqliteStore } from "../../../src/adapters/sqlite/sqlite.ts";
+import { untilRedundant } from "../../../src/lab/drill.ts";
 import { dataStoreName, layOut } from "../../../src/lab/layout.ts";
 import { Observer } from "../../../src/lab/observer.ts";
-import { untilRedundant } from "../../../src/lab/rehearsal.ts";
-import { prepareFolders, type World } from "../../../src/lab/world.ts";
+import { prepareDirectories, type World } from "../../../src/lab/world.ts";
 import { type EtcdCluster, hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { agentOf, contents, leaseOf, put } from "../../adapters/migration/places.ts";
 import { holdfast } from "../../cli/run.ts";
@@ -56,7 +56,7 @@ async function newPlace(endpoints: readonly string[]) {
     store: "embedded",
     rtoMs: 5000,
   });
-  prepareFolders(layout);
+  prepareDirectories(layout);
   const files = { sqlite: join(folder, "sqlite.yaml"), etcd: join(folder, "etcd.yaml") };
   writeFileSync(files.etcd, onEtcd);
   writeFileSync(

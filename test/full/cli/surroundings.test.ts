@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
 import { commands } from "../../../src/cli/command-groups.ts";
-import { meantCommand } from "../../../src/cli/help/synonyms.ts";
+import { suggestedCommand } from "../../../src/cli/help/synonyms.ts";
 import { prepareHost } from "../../../src/cli/setup/host.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
@@ -31,7 +31,7 @@ test("a command under its name elsewhere is found", async () => {
   assert.match(run.stderr, /unknown command 'promote'\n\(Did you mean switchover, or failover if/);
   assert.equal(run.code, 2);
   for (const word of ["logs", "reinit", "certs", "start", "restore"]) {
-    const [command = ""] = meantCommand(word)?.split(" ") ?? [];
+    const [command = ""] = suggestedCommand(word)?.split(" ") ?? [];
     assert.ok(Object.hasOwn(commands, command), word);
   }
 });

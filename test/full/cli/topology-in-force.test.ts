@@ -5,11 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Command } from "commander";
-import { compileFor, keepApplied } from "../../../src/agent/process/kept-topology.ts";
-import { secretsDir, stateDir } from "../../../src/cli/place.ts";
+import { compileFor, storeAppliedTopology } from "../../../src/agent/process/stored-topology.ts";
+import { secretsDir, stateDir } from "../../../src/cli/host-options.ts";
 import { writeRegion } from "../../../src/cli/setup/host.ts";
-import { takeHostFolders } from "../../../src/cli/topology/host-directories.ts";
-import { runningTopology, topologyInForce } from "../../../src/cli/topology/topology-in-force.ts";
+import { effectiveTopology, runningTopology } from "../../../src/cli/topology/effective-topology.ts";
+import { applyHostDirectories } from "../../../src/cli/topology/host-directories.ts";
 import { composed } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
 
@@ -22,14 +22,14 @@ test("the applied topology counts until a person changes the file", (context) =>
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "holdfast.yaml");
   const started = () => {
-    const found = topologyInForce(file, folder);
+    const found = effectiveTopology(file, folder);
     return found && [found.topology.profile.name, found.number, found.overrides];
   };
   writeFileSync(file, file1);
-  const first = topologyInForce(file, folder);
+  const first = effectiveTopology(file, folder);
   assert.ok(first);
   assert.deepEqual(started(), ["fast", 0, null], "nothing was applied");
-  keepApplied(folder, file, first);
+  storeAppliedTopology(folder, file, first);
   writeFileSync(file, "kind: [");
   assert.deepEqual(started(), ["fast", 0, null], "the last that ran");
   writeFileSync(file, file2);
@@ -37,23 +37,23 @@ test("the applied topology counts until a person changes the file", (context) =>
   writeFileSync(file, file1);
   const topology = compileFor(file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
-  keepApplied(folder, file, { topology, text: applied, number: 3, overrides: null });
+  storeAppliedTopology(folder, file, { topology, text: applied, number: 3, overrides: null });
   assert.deepEqual(started(), ["balanced", 3, null]);
   writeFileSync(file, file2);
   assert.deepEqual(started(), ["cautious", 0, 3], "the file was changed since");
   writeFileSync(file, "kind: [");
   assert.deepEqual(started(), ["balanced", 3, null], "a file that cannot be used replaces nothing");
-  keepApplied(folder, file, { topology, text: applied, number: 3, overrides: null });
+  storeAppliedTopology(folder, file, { topology, text: applied, number: 3, overrides: null });
   writeFileSync(file, file1);
   assert.deepEqual(started(), ["balanced", 3, null], "it is mended, and as it was");
   writeFileSync(file, file2);
-  const changed = topologyInForce(file, folder);
+  const changed = effectiveTopology(file, folder);
   assert.ok(changed);
-  keepApplied(folder, file, changed);
+  storeAppliedTopology(folder, file, changed);
   assert.deepEqual(started(), ["cautious", 0, 3], "it ran");
   writeFileSync(file, "kind: [");
   assert.deepEqual(started(), ["cautious", 0, 3], "the last that ran, and not the last that was applied");
-  keepApplied(folder, file, { topology, text: applied, number: 4, overrides: null });
+  storeAppliedTopology(folder, file, { topology, text: applied, number: 4, overrides: null });
   assert.deepEqual(started(), ["balanced", 4, null]);
   rmSync(file);
   assert.deepEqual(started(), ["balanced", 4, null], "nor does one that is gone");
@@ -71,7 +71,7 @@ test("commands on a host work on the topology that was applied, and on another f
   for (const file of [host.file, other]) writeFileSync(file, file1);
   const topology = compileFor(host.file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
-  keepApplied(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
+  storeAppliedTopology(stateDir, host.file, { topology, text: applied, number: 3, overrides: null });
   const found = [host.file, other].map((file) => runningTopology(file)?.topology.profile.name);
   assert.deepEqual(found, ["balanced", "fast"]);
 });
@@ -84,7 +84,7 @@ test("a command that acts by a file says so if the host runs something else", as
   writeFileSync(file, file1);
   const topology = compileFor(file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
-  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  storeAppliedTopology(stateDir, file, { topology, text: applied, number: 3, overrides: null });
   const warns = async (...command: readonly string[]) =>
     /warning: .*holdfast\.yaml differs from the topology that this host runs/.test(
       (await holdfast([...command, "--topology", file])).stderr,
@@ -105,7 +105,7 @@ test("check judges what was applied, unless somebody has edited the file of the 
   writeFileSync(file, file1);
   const topology = compileFor(file, applied);
   assert.ok(typeof topology !== "string", "the topology is not valid");
-  keepApplied(stateDir, file, { topology, text: applied, number: 3, overrides: null });
+  storeAppliedTopology(stateDir, file, { topology, text: applied, number: 3, overrides: null });
   const verdict = async (...named: readonly string[]) =>
     (await holdfast(["check", ...named], { cwd: stateDir })).stdout.trimEnd().split("\n").at(-1) ?? "";
   assert.match(await verdict(), /^the running topology can/);
@@ -123,7 +123,7 @@ test("a command finds the folders that its host was set up with, unless it is gi
       .option("--topology <file>")
       .addOption(stateDir(""))
       .addOption(secretsDir(""));
-    takeHostFolders(
+    applyHostDirectories(
       command.parse(["--topology", join(configDir, "holdfast.yaml"), ...args], { from: "user" }),
     );
     return [command.opts().stateDir, command.opts().secretsDir];
@@ -132,7 +132,7 @@ test("a command finds the folders that its host was set up with, unless it is gi
   writeRegion({ configDir, stateDir: "/srv/my state" }, "eu-west");
   assert.deepEqual(foldersWith(), ["/srv/my state", join(configDir, "secrets")]);
   const doctor = new Command().argument("[file]", "", "holdfast.yaml").addOption(secretsDir(""));
-  takeHostFolders(doctor.parse([join(configDir, "holdfast.yaml")], { from: "user" }));
+  applyHostDirectories(doctor.parse([join(configDir, "holdfast.yaml")], { from: "user" }));
   assert.equal(doctor.opts().secretsDir, join(configDir, "secrets"));
   assert.deepEqual(foldersWith("--state-dir", "/other"), ["/other", join(configDir, "secrets")]);
 });

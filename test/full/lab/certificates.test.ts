@@ -10,9 +10,9 @@ import {
   leafFileOf,
   makeAuthority,
   readAuthority,
-  trustFolderOf,
+  trustDirectoryOf,
 } from "../../../src/adapters/adapters.ts";
-import { certificatePlaces } from "../../../src/cli/process-certificates.ts";
+import { certificateEndpoints } from "../../../src/cli/process-certificates.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { digest } from "../../../src/host/digest.ts";
@@ -35,7 +35,7 @@ let first: readonly (readonly [string | null, number])[];
 before(
   async () => {
     demo = await DemoProcess.start(["--tls", "--no-load", "--profile", "balanced"]);
-    trust = trustFolderOf(dirname(demo.state.tokenFile));
+    trust = trustDirectoryOf(dirname(demo.state.tokenFile));
     await eventually("every process speaks TLS", 30_000, () => existsSync(join(trust, "required")));
     first = await primaries();
     const places = demo.state.regions.map(({ name, edge }) => ({
@@ -293,7 +293,7 @@ async function shown(): Promise<Readonly<Record<string, string | undefined>>> {
   const { topologyFile: file } = demo.state;
   const compiled = compileTopology({ text: readFileSync(file, "utf8"), file, baseDir: "/" }, digest);
   assert.ok(compiled.kind === "valid");
-  const found = await checkCertificates(certificatePlaces(compiled.topology));
+  const found = await checkCertificates(certificateEndpoints(compiled.topology));
   return Object.fromEntries(found.map(({ name, shows }) => [name, shows?.serial]));
 }
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  openPlace,
+  openDestination,
   planRestore,
   readCatalogue,
   restoreFromArchive,
@@ -58,7 +58,7 @@ test(
       signal,
     });
     const { topology, world } = site.demo;
-    const place = openPlace(topology.dataStores[0]?.archive?.places[0] ?? assert.fail(), "orders-db");
+    const place = openDestination(topology.dataStores[0]?.archive?.places[0] ?? assert.fail(), "orders-db");
     await untilBackedUp(topology, signal);
     const dump = await site.dump();
 

@@ -8,8 +8,8 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { foundation } from "../../../src/adapters/postgres/active-active/capture.ts";
-import { makeRole } from "../../../src/adapters/postgres/active-active/rights.ts";
+import { captureSetupSql } from "../../../src/adapters/postgres/active-active/capture.ts";
+import { makeRole } from "../../../src/adapters/postgres/active-active/privileges.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);
@@ -52,7 +52,7 @@ test("PostgreSQL takes each SQL example, and rows arrive by the subscriptions", 
   await postgres.sql("INSERT INTO orders VALUES (7); INSERT INTO other.stock VALUES (8)");
   await subscriber.sql(tables);
   await postgres.sql("CREATE DATABASE orders");
-  await postgres.sql(`${makeRole("unused")} ${foundation};
+  await postgres.sql(`${makeRole("unused")} ${captureSetupSql};
     INSERT INTO holdfast_shared.tables VALUES ('cart_items', '', '[]'), ('wishes', '', '[]');
     CREATE TABLE wishes (id int PRIMARY KEY, list text[])`);
   await subscriber.sql("CREATE TABLE wishes (id int PRIMARY KEY, list text[])");

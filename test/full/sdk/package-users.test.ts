@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { foundation } from "../../../src/adapters/postgres/active-active/capture.ts";
-import { makeRole } from "../../../src/adapters/postgres/active-active/rights.ts";
+import { captureSetupSql } from "../../../src/adapters/postgres/active-active/capture.ts";
+import { makeRole } from "../../../src/adapters/postgres/active-active/privileges.ts";
 import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);
@@ -164,7 +164,7 @@ test("the examples of the guide compile together, and each does what the guide s
     await ended;
   }
 
-  await postgres.sql(makeRole("unused") + foundation);
+  await postgres.sql(makeRole("unused") + captureSetupSql);
   await postgres.sql("INSERT INTO holdfast_shared.sources VALUES ('east', now() - interval '1 min')");
   assert.deepEqual(await linesOf(process.execPath, "guide.mjs"), [
     {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../src/adapters/system/certificate-authority.ts";
 import { TlsAcceptor } from "../../../src/host/trust/accept-tls.ts";
 import { Credentials } from "../../../src/host/trust/credentials.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";

@@ -14,17 +14,17 @@ import {
   issueLeaf,
   makeAuthority,
   revocationList,
-} from "../../../src/adapters/system/authority.ts";
+} from "../../../src/adapters/system/certificate-authority.ts";
 import { operatorConnector } from "../../../src/adapters/system/operator.ts";
-import { makeTrust, openCredentials } from "../../../src/adapters/system/trust-folder.ts";
+import { makeTrust, openCredentials } from "../../../src/adapters/system/trust-directory.ts";
 import { Credentials } from "../../../src/host/trust/credentials.ts";
 import { Dialer } from "../../../src/host/trust/dial.ts";
+import { serveTlsAndPlain, tlsPeerOf } from "../../../src/host/trust/dual-protocol.ts";
 import { agentOf, type Identity } from "../../../src/host/trust/identity.ts";
 import { LiveTrust } from "../../../src/host/trust/live-trust.ts";
 import { overlapOf } from "../../../src/host/trust/overlap.ts";
-import type { Expected } from "../../../src/host/trust/peer.ts";
+import type { ExpectedPeer } from "../../../src/host/trust/peer.ts";
 import { revocationsText } from "../../../src/host/trust/revocations.ts";
-import { askerOf, serveBoth } from "../../../src/host/trust/serve-both.ts";
 
 const dayMs = 24 * 3_600_000;
 let authority: Authority;
@@ -57,16 +57,16 @@ after(async () => {
 /** Answers with who asked. */
 async function serve(trust: LiveTrust | null): Promise<number> {
   const server = createServer((asked, answer) => {
-    const peer = askerOf(asked.socket);
+    const peer = tlsPeerOf(asked.socket);
     answer.end(peer === null ? "plain" : peer.kind === "known" ? peer.identity.name : peer.because);
   });
   servers.push(server);
-  if (trust) serveBoth(server, trust);
+  if (trust) serveTlsAndPlain(server, trust);
   await new Promise<void>((done) => server.listen(0, "127.0.0.1", done));
   return (server.address() as AddressInfo).port;
 }
 
-function clientOf(trust: LiveTrust, expected: Expected = { topology: "orders" }): Agent {
+function clientOf(trust: LiveTrust, expected: ExpectedPeer = { topology: "orders" }): Agent {
   const dialer = new Dialer(trust);
   const client = new Agent({
     connect: ({ hostname, port }, callback) =>

@@ -8,11 +8,11 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connect } from "node:tls";
-import { loadOrMakeSecrets, makeTrust, trustFolderOf } from "../../../src/adapters/adapters.ts";
-import { preparedConfigFile, whyNotShared } from "../../../src/agent/prepared-edge.ts";
+import { loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../../src/adapters/adapters.ts";
+import { preparedConfigFile, sharingRefusal } from "../../../src/agent/prepared-edge.ts";
 import { awaitedByEdges, renewEdgeConfigs } from "../../../src/agent/units.ts";
-import { giveTree, type Runner } from "../../../src/cli/setup/host.ts";
-import { edgeArguments, findClosedFolder } from "../../../src/cli/systemd-units.ts";
+import { chownTree, type ServiceUser } from "../../../src/cli/setup/host.ts";
+import { edgeArguments, findInaccessibleDirectory } from "../../../src/cli/systemd-units.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import { digest } from "../../../src/host/digest.ts";
@@ -21,10 +21,10 @@ import { folder } from "../../edge/parts/edges.ts";
 const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
 const host = "127.0.23.1";
 /** Numbers need no entry in /etc/passwd. */
-const owner: Runner = { uid: 61_001, gid: 61_001 };
-const account: Runner = { uid: 61_002, gid: 61_002 };
+const owner: ServiceUser = { uid: 61_001, gid: 61_001 };
+const account: ServiceUser = { uid: 61_002, gid: 61_002 };
 const skip =
-  (process.getuid?.() !== 0 || findClosedFolder() !== null) &&
+  (process.getuid?.() !== 0 || findInaccessibleDirectory() !== null) &&
   "needs root, and a checkout that other users can read";
 
 function starter(stateDir: string) {
@@ -52,12 +52,12 @@ test("the edge reads no secret, accepts the token, and offers SQL clients TLS th
   const { text, topology, edge } = starter(stateDir);
   writeFileSync(file, text);
   const { token, postgres } = loadOrMakeSecrets(secretsDir);
-  const authority = await makeTrust(trustFolderOf(secretsDir), "shop");
+  const authority = await makeTrust(trustDirectoryOf(secretsDir), "shop");
   // What the edge wrote while it shared the agent's account.
   mkdirSync(join(edge.stateDir, "tables"), { recursive: true, mode: 0o700 });
   writeFileSync(join(edge.stateDir, "names.json"), "{}", { mode: 0o600 });
   chmodSync(stateDir, 0o755);
-  giveTree(home.path, owner);
+  chownTree(home.path, owner);
   chownSync(home.path, 0, 0);
 
   const place = [
@@ -133,7 +133,7 @@ test("the edge reads no secret, accepts the token, and offers SQL clients TLS th
 test("the edge gets no state folder that contains data or secrets", () => {
   const { topology, edge } = starter("/srv/holdfast");
   const isRefused = (stateDir: string) =>
-    whyNotShared(topology, { ...edge, stateDir }, ["/etc/holdfast/secrets"]) !== "";
+    sharingRefusal(topology, { ...edge, stateDir }, ["/etc/holdfast/secrets"]) !== "";
   assert.deepEqual([edge.stateDir, "/srv/holdfast/pg", "/srv/holdfast", "/etc"].map(isRefused), [
     false,
     false,

@@ -8,17 +8,17 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { writeBaggage } from "../../../src/agent/process/join/baggage.ts";
 import {
   idOf,
   invitationsIn,
-  invitedForMs,
+  invitationValidityMs,
   writeInvitation,
 } from "../../../src/agent/process/join/invitations.ts";
 import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
-import type { Answer } from "../../../src/agent/process/join/question.ts";
-import { welcomeGuests } from "../../../src/agent/process/join/welcome.ts";
-import { askInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
+import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
+import type { JoinResponse } from "../../../src/agent/process/join/protocol.ts";
+import { writeSecretsBundle } from "../../../src/agent/process/join/secrets-bundle.ts";
+import { callInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { until } from "../../edge/parts/edges.ts";
@@ -34,14 +34,14 @@ let end = () => {};
 const logged: string[] = [];
 
 /** A token whose invitation is valid for `forMs`. */
-function invite(forMs = invitedForMs): Token {
+function invite(forMs = invitationValidityMs): Token {
   const secret = makeSecret();
   const until = Date.now() + forMs;
   writeInvitation(invitationsIn(home), secret, { region: "east", listen: address, until });
   return { address, secret, pin };
 }
 
-function becauseOf(answer: Answer): string {
+function becauseOf(answer: JoinResponse): string {
   return answer.kind === "refused" ? answer.because : assert.fail(`it was let in: ${answer.kind}`);
 }
 
@@ -54,7 +54,7 @@ before(async () => {
   pin = pinIn(await inviterCertificate(home, "shop", "west"));
   const welcoming = new AbortController();
   end = () => welcoming.abort();
-  welcomeGuests(
+  startJoinServer(
     timedRuntime({ clock: systemClock, log: (_level, text) => void logged.push(text) }, welcoming.signal),
     {
       topology,
@@ -68,7 +68,7 @@ before(async () => {
     },
   );
   const first = invite();
-  const answers = () => askInviter(first, { guest, step: "look" }).then(Boolean, () => false);
+  const answers = () => callInviter(first, { guest, step: "look" }).then(Boolean, () => false);
   await until(answers, "the host answers those whom it invited", 20_000);
 });
 after(() => {
@@ -78,29 +78,29 @@ after(() => {
 
 test("a host that was invited sees the topology, and gets the secrets without the certificates of the other's processes", async () => {
   const token = invite();
-  const seen = await askInviter(token, { guest, step: "look" });
+  const seen = await callInviter(token, { guest, step: "look" });
   assert.deepEqual(seen.kind === "seen" && [seen.region, seen.topology], ["east", "the topology"]);
-  const welcome = await askInviter(token, { guest, step: "take" });
+  const welcome = await callInviter(token, { guest, step: "take" });
   assert.ok(welcome.kind === "welcome");
   assert.deepEqual(Object.keys(welcome.secrets).sort(), ["etcd-ca.key", "token", "trust/authority.pem"]);
   const there = join(home, "there");
-  writeBaggage(there, welcome.secrets);
+  writeSecretsBundle(there, welcome.secrets);
   assert.equal(readFileSync(join(there, "trust/authority.pem"), "utf8"), "text of trust/authority.pem");
-  assert.throws(() => writeBaggage(there, { "../outside": "" }), /outside of the secrets directory/);
+  assert.throws(() => writeSecretsBundle(there, { "../outside": "" }), /outside of the secrets directory/);
 });
 
 test("an invitation works for one host, which may ask again, and for nobody after its time", async () => {
   const token = invite();
-  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
-  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
+  assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
+  assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
   const other = { guest: "another-host", step: "take" } as const;
   assert.match(
-    becauseOf(await askInviter(token, other)),
+    becauseOf(await callInviter(token, other)),
     /used at \d\d:\d\d UTC, and works once; .*holdfast invite east/,
   );
-  assert.match(becauseOf(await askInviter(invite(-1), other)), /was valid until \d\d:\d\d UTC/);
+  assert.match(becauseOf(await callInviter(invite(-1), other)), /was valid until \d\d:\d\d UTC/);
   assert.match(
-    becauseOf(await askInviter({ ...token, secret: makeSecret() }, other)),
+    becauseOf(await callInviter({ ...token, secret: makeSecret() }, other)),
     /does not know this invitation/,
   );
 });
@@ -109,16 +109,16 @@ test("a host below the feature level is refused, and may use its invitation afte
   const token = invite();
   for (const version of [undefined, "0.4.0"])
     assert.equal(
-      (await askInviter(token, { guest: "an-older-host", step: "take", version })).kind,
+      (await callInviter(token, { guest: "an-older-host", step: "take", version })).kind,
       "refused",
     );
-  assert.equal((await askInviter(token, { guest, step: "take" })).kind, "welcome");
+  assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
 });
 
 test("of two hosts that use an invitation at the same moment one gets in", async () => {
   const token = invite();
   const guests = Array.from({ length: 8 }, (_, index) => `host-number-${index}`);
-  const answers = await Promise.all(guests.map((one) => askInviter(token, { guest: one, step: "take" })));
+  const answers = await Promise.all(guests.map((one) => callInviter(token, { guest: one, step: "take" })));
   assert.equal(answers.filter(({ kind }) => kind === "welcome").length, 1);
 });
 
@@ -137,11 +137,11 @@ test("somebody in between reads nothing, and somebody else at the address is tol
   });
   try {
     const there = { ...token, address: { host: "127.0.0.1", port } };
-    assert.equal((await askInviter(there, { guest, step: "take" })).kind, "welcome");
+    assert.equal((await callInviter(there, { guest, step: "take" })).kind, "welcome");
     const all = Buffer.concat(heard).toString("latin1");
     assert.ok(1000 < all.length);
     for (const secret of [token.secret, "text of token"]) assert.ok(!all.includes(secret));
-    const wrong = askInviter({ ...there, pin: "00".repeat(16) }, { guest, step: "take" });
+    const wrong = callInviter({ ...there, pin: "00".repeat(16) }, { guest, step: "take" });
     await assert.rejects(wrong, { code: "HOLDFAST_INVITER_UNKNOWN" });
   } finally {
     for (const socket of sockets) socket.destroy();
@@ -158,7 +158,7 @@ test("a host that goes away while its link is measured does not end the agent th
   sent.on("response", (response) => response.once("readable", () => setTimeout(() => sent.destroy(), 100)));
   sent.on("error", () => undefined).end(body);
   await until(async () => logged.includes("could not respond to a joining host"), "it has noticed", 20_000);
-  assert.equal((await askInviter(invite(), { guest, step: "look" })).kind, "seen");
+  assert.equal((await callInviter(invite(), { guest, step: "look" })).kind, "seen");
 });
 
 test("a token is read whole or not at all, and its secret is in no file", () => {

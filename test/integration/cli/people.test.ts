@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { findFreePorts, makeAuthority } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { spellingOf, withoutNoun } from "../../../src/cli/help/nouns.ts";
-import { type Act, rules } from "../../../src/core/auth/rules.ts";
+import { type Action, rules } from "../../../src/core/auth/rules.ts";
 import { browse, type RunningProvider, startProvider } from "../../cli/identity-provider.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast, type Run } from "../../cli/run.ts";
@@ -261,7 +261,7 @@ test("each command that asks agents is judged by the rule that the guide names",
     const askAs = async (who: string) => {
       const place = ["--topology", join(home, "holdfast.yaml"), "--token-file", loginOf(who)];
       const { stderr } = await runHere([...command.split(" "), ...more, ...place]);
-      const named = /rule "([a-z-]+)"/.exec(stderr)?.[1] as Act | undefined;
+      const named = /rule "([a-z-]+)"/.exec(stderr)?.[1] as Action | undefined;
       assert.doesNotMatch(stderr, /UNAUTHENTICATED|UNREACHABLE/, command);
       return named;
     };

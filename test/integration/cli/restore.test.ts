@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { isMounted } from "../../../src/cli/restore/from-archive.ts";
-import type { ArchivePlace } from "../../../src/core/model/topology.ts";
+import type { ArchiveDestination } from "../../../src/core/model/topology.ts";
 import { archiveIn } from "../../../src/lab/dropped-table.ts";
 import { layOut } from "../../../src/lab/layout.ts";
 import { holdfast } from "../../cli/run.ts";
@@ -52,6 +52,6 @@ test("a folder of another region is not taken for mounted where this host has a 
     (region) => ({ name: region, to: { kind: "folder", region, path: root } }) as const,
   );
   const isThere = (...places: readonly unknown[]) =>
-    isMounted(other as ArchivePlace, { name: "orders-db", archive: { places } } as never, "west");
+    isMounted(other as ArchiveDestination, { name: "orders-db", archive: { places } } as never, "west");
   assert.deepEqual([isThere(other), isThere(own, other)], [true, false]);
 });

@@ -18,12 +18,12 @@ import {
   findInstalled,
   installUnit,
   makeUnits,
-  type UnitPlaces,
+  type UnitPaths,
   unitNames,
 } from "../../../src/cli/systemd-units.ts";
 import { holdfast } from "../../cli/run.ts";
 
-const places: UnitPlaces = {
+const places: UnitPaths = {
   region: "eu-west",
   topology: "/etc/holdfast/holdfast.yaml",
   stateDir: "/var/lib/holdfast",

@@ -4,13 +4,13 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
 import { AdminClient } from "../../../src/adapters/edge/admin-client.ts";
-import { EdgeCertifier, type WhatEdgesTrust } from "../../../src/adapters/edge/edge-certifier.ts";
+import { EdgeCertifier, type EdgeTrustBundle } from "../../../src/adapters/edge/edge-certifier.ts";
 import {
   type Authority,
   issueLeaf,
   makeAuthority,
   revocationList,
-} from "../../../src/adapters/system/authority.ts";
+} from "../../../src/adapters/system/certificate-authority.ts";
 import { OwnCertificate } from "../../../src/edge/own-certificate.ts";
 import type { Identity } from "../../../src/host/trust/identity.ts";
 import { revocationsText } from "../../../src/host/trust/revocations.ts";
@@ -40,7 +40,7 @@ function agentOf(edge: TestEdge) {
     return (await issueLeaf(authority, { identity, hosts: [], publicKey })).certificate;
   };
   return {
-    bring: (trusts: Partial<WhatEdgesTrust>) =>
+    bring: (trusts: Partial<EdgeTrustBundle>) =>
       certifier.certify(
         { number: 1, authorities: authority.certificate, revoked: "", isRequired: false, ...trusts },
         issue,

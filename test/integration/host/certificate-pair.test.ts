@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { doubtsWithoutKey, pairOf } from "../../../src/host/certificate-pair.ts";
+import { pairOf, warningsWithoutKey } from "../../../src/host/certificate-pair.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-pair-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -75,7 +75,7 @@ test("what clients will refuse is told: a missing link, a time, a name that is n
   assert.match(alone?.message ?? "", /certificate of "middle", which signed it, is not in the file/);
   assert.match(alone?.hint ?? "", /fullchain.pem/);
   assert.deepEqual(pairOf(Buffer.concat([middle, own]), key).doubts(now), [], "a root is known or not");
-  assert.deepEqual(doubtsWithoutKey(own, now), [alone]);
+  assert.deepEqual(warningsWithoutKey(own, now), [alone]);
   const day = 86_400_000;
   assert.match(whole.doubts(now + 10 * day)[0]?.message ?? "", /has expired, on /);
   assert.match(whole.doubts(now - day)[0]?.message ?? "", /valid from .* on/);

@@ -7,14 +7,14 @@ import { getPriority } from "node:os";
 import { test } from "node:test";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { runTool } from "../../../src/adapters/postgres/server/process/postmaster.ts";
-import { comeFirst } from "../../../src/host/priority.ts";
+import { raiseOwnPriority } from "../../../src/host/priority.ts";
 
 const account = { ...findOsUser(undefined), switches: false };
 const binaries = { binDir: "/usr/bin" } as Parameters<typeof runTool>[0]["binaries"];
 
 test("an agent comes first where it may, and the PostgreSQL that it starts does not", async () => {
   const before = getPriority();
-  comeFirst();
+  raiseOwnPriority();
   // An unprivileged process stays where it was.
   assert.equal(getPriority(), process.getuid?.() === 0 ? Math.min(-10, before) : before);
   const said = await runTool({
@@ -34,7 +34,7 @@ const skip = existsSync("/proc/self/autogroup")
 
 test("a session is put first by whoever leads it, and left alone by others", { skip }, async () => {
   const module = new URL("../../../src/host/priority.ts", import.meta.url).href;
-  const script = `const { comeFirst } = await import("${module}"); comeFirst();
+  const script = `const { raiseOwnPriority } = await import("${module}"); raiseOwnPriority();
     console.log(require("node:fs").readFileSync("/proc/self/autogroup", "utf8").trim().split(" ").at(-1));`;
   const niceOf = async (detached: boolean) => {
     const child = spawn(

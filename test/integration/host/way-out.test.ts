@@ -9,11 +9,11 @@ import { join } from "node:path";
 import { afterEach, test } from "node:test";
 import { openChannel } from "../../../src/adapters/notify/open.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import type { ProviderAnswer, Talk } from "../../../src/core/dns/provider-api.ts";
+import type { ProviderExchange, ProviderResponse } from "../../../src/core/dns/provider-api.ts";
 import { findProvider } from "../../../src/features/auth/browser-login.ts";
 import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
-import { converse } from "../../../src/host/network/dns-provider.ts";
-import { fetchOutside } from "../../../src/host/network/external-fetch.ts";
+import { runExchange } from "../../../src/host/network/dns-provider.ts";
+import { externalFetch } from "../../../src/host/network/external-fetch.ts";
 import { proxyFor } from "../../../src/host/network/proxy.ts";
 import { postTo } from "../../../src/host/telemetry/otlp.ts";
 import { makeCertificate } from "../../edge/parts/certificates.ts";
@@ -85,7 +85,7 @@ async function startProxy() {
   return { asked, server, [Symbol.dispose]: () => end(server) };
 }
 
-function* oneQuestion(): Talk<ProviderAnswer> {
+function* oneQuestion(): ProviderExchange<ProviderResponse> {
   return yield { method: "GET", path: "/zones", body: "" };
 }
 
@@ -145,14 +145,14 @@ test("messages, names, people and spans leave by the proxy, and trust the author
     untrusted.kind === "failed" ? untrusted.because : "",
     /^service\.example:\d+ through the proxy 127\.0\.0\.1:\d+: its certificate .*update-ca-certificates.*NODE_EXTRA_CA_CERTS/,
   );
-  await assert.rejects(fetchOutside(service.at), ({ cause }: Error) =>
+  await assert.rejects(externalFetch(service.at), ({ cause }: Error) =>
     /update-ca-certificates/.test(`${cause}`),
   );
   process.env.NODE_EXTRA_CA_CERTS = service.certFile;
   assert.deepEqual(await send(`${service.at.replace("//", "//me:p%40ss@")}/hook`), { kind: "sent" });
   const credentialsFile = join(dir.path, "token");
   writeFileSync(credentialsFile, "a-token");
-  const told = await converse({ kind: "cloudflare", credentialsFile, url: service.at }, oneQuestion());
+  const told = await runExchange({ kind: "cloudflare", credentialsFile, url: service.at }, oneQuestion());
   assert.equal(told.status, 200);
   await findProvider({ issuer: service.at, clientId: "holdfast" });
   const provider = { issuer: service.at, clientId: "holdfast", claim: "email", groups: {} };

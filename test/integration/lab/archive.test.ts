@@ -11,14 +11,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import pg from "pg";
 import {
-  openPlace,
+  openDestination,
   planRestore,
   readCatalogue,
   restoreFromArchive,
   systemClock,
   verifyArchive,
 } from "../../../src/adapters/adapters.ts";
-import { statusOf } from "../../../src/cli/status-of.ts";
+import { statusOf } from "../../../src/cli/fetch-status.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { startDemo } from "../../../src/lab/demo.ts";
@@ -106,7 +106,7 @@ for (const { name, binDir } of installed)
       try {
         const { world, topology } = demo;
         const [store] = topology.dataStores;
-        const places = (store?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
+        const places = (store?.archive?.places ?? []).map((one) => openDestination(one, "orders-db"));
         for (const place of places)
           while ((await readCatalogue(place, signal)).backups.length === 0)
             await sleep(200, undefined, { signal });
@@ -145,7 +145,7 @@ for (const { name, binDir } of installed)
   );
 
 async function untilArchived(
-  place: ReturnType<typeof openPlace>,
+  place: ReturnType<typeof openDestination>,
   to: number,
   signal: AbortSignal,
 ): Promise<void> {
@@ -206,7 +206,7 @@ thoroughTest(
           .catch((error) => t.diagnostic(String(error)));
       while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
       assert.equal((await sight())?.proof?.problem, "");
-      const place = openPlace({ name: "far", to: s3.place }, "orders-db");
+      const place = openDestination({ name: "far", to: s3.place }, "orders-db");
       const to = Date.now();
       await untilArchived(place, to, signal);
       writing.abort();
@@ -224,7 +224,7 @@ thoroughTest(
 
 /** Restores that moment, and holds it against what the client knows. Resolves with what it found, for people. */
 async function requireMoment(
-  place: ReturnType<typeof openPlace>,
+  place: ReturnType<typeof openDestination>,
   to: number,
   rows: readonly Row[],
   scratch: string,
@@ -256,7 +256,10 @@ async function requireMoment(
 }
 
 /** At first the WAL of the first backup is not there yet. */
-async function untilRestorable(place: ReturnType<typeof openPlace>, signal: AbortSignal): Promise<void> {
+async function untilRestorable(
+  place: ReturnType<typeof openDestination>,
+  signal: AbortSignal,
+): Promise<void> {
   const mayRestore = () =>
     planRestore(place, null, signal).then(
       ({ stop }) => stop.lsn !== 0,
@@ -276,7 +279,9 @@ test("under load, a data store begins again as of a moment in all regions, and t
   const writing = new AbortController();
   try {
     const { world, topology } = demo;
-    const [place] = (topology.dataStores[0]?.archive?.places ?? []).map((one) => openPlace(one, "orders-db"));
+    const [place] = (topology.dataStores[0]?.archive?.places ?? []).map((one) =>
+      openDestination(one, "orders-db"),
+    );
     assert.ok(place);
     while ((await readCatalogue(place, signal)).backups.length === 0) await sleep(200, undefined, { signal });
     const north = world.region("eu-north");
@@ -369,7 +374,7 @@ thoroughTest(
     try {
       const { world, topology } = demo;
       const [place] = (topology.dataStores[0]?.archive?.places ?? []).map((one) =>
-        openPlace(one, "orders-db"),
+        openDestination(one, "orders-db"),
       );
       assert.ok(place);
       while ((await readCatalogue(place, signal)).backups.length === 0)
@@ -437,7 +442,7 @@ thoroughTest(
       const urlOf = ({ world }: typeof before) => world.databaseUrl(world.region("eu-west").ports.edgeTcp);
       try {
         const [place] = (before.topology.dataStores[0]?.archive?.places ?? []).map((one) =>
-          openPlace(one, "orders-db"),
+          openDestination(one, "orders-db"),
         );
         assert.ok(place);
         while ((await readCatalogue(place, signal)).backups.length === 0)

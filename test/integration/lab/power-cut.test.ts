@@ -21,9 +21,9 @@ import { test } from "node:test";
 import { Client } from "pg";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
+import { untilRedundant } from "../../../src/lab/drill.ts";
 import { dataStoreName, layOut } from "../../../src/lab/layout.ts";
 import { Observer } from "../../../src/lab/observer.ts";
-import { untilRedundant } from "../../../src/lab/rehearsal.ts";
 import type { World } from "../../../src/lab/world.ts";
 import { compile, newWorld } from "../../lab/world.ts";
 

@@ -1,7 +1,7 @@
 /** The variables that lead a service to its database, in the forms in which people write them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { leadTo, namesIn, otherEngineIn } from "../../../src/lab/dev/database-variables.ts";
+import { namesIn, otherEngineIn, redirectVariables } from "../../../src/lab/dev/database-variables.ts";
 
 const login = { host: "127.0.0.1", port: 6001, role: "shop", password: "p@ss", database: "shop_dev" };
 
@@ -45,7 +45,7 @@ test("each form of an address leads to the new database, and keeps what else it 
     ["DB_CLIENT", "pg", "pg"],
   ] as const;
   for (const [name, before, after] of cases)
-    assert.deepEqual(leadTo(login, { [name]: before }), { [name]: after });
+    assert.deepEqual(redirectVariables(login, { [name]: before }), { [name]: after });
 });
 
 test("what leads elsewhere is left as it is", () => {
@@ -58,7 +58,7 @@ test("what leads elsewhere is left as it is", () => {
     ALLOWED_HOSTS: "localhost",
     DATABASE_URL: "mysql://a:b@db/old",
   };
-  assert.deepEqual(leadTo(login, others), {});
+  assert.deepEqual(redirectVariables(login, others), {});
   assert.deepEqual(otherEngineIn(others), { name: "DATABASE_URL", engine: "mysql" });
   assert.equal(otherEngineIn({ DATABASE_URL: "postgres://db/old" }), null);
 });

@@ -1,9 +1,14 @@
 /** The requests of a drill: as people name them, and as pages and OpenAPI documents show them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { formsIn, hiddenFieldsIn, linksIn, linksInJson, shapeOf } from "../../../src/lab/dev/html-page.ts";
-import { shapesIn, uploadsIn } from "../../../src/lab/dev/openapi.ts";
-import { parseRequest, routeOf, type Shape, variantsOf } from "../../../src/lab/dev/shape.ts";
+import { formsIn, hiddenFieldsIn, linksIn, linksInJson, templateOf } from "../../../src/lab/dev/html-page.ts";
+import { templatesIn, uploadsIn } from "../../../src/lab/dev/openapi.ts";
+import {
+  parseRequest,
+  type RequestTemplate,
+  routeOf,
+  variantsOf,
+} from "../../../src/lab/dev/request-template.ts";
 
 test("a request is read as people write it, and a mistake says what fits", () => {
   assert.deepEqual(parseRequest("/todos?x=1"), {
@@ -24,7 +29,9 @@ test("a request is read as people write it, and a mistake says what fits", () =>
 });
 
 test("the most texts are marked first, and what means something stays", () => {
-  const json = parseRequest('POST /u {"name":"tea","mail":"a@b.c","at":"2030-01-01","n":1}') as Shape;
+  const json = parseRequest(
+    'POST /u {"name":"tea","mail":"a@b.c","at":"2030-01-01","n":1}',
+  ) as RequestTemplate;
   assert.deepEqual(
     variantsOf(json).map(({ body }) => body),
     [
@@ -34,14 +41,14 @@ test("the most texts are marked first, and what means something stays", () => {
       json.body,
     ],
   );
-  const form = parseRequest("POST /u title=tea&n=1") as Shape;
+  const form = parseRequest("POST /u title=tea&n=1") as RequestTemplate;
   assert.deepEqual(
     variantsOf(form).map(({ body }) => body),
     ["title={unique}&n=1", "title=tea&n=1"],
   );
-  const nested = parseRequest('POST /u {"id":"1","issue":{"tags":["tea"]}}') as Shape;
+  const nested = parseRequest('POST /u {"id":"1","issue":{"tags":["tea"]}}') as RequestTemplate;
   assert.equal(variantsOf(nested)[0]?.body, '{"id":"1","issue":{"tags":["{unique}"]}}');
-  const given = parseRequest('POST /u {"title":"{unique}"}') as Shape;
+  const given = parseRequest('POST /u {"title":"{unique}"}') as RequestTemplate;
   assert.deepEqual(variantsOf(given), [given]);
 });
 
@@ -60,7 +67,7 @@ const page = `<a href="/todos?done=1&amp;x=2">x</a> <a href='other'>y</a> <a hre
 
 test("links stay on the service, and forms are filled in but for those that delete, pay or take files", () => {
   assert.deepEqual(linksIn(page, "/"), ["/todos?done=1&x=2", "/other"]);
-  const shapes = formsIn(page, "/").map((form) => shapeOf(form, "/"));
+  const shapes = formsIn(page, "/").map((form) => templateOf(form, "/"));
   assert.deepEqual(
     shapes.map((shape) => shape && [shape.path, shape.body]),
     [["/todos", "title=tea&mail=visitor%40example.com&kind=b"], null, null, null],
@@ -113,12 +120,12 @@ test("an OpenAPI document gives requests with all that is required", () => {
     },
   };
   assert.deepEqual(
-    shapesIn(document).map(({ method, path, body }) => [method, path, body]),
+    templatesIn(document).map(({ method, path, body }) => [method, path, body]),
     [
       ["GET", "/api/todos?limit=5", null],
       ["POST", "/api/todos", '{"title":"tea--","count":1,"kind":"a"}'],
     ],
   );
   assert.deepEqual(uploadsIn(document), ["POST /api/photos"]);
-  assert.deepEqual(shapesIn("nonsense"), []);
+  assert.deepEqual(templatesIn("nonsense"), []);
 });

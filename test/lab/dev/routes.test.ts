@@ -5,8 +5,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { parseRequest, type RequestTemplate } from "../../../src/lab/dev/request-template.ts";
 import { findRoutes } from "../../../src/lab/dev/routes.ts";
-import { parseRequest, type Shape } from "../../../src/lab/dev/shape.ts";
 import { Visitor } from "../../../src/lab/dev/visitor.ts";
 
 test("an event stream is known by its first second, and a long poll is named although it never answers", async (t) => {
@@ -53,7 +53,7 @@ test("named requests to one path all stay, and a write that is refused with stat
     server.close();
   });
   const bodies = ['{"method":"add","params":{"title":"tea"}}', '{"method":"list"}', '{"method":"lsit"}'];
-  const named = bodies.map((body) => parseRequest(`POST /rpc ${body}`) as Shape);
+  const named = bodies.map((body) => parseRequest(`POST /rpc ${body}`) as RequestTemplate);
   const { routes, refused } = await findRoutes(visitor, named, "a1b2", []);
   assert.deepEqual(
     routes.map(({ name, shape }) => [name, shape.body]),
@@ -78,7 +78,12 @@ test("a named form gets the token of its page, and a login by cookie stays besid
     visitor.close();
     server.close();
   });
-  const { routes } = await findRoutes(visitor, [parseRequest("POST /new title=tea") as Shape], "a1b2", []);
+  const { routes } = await findRoutes(
+    visitor,
+    [parseRequest("POST /new title=tea") as RequestTemplate],
+    "a1b2",
+    [],
+  );
   assert.deepEqual(
     routes.map(({ name, status, shape }) => [name, status, shape.body]),
     [["POST /new", 303, "title={unique}"]],

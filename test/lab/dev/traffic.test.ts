@@ -5,15 +5,15 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { parseRequest, type RequestTemplate } from "../../../src/lab/dev/request-template.ts";
 import type { Route } from "../../../src/lab/dev/routes.ts";
-import { parseRequest, type Shape } from "../../../src/lab/dev/shape.ts";
 import { Traffic, type Visit } from "../../../src/lab/dev/traffic.ts";
 import { Visitor } from "../../../src/lab/dev/visitor.ts";
 import { writerChanging } from "../../../src/sdk/problem.ts";
 
-const route = (name: string, more: Partial<Shape> = {}): Route => ({
+const route = (name: string, more: Partial<RequestTemplate> = {}): Route => ({
   name,
-  shape: { ...(parseRequest(name) as Shape), ...more },
+  shape: { ...(parseRequest(name) as RequestTemplate), ...more },
   status: 200,
   complaint: null,
   firstMs: 0,

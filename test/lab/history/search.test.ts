@@ -6,7 +6,13 @@ import { checkBank, searchBank } from "../../../src/lab/history/banks.ts";
 import { linearize, type Model } from "../../../src/lab/history/linearize.ts";
 import { checkList } from "../../../src/lab/history/lists.ts";
 import { bankModel, registerModel } from "../../../src/lab/history/models.ts";
-import { type Ask, dueBy, mayWrite, type Operation, toldOf } from "../../../src/lab/history/operation.ts";
+import {
+  dueBy,
+  type Invocation,
+  mayWrite,
+  type Operation,
+  resultOf,
+} from "../../../src/lab/history/operation.ts";
 import { checkRegister, searchRegister } from "../../../src/lab/history/registers.ts";
 import { shrink } from "../../../src/lab/history/witness.ts";
 import { rules, simulate, type Wish } from "./simulated.ts";
@@ -15,26 +21,32 @@ const stepsMax = 500_000;
 const key = "k";
 
 const registerAsk = fc.oneof(
-  fc.constant<Ask>({ kind: "read", key }),
-  fc.nat(3).map((value): Ask => ({ kind: "write", key, value })),
+  fc.constant<Invocation>({ kind: "read", key }),
+  fc.nat(3).map((value): Invocation => ({ kind: "write", key, value })),
   fc
     .tuple(fc.nat(3), fc.nat(3))
-    .map(([from, to]): Ask => ({ kind: "swap", key, from, to: to === from ? 9 : to })),
+    .map(([from, to]): Invocation => ({ kind: "swap", key, from, to: to === from ? 9 : to })),
 );
 const listAsk = fc.oneof(
-  fc.constant<Ask>({ kind: "list", key }),
-  fc.constant<Ask>({ kind: "append", key, value: 0 }),
+  fc.constant<Invocation>({ kind: "list", key }),
+  fc.constant<Invocation>({ kind: "append", key, value: 0 }),
 );
 const bankAsk = fc.oneof(
-  fc.constant<Ask>({ kind: "balances", key }),
+  fc.constant<Invocation>({ kind: "balances", key }),
   fc
     .tuple(fc.nat(2), fc.integer({ min: 1, max: 2 }), fc.integer({ min: 1, max: 40 }))
     .map(
-      ([from, further, amount]): Ask => ({ kind: "transfer", key, from, to: (from + further) % 3, amount }),
+      ([from, further, amount]): Invocation => ({
+        kind: "transfer",
+        key,
+        from,
+        to: (from + further) % 3,
+        amount,
+      }),
     ),
 );
 
-function wishesOf(ask: fc.Arbitrary<Ask>, most: number): fc.Arbitrary<readonly Wish[]> {
+function wishesOf(ask: fc.Arbitrary<Invocation>, most: number): fc.Arbitrary<readonly Wish[]> {
   const wish = fc.record<Wish>({
     client: fc.nat(4),
     ask,
@@ -98,9 +110,9 @@ test("a register whose values are unique is rejected when one read is made stale
 
 /** Each: one read told of a value that an acknowledged write had certainly replaced before it was sent. */
 function staleReads(operations: readonly Operation[]): readonly (readonly Operation[])[] {
-  const writes = operations.filter((one) => one.ask.kind === "write" && toldOf(one) !== null);
+  const writes = operations.filter((one) => one.ask.kind === "write" && resultOf(one) !== null);
   return operations.flatMap((read) => {
-    if (read.ask.kind !== "read" || toldOf(read) === null) return [];
+    if (read.ask.kind !== "read" || resultOf(read) === null) return [];
     const old = writes.find((one) =>
       writes.some((newer) => one.doneAt < newer.sentAt && newer.doneAt < read.sentAt),
     );
@@ -115,10 +127,10 @@ test("a list is rejected when a read forgets an acknowledged element, or two cha
   fc.assert(
     fc.property(wishesOf(listAsk, 40), fc.nat(), fc.boolean(), (wishes, choice, isSwap) => {
       const operations = simulate(wishes);
-      const reads = operations.filter((one) => 2 <= (toldOf(one)?.values?.length ?? 0));
+      const reads = operations.filter((one) => 2 <= (resultOf(one)?.values?.length ?? 0));
       const read = reads[choice % Math.max(1, reads.length)];
       if (read === undefined) return;
-      const values = toldOf(read)?.values ?? [];
+      const values = resultOf(read)?.values ?? [];
       const acknowledged = (value: number) =>
         operations.some(
           ({ ask, doneAt, outcome }) =>
@@ -127,7 +139,7 @@ test("a list is rejected when a read forgets an acknowledged element, or two cha
       // Two that nobody else saw may well have come in the other order: another read must hold them.
       const isSeenTwice = reads.some((other) => other !== read);
       const at = values.findIndex(acknowledged);
-      if (isSwap ? !isSeenTwice || !reads.every((one) => 2 <= (toldOf(one)?.values?.length ?? 0)) : at < 0)
+      if (isSwap ? !isSeenTwice || !reads.every((one) => 2 <= (resultOf(one)?.values?.length ?? 0)) : at < 0)
         return;
       mutated++;
       const wrong = isSwap
@@ -154,7 +166,7 @@ test("a bank is rejected when an acknowledged transfer left no trace", () => {
       const last = Math.max(...operations.map(dueBy));
       const total = simulate([...wishes.map((one) => ({ ...one, fate: "ok" as const })), look(last + 100)]);
       const final = total.at(-1);
-      const balances = [...(final === undefined ? [] : (toldOf(final)?.balances ?? []))];
+      const balances = [...(final === undefined ? [] : (resultOf(final)?.balances ?? []))];
       if (final === undefined || balances.length === 0) return;
       mutated++;
       balances[0] = (balances[0] as number) - 1;
@@ -175,7 +187,7 @@ function look(waitsMs: number): Wish {
 function agrees<State>(
   model: Model<State>,
   search: (some: readonly Operation[]) => string,
-  ask: fc.Arbitrary<Ask>,
+  ask: fc.Arbitrary<Invocation>,
   told: fc.Arbitrary<number>,
 ): void {
   const seen = { valid: 0, invalid: 0 };
@@ -208,7 +220,7 @@ function withAnswer(operation: Operation, number: number): Operation {
       case "transfer":
         return { done: number % 2 === 0 };
       default:
-        return toldOf(operation) ?? {};
+        return resultOf(operation) ?? {};
     }
   })();
   return { ...operation, outcome: { kind: "ok", told, by: null } };

@@ -1,12 +1,18 @@
 /** Histories of objects that are what they should be: made by carrying out each operation at one instant between its ends. */
 import type { Model } from "../../../src/lab/history/linearize.ts";
 import { bankModel, registerModel } from "../../../src/lab/history/models.ts";
-import type { Ask, BankRules, Operation, Outcome, Told } from "../../../src/lab/history/operation.ts";
+import type {
+  BankRules,
+  Invocation,
+  Operation,
+  OperationResult,
+  Outcome,
+} from "../../../src/lab/history/operation.ts";
 
 /** What a client does next, and how long it takes. */
 export interface Wish {
   readonly client: number;
-  readonly ask: Ask;
+  readonly ask: Invocation;
   /** From its last answer. */
   readonly waitsMs: number;
   readonly takesMs: number;
@@ -28,7 +34,7 @@ export function simulate(wishes: readonly Wish[]): readonly Operation[] {
     const lateMs = typeof fate === "object" ? fate.lateMs : 0;
     return { number, client, ask, sentAt, doneAt, fate, effectAt: sentAt + at * takesMs + lateMs };
   });
-  const objects = new Map<string, (operation: Operation) => Told>();
+  const objects = new Map<string, (operation: Operation) => OperationResult>();
   const done = planned
     .toSorted((a, b) => a.effectAt - b.effectAt || a.number - b.number)
     .map(({ number, client, ask, sentAt, doneAt, fate }): Operation => {
@@ -44,14 +50,17 @@ export function simulate(wishes: readonly Wish[]): readonly Operation[] {
   return done.sort((a, b) => a.sentAt - b.sentAt || a.number - b.number);
 }
 
-function newObject({ kind }: Ask): (operation: Operation) => Told {
+function newObject({ kind }: Invocation): (operation: Operation) => OperationResult {
   if (kind === "append" || kind === "list") return newList();
   if (kind === "transfer" || kind === "balances")
     return newOf(bankModel(rules), (balances) => ({ balances }));
   return newOf(registerModel, (value) => ({ value }));
 }
 
-function newOf<State>(model: Model<State>, look: (state: State) => Told): (operation: Operation) => Told {
+function newOf<State>(
+  model: Model<State>,
+  look: (state: State) => OperationResult,
+): (operation: Operation) => OperationResult {
   let state = model.initial;
   return (operation) => {
     const after = model.step(state, operation) as State;
@@ -70,7 +79,7 @@ function newOf<State>(model: Model<State>, look: (state: State) => Told): (opera
   };
 }
 
-function newList(): (operation: Operation) => Told {
+function newList(): (operation: Operation) => OperationResult {
   const values: number[] = [];
   return ({ ask }) => {
     if (ask.kind === "list") return { values: [...values] };

@@ -9,12 +9,12 @@
  */
 import assert from "node:assert/strict";
 import type {
-  Ask,
   BankRules,
   History,
+  Invocation,
   Operation,
+  OperationResult,
   Outcome,
-  Told,
 } from "../../../src/lab/history/operation.ts";
 
 export const bankOf100: BankRules = { opening: [100, 100], mayOverdraw: false };
@@ -39,7 +39,7 @@ function operationOf(line: string, number: number): Operation {
   };
 }
 
-function askOf([kind = "", key = "", ...rest]: readonly string[]): Ask {
+function askOf([kind = "", key = "", ...rest]: readonly string[]): Invocation {
   const [one = 0, two = 0, three = 0] = rest.map(Number);
   switch (kind) {
     case "read":
@@ -58,14 +58,14 @@ function askOf([kind = "", key = "", ...rest]: readonly string[]): Ask {
   }
 }
 
-function outcomeOf(ask: Ask, said: string, by: string): Outcome {
+function outcomeOf(ask: Invocation, said: string, by: string): Outcome {
   if (said === "?") return { kind: "unknown", because: "timeout" };
   if (said === "x") return { kind: "failed", because: "refused" };
   const [member = "", epoch = "0"] = by.split("@");
   return { kind: "ok", told: toldOf(ask, said), by: { member, epoch: Number(epoch) } };
 }
 
-function toldOf(ask: Ask, said: string): Told {
+function toldOf(ask: Invocation, said: string): OperationResult {
   const numbers = said === "[]" ? [] : said.split(",").map(Number);
   switch (ask.kind) {
     case "read":

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { enter, keptMaxBytes, leave, newLine } from "../../../src/lab/net/hub-line.ts";
+import { bufferMaxBytes, enter, leave, newLine } from "../../../src/lab/net/hub-line.ts";
 
 const plain = { delayMs: 0, jitterMs: 0, lossPercent: 0, rateMbit: 0 };
 const never = { loss: 0.999, jitter: 0.5 };
@@ -50,9 +50,9 @@ test("the chance of a loss is the one that was asked for", () => {
 
 test("what does not fit is lost, and fits again when something has left", () => {
   const line = newLine();
-  const whole = { bytes: keptMaxBytes, now: 0 };
+  const whole = { bytes: bufferMaxBytes, now: 0 };
   assert.notEqual(enter(line, { ...plain, delayMs: 1 }, whole, never), null);
   assert.equal(enter(line, { ...plain, delayMs: 1 }, { bytes: 1, now: 0 }, never), null);
-  leave(line, keptMaxBytes);
+  leave(line, bufferMaxBytes);
   assert.notEqual(enter(line, { ...plain, delayMs: 1 }, { bytes: 1, now: 0 }, never), null);
 });

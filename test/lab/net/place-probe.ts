@@ -6,14 +6,14 @@ import { createInterface } from "node:readline";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import type { NetworkPlace } from "../../../src/lab/net/place.ts";
-import { whatIsMissing } from "../../../src/lab/scenarios/requirements.ts";
+import type { NetworkSite } from "../../../src/lab/net/site.ts";
+import { missingForNetworks } from "../../../src/lab/scenarios/requirements.ts";
 import type { ProbeOrder } from "./probe.ts";
 
 const main = fileURLToPath(new URL("./probe.ts", import.meta.url));
 
 /** Whether the test cannot be done here: then it is told, and with CI=true a failure. */
-export function isLeftOut(context: TestContext, missing: readonly string[] = whatIsMissing()): boolean {
+export function isLeftOut(context: TestContext, missing: readonly string[] = missingForNetworks()): boolean {
   if (missing.length === 0) return false;
   const because = `LEFT OUT: ${missing.join("; ")}; run scripts/install-test-parts.sh`;
   if (process.env.CI === "true") throw new Error(because);
@@ -23,14 +23,14 @@ export function isLeftOut(context: TestContext, missing: readonly string[] = wha
 }
 
 export interface Probe {
-  readonly place: NetworkPlace;
-  send(to: NetworkPlace, count: number): Promise<void>;
+  readonly place: NetworkSite;
+  send(to: NetworkSite, count: number): Promise<void>;
   /** How many of `count` that were sent from there arrived; waits until no more come. */
-  take(from: NetworkPlace): Promise<number>;
+  take(from: NetworkSite): Promise<number>;
   close(): Promise<void>;
 }
 
-export async function startProbe(place: NetworkPlace): Promise<Probe> {
+export async function startProbe(place: NetworkSite): Promise<Probe> {
   const [command, ...args] = [...place.prefix, process.execPath, main, place.address];
   const child = spawn(command ?? "", args, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();

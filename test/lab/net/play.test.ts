@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Network } from "../../../src/lab/net/network.ts";
-import { breakAll } from "../../../src/lab/scenarios/play.ts";
+import { injectAllFaults } from "../../../src/lab/scenarios/play.ts";
 import type { ScenarioFault } from "../../../src/lab/scenarios/scenario.ts";
 import type { World } from "../../../src/lab/world.ts";
 
@@ -28,7 +28,7 @@ async function breakBeside(other: ScenarioFault, onBroken: (stop: () => void) =>
   const kill = { fault: "process-kill", at: region.name, process: "agent", after: 0, for: longMs } as const;
   try {
     const telling = { say: () => onBroken(stop), signal: stopping.signal };
-    await assert.rejects(breakAll([kill, other], parts, telling), because);
+    await assert.rejects(injectAllFaults([kill, other], parts, telling), because);
     assert.ok(isBack, "the agent was still on its way back");
   } finally {
     stop();

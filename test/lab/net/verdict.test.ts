@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LoadHistory, RequestRecord } from "../../../src/lab/load/record.ts";
-import type { Asked } from "../../../src/lab/scenarios/ask.ts";
+import type { SubmittedRequest } from "../../../src/lab/scenarios/operator-request.ts";
 import { recoveredCommitsIn } from "../../../src/lab/scenarios/recovered-commits.ts";
 import { readScenario, type Scenario } from "../../../src/lab/scenarios/scenario.ts";
 import { type Evidence, judge } from "../../../src/lab/scenarios/verdict.ts";
@@ -118,7 +118,10 @@ const inDoubt = order(0, { sentAt: 11_300, doneAt: 12_600, member: "pg-west", ep
 const missedIn = (verdict: ReturnType<typeof judge>) =>
   verdict.checks.filter(({ met }) => !met).map(({ id }) => id);
 
-function failback(ends: "succeeded" | "refused", answer: Asked["answer"]): Pick<Evidence, "asked"> {
+function failback(
+  ends: "succeeded" | "refused",
+  answer: SubmittedRequest["answer"],
+): Pick<Evidence, "asked"> {
   const wish = {
     fault: "request",
     kind: "failback",
@@ -130,7 +133,7 @@ function failback(ends: "succeeded" | "refused", answer: Asked["answer"]): Pick<
   return { asked: [{ wish: { ...wish, ends }, answer }] };
 }
 
-function backup(answer: Asked["answer"]): Pick<Evidence, "asked"> {
+function backup(answer: SubmittedRequest["answer"]): Pick<Evidence, "asked"> {
   const wish = {
     damage: "byte-flipped",
     ends: "failed",

@@ -1,6 +1,6 @@
 /** The crash scenario of alerts. */
 
-import type { AlarmRecord } from "../../../src/core/model/notice.ts";
+import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import type { Messenger } from "../../../src/ports/messenger.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
@@ -31,7 +31,7 @@ export function alerting(stage: Stage): Scenario {
     },
     operate() {},
     missing() {
-      const record = stage.read<AlarmRecord>(recordKeys.alarm);
+      const record = stage.read<AlertRecord>(recordKeys.alarm);
       if (!record?.told.pager?.isDone) return `the alert is at ${JSON.stringify(record)}`;
       if (!delivered.has(record.id))
         stage.violate("ALARM-2", "an undelivered notification is marked as sent");

@@ -2,7 +2,7 @@
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type FaultKind, fault } from "../../../src/sim/fault.ts";
-import { Inflictor } from "../../../src/sim/inflict.ts";
+import { FaultInjector } from "../../../src/sim/fault-injector.ts";
 import { millis, seconds } from "../../../src/sim/kernel.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { World } from "../../../src/sim/world.ts";
@@ -90,7 +90,7 @@ export async function crashRun(create: (stage: Stage) => Scenario, seed: number,
   });
   const { kernel } = world;
   const chance = kernel.chance(`crash at ${killAt}`);
-  const inflictor = new Inflictor(world);
+  const inflictor = new FaultInjector(world);
 
   const unhealthy = () => {
     const lease = stage.read<LeaseRecord>(recordKeys.lease(storeName));

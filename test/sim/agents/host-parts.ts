@@ -2,7 +2,7 @@
 
 import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
 import { createPlanes } from "../../../src/agent/planes.ts";
-import { speaks } from "../../../src/core/model/formats.ts";
+import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import { raiseFloor } from "../../../src/sim/disk.ts";
@@ -93,7 +93,7 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
       state: () =>
         ask(() => ({
           reads: [],
-          ...{ version: speaks.version, armed: fencer.kind === "armed", epoch: fencer.epoch },
+          ...{ version: ownVersionInfo.version, armed: fencer.kind === "armed", epoch: fencer.epoch },
           ...{ deadline: fencer.deadlineMs, firedEpoch: fencer.firedEpoch, fired: 0, lastFiring: "" },
         })),
       close: async () => {},

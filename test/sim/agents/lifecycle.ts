@@ -12,7 +12,7 @@ import type { Run } from "../../../src/core/model/run.ts";
 import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type FaultKind, fault } from "../../../src/sim/fault.ts";
-import { Inflictor } from "../../../src/sim/inflict.ts";
+import { FaultInjector } from "../../../src/sim/fault-injector.ts";
 import { millis, seconds } from "../../../src/sim/kernel.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { archiving } from "./archiving.ts";
@@ -47,13 +47,13 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
   const restore = restoreInPlace(stage);
   const secrets = secretRotation(stage, "repeated");
   const check = watchProtection(stage);
-  let inflictor: Inflictor | undefined;
+  let inflictor: FaultInjector | undefined;
   let [burst, burstEnd, calmFrom, serial] = [0, 0, 0, 0];
 
   const inflict = (kind: FaultKind, size: number, region = chance.below(3)) => {
     const { now } = stage.world.kernel;
     const lasts = millis(chance.between(500, 9000));
-    inflictor ??= new Inflictor(stage.world);
+    inflictor ??= new FaultInjector(stage.world);
     inflictor.inflict(fault(kind, now, { a: region, size, lasts }));
     calmFrom = Math.max(calmFrom, now + lasts);
   };

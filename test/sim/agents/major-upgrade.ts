@@ -4,7 +4,7 @@ import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts"
 import type { MajorUpgrade, StepContext } from "../../../src/ports/major-upgrade.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
 import { fault } from "../../../src/sim/fault.ts";
-import { Inflictor } from "../../../src/sim/inflict.ts";
+import { FaultInjector } from "../../../src/sim/fault-injector.ts";
 import { seconds } from "../../../src/sim/kernel.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import type { Timeline } from "../../../src/sim/timeline.ts";
@@ -140,7 +140,7 @@ export function primaryLostInUpgrade(stage: Stage, nth: number): Scenario {
       if ((writes === 0 && !stage.read<LeaseRecord>(key)?.handover) || ++writes !== nth) return;
       lostAt = stage.world.kernel.now;
       const region = { a: stage.agents.indexOf(agent), lasts: seconds(40) };
-      new Inflictor(stage.world).inflict(fault("kill-region", lostAt, region));
+      new FaultInjector(stage.world).inflict(fault("kill-region", lostAt, region));
     },
     missing() {
       const { kernel, members } = stage.world;

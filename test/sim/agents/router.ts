@@ -1,5 +1,5 @@
 /** The port `Router` on the simulator's edge. */
-import { speaks } from "../../../src/core/model/formats.ts";
+import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import type { SignedTable } from "../../../src/core/model/routing.ts";
 import { abilityNames } from "../../../src/core/model/traffic/plane.ts";
 import type { Router } from "../../../src/ports/router.ts";
@@ -33,7 +33,7 @@ export function simulatedRouter(
       ask(() => {
         const { table } = edge;
         const mark = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };
-        return { speaks, table: mark, drift: [] };
+        return { speaks: ownVersionInfo, table: mark, drift: [] };
       }),
     close: async () => {},
   };

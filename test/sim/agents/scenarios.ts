@@ -3,7 +3,7 @@ import type { WrittenAct } from "../../../src/core/model/plan.ts";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
 import type { Run } from "../../../src/core/model/run.ts";
-import type { ArchivePlace, Topology } from "../../../src/core/model/topology.ts";
+import type { ArchiveDestination, Topology } from "../../../src/core/model/topology.ts";
 import type { DrainRecord } from "../../../src/core/model/traffic/drain.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
@@ -17,7 +17,7 @@ const asked = { by: "operator", why: "a test" };
 export function restoreInPlace(stage: Stage): Scenario {
   const { agents, step, read, violate } = stage;
   const to = { kind: "s3", endpoint: "", bucket: "b", prefix: "", region: "", jurisdiction: "here" } as const;
-  const places: readonly ArchivePlace[] = [{ name: "bucket", to }];
+  const places: readonly ArchiveDestination[] = [{ name: "bucket", to }];
   const archive = { backupHour: 0, keepMs: 1e9, proveEveryMs: 1e9, places };
   const lease = () => read<LeaseRecord>(recordKeys.lease(storeName));
   const primary = () => stage.world.members.get(lease()?.holder ?? "")?.disk;

@@ -9,7 +9,7 @@ import type { TopologyInForce } from "../../../src/features/rollout/record.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Database } from "../../../src/ports/database.ts";
 import type { MemberWal } from "../../../src/ports/member-wal.ts";
-import type { Seal } from "../../../src/ports/secrets.ts";
+import type { RecordSigner } from "../../../src/ports/secrets.ts";
 import type { Log } from "../../../src/runtime/log.ts";
 import { createRuntime } from "../../../src/runtime/runtime.ts";
 import { Agent, type AgentOptions } from "../../../src/sim/agent.ts";
@@ -36,7 +36,7 @@ export interface Hooks {
   > & { readonly wal?: MemberWal };
 }
 
-const seal: Seal = {
+const seal: RecordSigner = {
   sign: (text) => ({ keyId: "sim", signature: textDigest(text) }),
   verify: (text, _keyId, signature) => signature === textDigest(text),
 };

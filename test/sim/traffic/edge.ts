@@ -4,7 +4,7 @@ import { rulesOf } from "../../../src/core/model/traffic/traffic-failover.ts";
 import { Outliers } from "../../../src/core/traffic/failover/outliers.ts";
 import { TrafficSampler } from "../../../src/core/traffic/failover/sampler.ts";
 import { type Arrangement, arrange, draw, plainArrangement } from "../../../src/core/traffic/levels.ts";
-import { whole } from "../../../src/core/traffic/part.ts";
+import { fullShare } from "../../../src/core/traffic/worker-share.ts";
 import { failureAt, type Instance, type SimulatedService, type World } from "./world.ts";
 
 export const regionNames = ["west", "central", "north"];
@@ -53,7 +53,7 @@ export class SimulatedEdge {
     const ownRegion = regionNames[region] as string;
     this.sampler = new TrafficSampler(rulesOf({}), {
       ownRegion,
-      part: whole,
+      part: fullShare,
       chance: this.#chance,
       sampling: new Map(),
     });

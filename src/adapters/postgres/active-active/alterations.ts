@@ -20,7 +20,7 @@ const rowsWritten = `(select coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0)
 export const verbatimSetting = "holdfast.everywhere";
 
 /** After the rights on the schema are granted. Agents of 0.3.0 read `statement` alone, and pass a change on without `details`. */
-export const alterationFoundation = `
+export const alterationSetupSql = `
   create table if not exists ${list} (
     id text primary key,
     tab text not null,
@@ -93,7 +93,7 @@ export function alterationsIn(ask: Query, known: readonly string[] = []): Promis
 }
 
 /** For the superuser. */
-export const noteAlteration = ({ id, tab, statement, details }: Alteration) =>
+export const recordAlteration = ({ id, tab, statement, details }: Alteration) =>
   `insert into ${list} (id, tab, statement, details, is_made)
     values (${[id, tab, statement].map(quoteText).join(", ")}, ${details ? quoteText(JSON.stringify(details)) : "null"}, true)
     on conflict (id) do update set is_made = true;`;
@@ -109,7 +109,7 @@ export function changeFor(table: SharedTable, owner: string, alteration: Alterat
     table: table.name,
     before: `if exists (select from ${list} where id = ${quoteText(id)} and is_made) then return; end if;`,
     steps: [...kept, ...steps],
-    after: `${noteAlteration(alteration)} perform ${schema}.remember(name) from ${schema}.definitions
+    after: `${recordAlteration(alteration)} perform ${schema}.remember(name) from ${schema}.definitions
       where name = ${quoteText(table.name)} or ${steps.some((step) => step.isVerbatim || step.isDependency)};`,
   };
 }

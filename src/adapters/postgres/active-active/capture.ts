@@ -7,21 +7,21 @@
  * - The triggers also fire with `session_replication_role = replica`. Only writes of the sharing role, which come from other regions, are left out.
  * - Sessions write dates and times as their users like. Keys and values are taken in one form (`textSettings`).
  */
-import { rest } from "../../../core/active-active/rule.ts";
+import { defaultPart } from "../../../core/active-active/rule.ts";
 import { perTick } from "../../../core/active-active/version.ts";
 import { sharingRole } from "../../../core/model/database/postgres.ts";
 import { requireOwnedBySuperuser } from "../server/own-schema.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
-import { alterationFoundation } from "./alterations.ts";
-import { guardFoundation, guardOf } from "./ddl-guard.ts";
-import { beginNotes, noteFoundation, noteRemoved, noteWritten } from "./event-notes.ts";
-import { grantSchema, grantTable, grantTypes } from "./rights.ts";
+import { alterationSetupSql } from "./alterations.ts";
+import { guardOf, guardSetupSql } from "./ddl-guard.ts";
+import { beginOutbox, enqueueRemoved, enqueueWritten, outboxSetupSql } from "./event-outbox.ts";
+import { grantSchema, grantTable, grantTypes } from "./privileges.ts";
 import {
   bytesOf,
   columnsOfKind,
   functionFor,
+  hasColumnRules,
   hasKey,
-  isParted,
   keyOf,
   registersOf,
   rowMaxBytes,
@@ -33,10 +33,10 @@ import {
   textSettings,
   valuesOf,
 } from "./shared-table.ts";
-import { noteRelease, untrackedFoundation } from "./untracked.ts";
+import { recordRelease, untrackedSetupSql } from "./untracked.ts";
 
 /** Before every transaction. */
-export const nothingRead = "1:1:";
+export const initialSnapshot = "1:1:";
 
 /** A statement may change a million rows; who reads the log takes a few hundred at a time. */
 const keysPerEntry = 500;
@@ -47,7 +47,7 @@ const plainKey = /^(smallint|integer|bigint|uuid|text|character varying|boolean)
 const triggerFor = (does: string) => (does === "stamp" ? "~holdfast_stamp" : `holdfast_${does}`);
 
 /** What all tables of a database share. It may run again. */
-export const foundation = `
+export const captureSetupSql = `
   create schema if not exists ${schema};
   ${requireOwnedBySuperuser(schema)}
   create table if not exists ${schema}.log (
@@ -97,7 +97,7 @@ export const foundation = `
     number integer not null,
     -- Numbers of its earlier databases, which rows still name.
     former integer[] not null default '{}',
-    -- Up to where it has the log on its disk. '${nothingRead}': the log has gone on without it.
+    -- Up to where it has the log on its disk. '${initialSnapshot}': the log has gone on without it.
     read pg_snapshot not null,
     -- Up to where it has all removals.
     removals pg_snapshot not null,
@@ -111,10 +111,10 @@ export const foundation = `
     capture text not null,
     columns jsonb not null
   );
-  ${noteFoundation}
-  ${untrackedFoundation}
+  ${outboxSetupSql}
+  ${untrackedSetupSql}
   ${grantSchema}
-  ${alterationFoundation}
+  ${alterationSetupSql}
   create or replace function ${schema}.age_ms() returns double precision language sql volatile security definer set search_path = pg_catalog, pg_temp as
     ${quoteBody(` select greatest(0, 1000 * (extract(epoch from clock_timestamp()) - min(extract(epoch from whole))))::double precision from ${schema}.sources `)};
   alter function ${schema}.age_ms() owner to ${sharingRole};
@@ -144,7 +144,7 @@ export const foundation = `
       -- Less often the longer nothing comes: each look costs some processor time.
       loop perform pg_sleep(least(0.03, 0.005 + date_part('epoch', clock_timestamp() - until + at_most) / 5)); end loop;
     end `)};
-  ${guardFoundation}
+  ${guardSetupSql}
 `;
 
 const list = (parts: readonly string[]) => parts.join(", ");
@@ -191,7 +191,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         ${bury(rows, stateOf(table, "r"), valuesOf(table, "r"))}
       exception when undefined_column then
         ${bury(rows, stateOf(table, "r"), valuesOf(ruled, "r"))}
-      end;${log(rows)}${noteRemoved(table, rows)}
+      end;${log(rows)}${enqueueRemoved(table, rows)}
       return null;`;
   const settings = Object.entries(textSettings).map(([setting, value]) => ` set ${setting} = '${value}'`);
   // Each setting costs a write of a user some microseconds, and texts of most keys depend on none.
@@ -218,7 +218,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   alter table ${table.sql} add column if not exists ${stateColumn} jsonb;
   create or replace function ${stamp}() returns trigger language plpgsql set search_path = pg_catalog, pg_temp${hasDates ? " set datestyle = 'ISO'" : ""} as ${quoteBody(`
     declare was jsonb; newest bigint; version bigint;
-    begin${sizeGuard(table)}${isParted(table) || table.rule.home !== undefined ? "" : firstStamp}
+    begin${sizeGuard(table)}${hasColumnRules(table) || table.rule.home !== undefined ? "" : firstStamp}
       newest := 0;
       if TG_OP = 'UPDATE' then
         if ${isNewKey} then
@@ -233,7 +233,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
         NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(version));
       else
         NEW.${stateColumn} := jsonb_build_object('seen', ${schema}.seen(was->'seen', version));
-      end if;${isParted(table) ? partsOf(table) : ""}
+      end if;${hasColumnRules(table) ? partsOf(table) : ""}
       return NEW;
     end `)};
   create or replace function ${again}(changed jsonb, own jsonb, gone jsonb) returns void ${asJoiner()} set session_replication_role = replica as ${quoteBody(`
@@ -255,7 +255,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
           end loop;${entries("holdfast_rows")}
         end if;
       else${log("holdfast_rows")}
-      end if;${noteWritten(table, "holdfast_rows")}
+      end if;${enqueueWritten(table, "holdfast_rows")}
       return null;
     end `)};
   create or replace function ${removed}() returns trigger ${asJoiner()} as ${quoteBody(`
@@ -269,7 +269,7 @@ export function captureOf(table: SharedTable, region: number, name: string): str
   revoke execute on function ${list(closed)} from public;
   ${joiners.map((one) => `alter function ${one} owner to ${sharingRole};`).join("\n  ")}
   ${grantTable(table)}
-  ${beginNotes(table)}
+  ${beginOutbox(table)}
   ${trigger("stamp", "before insert or update", "for each row", `${stamp}(${list(counters)})`)}
   ${trigger("inserted", "after insert", "referencing new table as holdfast_rows for each statement", `${changed}()`)}
   ${trigger("updated", "after update", "referencing new table as holdfast_rows for each statement", `${changed}()`)}
@@ -299,7 +299,7 @@ const triggers = ["stamp", "inserted", "updated", "removed", "emptied"];
 
 /** Its changes are no longer taken. The column stays, with what rows have seen. */
 export const releaseOf = ({ name, sql }: SharedTable) =>
-  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${noteRelease(name)};
+  `delete from ${schema}.definitions where name = ${quoteText(name)}; ${recordRelease(name)};
   ${triggers.map((does) => `drop trigger if exists ${own(triggerFor(does))} on ${sql}`).join("; ")}; revoke all on ${sql} from ${sharingRole}`;
 
 /**
@@ -316,7 +316,7 @@ function partsOf(table: SharedTable): string {
     // The rest of the row may have a new column.
     return [
       quoteText(part),
-      `case when ${part === rest ? `${isStale} or ` : ""}${now} *<> ${before} then version else ${kept} end`,
+      `case when ${part === defaultPart ? `${isStale} or ` : ""}${now} *<> ${before} then version else ${kept} end`,
     ] as const;
   });
   const object = (pairs: readonly (readonly [string, string])[]) =>

@@ -4,14 +4,14 @@
  * A transaction that began early may commit late, behind others that were read. So a reader remembers a snapshot, not a number:
  * what was not visible in it comes next.
  */
-import { join, type Row } from "../../../core/active-active/row.ts";
+import { mergeRows, type Row } from "../../../core/active-active/row.ts";
 import { withOwnShares } from "../../../core/active-active/write.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import {
   bytesOf,
   hasKey,
-  isAsKnown,
+  hasKnownColumns,
   keyOf,
   largeRowBytes,
   type SharedTable,
@@ -37,7 +37,7 @@ export interface SentRow {
   readonly row: Row;
 }
 
-export interface Found {
+export interface FoundRow {
   readonly is_gone: boolean;
   readonly key: string;
   readonly state: Partial<Row> & Pick<Row, "seen">;
@@ -45,10 +45,10 @@ export interface Found {
 }
 
 /** `values` null: the row is large, and has to be read by itself (`rowsWithKeys`). */
-export type Listed = Omit<Found, "values"> & { readonly values: Found["values"] | null };
+export type ListedRow = Omit<FoundRow, "values"> & { readonly values: FoundRow["values"] | null };
 
 /** `place`: of its table; -1: how far was read. */
-export type ChangedRow = Listed & { readonly place: number | null };
+export type ChangedRow = ListedRow & { readonly place: number | null };
 
 const entriesMax = 1000;
 /** Keys; more come only where one statement changed them. */
@@ -61,7 +61,7 @@ export const cursorAt = (snapshot: string): Cursor => ({
   number: "0",
 });
 
-export function rowOf({ is_gone, state, values }: Pick<Found, "is_gone" | "state" | "values">): Row {
+export function rowOf({ is_gone, state, values }: Pick<FoundRow, "is_gone" | "state" | "values">): Row {
   const { seen, at = {}, shares = {}, members = {} } = state;
   return { seen, at, shares, members, isGone: is_gone, values };
 }
@@ -120,7 +120,7 @@ function rowsOfWanted(tables: readonly SharedTable[], withLarge = false): string
   const of = (table: SharedTable, at: number) => `
     select ${at} as place, false as is_gone, w.key::text, r.state, r.values from wanted w cross join lateral (
       select ${stateOf(table, "r")} as state, ${withLarge ? valuesOf(table, "r") : smallValuesOf(table)} as values from ${table.sql} r where ${hasKey(table, "r", "w.key")} limit 1
-    ) r where ${isAsKnown(table)} and w.tab = ${quoteText(table.name)} union all`;
+    ) r where ${hasKnownColumns(table)} and w.tab = ${quoteText(table.name)} union all`;
   return `${tables.map(of).join("")}
     select ${tableNumbers(tables, "g.tab")}, true, g.key, g.state, ${withLarge ? "g.row" : smallRemoval} from wanted w join ${schema}.gone g on g.tab = w.tab and g.key = w.key::text`;
 }
@@ -136,7 +136,7 @@ export function pageOf(table: SharedTable): string {
   const columns = table.key.map(({ name }) => `r.${quoteIdentifier(name)}`).join(", ");
   const after = table.key.map(({ type }, at) => `($1::jsonb->>${at})::${type}`).join(", ");
   return `select 0 as place, false as is_gone, ${keyOf(table, "r")}::text as key, ${stateOf(table, "r")} as state, ${smallValuesOf(table)} as values
-    from ${table.sql} r where ${isAsKnown(table)} and ($1::jsonb is null or (${columns}) > (${after})) order by ${columns} limit ${pageRows}`;
+    from ${table.sql} r where ${hasKnownColumns(table)} and ($1::jsonb is null or (${columns}) > (${after})) order by ${columns} limit ${pageRows}`;
 }
 
 /** The same for removals, in the order of the text of their keys. */
@@ -158,22 +158,22 @@ export interface Changes {
 }
 
 /** `region`: the number of the region that they are from. */
-export function sentRows(rule: TableRule, region: number, found: readonly Found[]): readonly SentRow[] {
+export function sentRows(rule: TableRule, region: number, found: readonly FoundRow[]): readonly SentRow[] {
   const rows = new Map<string, SentRow>();
   for (const one of found) {
     const { key } = one;
     const row = withOwnShares(rule, rowOf(one), region);
     // There are two where the row was inserted again, and its removal is still known.
     const other = rows.get(key)?.row;
-    rows.set(key, { key, row: other ? join(rule, other, row).row : row });
+    rows.set(key, { key, row: other ? mergeRows(rule, other, row).row : row });
   }
   return [...rows.values()];
 }
 
 /** Splits them into rows that are whole, and keys of large ones. */
-export function bySize(listed: readonly Listed[]) {
+export function bySize(listed: readonly ListedRow[]) {
   const large = new Set(listed.filter(({ values }) => values === null).map(({ key }) => key));
-  return { small: listed.filter((one): one is Found => !large.has(one.key)), large: [...large] };
+  return { small: listed.filter((one): one is FoundRow => !large.has(one.key)), large: [...large] };
 }
 
 /** What `changesSince` answered. `region`: the number of the region that was asked. */

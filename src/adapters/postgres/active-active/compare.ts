@@ -5,12 +5,12 @@
  * - What a row was before is kept among the versions that lost, so that people see it.
  * - What the other region lacks it finds itself.
  */
-import { join, type Row, type Values } from "../../../core/active-active/row.ts";
-import { partOf, rest } from "../../../core/active-active/rule.ts";
+import { mergeRows, type Row, type Values } from "../../../core/active-active/row.ts";
+import { defaultPart, partOf } from "../../../core/active-active/rule.ts";
 import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { quoteIdentifier } from "../server/quote.ts";
-import { type Found, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
+import { type FoundRow, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
 import { keyOf, type Query, type SharedTable, schema, stateOf, valuesOf } from "./shared-table.ts";
 
 const rowsAtOnce = 5000;
@@ -24,7 +24,7 @@ interface Range {
 }
 
 /** The region whose rows are mended. */
-export interface Mended {
+export interface RepairTarget {
   take(table: SharedTable, rows: readonly SentRow[]): Promise<unknown>;
   number(): number;
   /** No row is on its way for long: what still differs has no reason to. */
@@ -39,14 +39,14 @@ interface Doubt {
 }
 
 export class Comparison {
-  readonly #own: Mended;
+  readonly #own: RepairTarget;
   /** Table -> the last key that was compared. */
   readonly #after = new Map<string, string | null>();
   readonly #doubted: Doubt[] = [];
   /** Rows that differed without a reason, and were brought. */
   mended = 0;
 
-  constructor(own: Mended) {
+  constructor(own: RepairTarget) {
     this.#own = own;
   }
 
@@ -87,7 +87,7 @@ export class Comparison {
     for (let at = 0; at < keys.length; at += mendedAtOnce) {
       const read = async (ask: Query, of: SharedTable, region: number) => {
         const wanted = `[${keys.slice(at, at + mendedAtOnce).join(",")}]`;
-        return sentRows(table.rule, region, await ask<Found>(rowsWithKeys(of), [wanted]));
+        return sentRows(table.rule, region, await ask<FoundRow>(rowsWithKeys(of), [wanted]));
       };
       const theirs = await read(there, table, number);
       const own = new Map((await read(here, unshaped, this.#own.number())).map(({ key, row }) => [key, row]));
@@ -104,12 +104,12 @@ export class Comparison {
 
 /** What joining `sent` changes of `own`, as versions that lost. Empty: it is the other region that lacks something. */
 function replacedBy({ rule }: SharedTable, { key, row: theirs }: SentRow, own: Row | undefined) {
-  const after = own ? join(rule, own, theirs).row : theirs;
+  const after = own ? mergeRows(rule, own, theirs).row : theirs;
   const [row = null, instead = null] = [own, after].map((one) => (one?.isGone === false ? one.values : null));
   const winner = after.seen[0] ?? 0;
   const entry = { key, version: own?.seen[0] ?? winner, winner };
   if (row === null || instead === null)
-    return row === instead ? [] : [{ ...entry, part: rest, row, instead }];
+    return row === instead ? [] : [{ ...entry, part: defaultPart, row, instead }];
   const parts = groupBy(Object.keys(row), (column) => partOf(rule, column));
   return [...parts].flatMap(([part, columns]) => {
     const of = (values: Values) =>

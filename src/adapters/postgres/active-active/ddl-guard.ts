@@ -277,8 +277,8 @@ const guardConcurrentIndex = `declare found text[] := pg_catalog.regexp_match(pg
     end if;
   end`;
 
-/** After `alterationFoundation`. The main trigger has the name of one of 0.3.0, so a downgrade removes it. */
-export const guardFoundation = `
+/** After `alterationSetupSql`. The main trigger has the name of one of 0.3.0, so a downgrade removes it. */
+export const guardSetupSql = `
   create table if not exists ${definitions} (
     name text primary key,
     rule jsonb not null,

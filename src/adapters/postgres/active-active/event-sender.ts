@@ -8,13 +8,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientConfig, QueryResultRow } from "pg";
 import { eventText } from "../../../core/active-active/event.ts";
-import { type Seen, writtenAt } from "../../../core/active-active/version.ts";
+import { type VersionVector, writtenAt } from "../../../core/active-active/version.ts";
 import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { post } from "../../../host/network/post.ts";
 import { Session } from "../server/session.ts";
-import { textOptions } from "./absorb.ts";
-import { askAbout, forgetNotes, type Noted, nextNoted, notedSince, senderName } from "./event-notes.ts";
+import {
+  enqueuedSince,
+  nextOutboxEntries,
+  type OutboxEntry,
+  outboxStatusSql,
+  removeOutboxEntries,
+  senderName,
+} from "./event-outbox.ts";
+import { textOptions } from "./merge-rows.ts";
 import type { SharedTable } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 
@@ -32,7 +39,7 @@ const lookEveryMs: SpanMs = 100;
 const watchEveryMs: SpanMs = 5000;
 const againAfterMs = { first: 1000, most: 30_000 };
 
-export interface EventWish {
+export interface EventSenderOptions {
   readonly dataStore: StoreName;
   readonly region: RegionName;
   /** Its place among the regions, from 1 on. */
@@ -61,13 +68,13 @@ interface Other {
 }
 
 export class EventSender {
-  readonly #wish: EventWish;
+  readonly #wish: EventSenderOptions;
   readonly #tables: () => readonly SharedTable[];
   readonly #own: Session;
   readonly #others: readonly Other[];
   readonly #sendings = new Map<string, Sending>();
 
-  constructor(wish: EventWish, tables: () => readonly SharedTable[]) {
+  constructor(wish: EventSenderOptions, tables: () => readonly SharedTable[]) {
     this.#wish = wish;
     this.#tables = tables;
     const open = (way: () => ClientConfig, name: string) =>
@@ -112,7 +119,7 @@ export class EventSender {
 
   /** Returns when to look again. */
   async #step(table: SharedTable, sending: Sending, signal: AbortSignal): Promise<SpanMs> {
-    const rows = await this.#ask<Noted>(nextNoted(table), [sending.after, rowsAtOnce]);
+    const rows = await this.#ask<OutboxEntry>(nextOutboxEntries(table), [sending.after, rowsAtOnce]);
     const open = await this.#withoutSent(table, rows);
     const isSender = this.#others.every(
       ({ isEarlier, silentSince }) =>
@@ -134,7 +141,7 @@ export class EventSender {
   }
 
   /** Another region may have sent them (NOTES-1). */
-  async #withoutSent(table: SharedTable, rows: readonly Noted[]): Promise<readonly Noted[]> {
+  async #withoutSent(table: SharedTable, rows: readonly OutboxEntry[]): Promise<readonly OutboxEntry[]> {
     if (rows.length === 0) return rows;
     const values = valuesOf(rows);
     const heard = (await Promise.all(this.#others.map((other) => askOther(other, table, values)))).filter(
@@ -144,17 +151,17 @@ export class EventSender {
     const [waiting, sent] = [true, false].map(
       (waits) => new Set(answers.filter((one) => one.waits === waits).map(({ key }) => key)),
     ) as [Set<string>, Set<string>];
-    const [begun] = await this.#ask<{ readonly since: string }>(notedSince(table), []);
+    const [begun] = await this.#ask<{ readonly since: string }>(enqueuedSince(table), []);
     // An older state came with a copy of the whole table. If it was not sent, some region has noted it.
-    const isOld = ({ seen }: Noted) =>
+    const isOld = ({ seen }: OutboxEntry) =>
       heard.length > 0 && Number(JSON.parse(seen)[0]) <= Number(begun?.since ?? 0);
-    const isSent = (row: Noted) => sent.has(row.key) || (isOld(row) && !waiting.has(row.key));
+    const isSent = (row: OutboxEntry) => sent.has(row.key) || (isOld(row) && !waiting.has(row.key));
     await this.#forget(table, rows.filter(isSent));
     return rows.filter((row) => !isSent(row));
   }
 
   /** `because`: why some were not accepted; empty: all were. `isStuck`: the rest was not tried. */
-  async #send(table: SharedTable, rows: readonly Noted[], signal: AbortSignal) {
+  async #send(table: SharedTable, rows: readonly OutboxEntry[], signal: AbortSignal) {
     const url = table.rule.events ?? "";
     let because = "";
     for (let at = 0; at < rows.length && !signal.aborted; at += requestsAtOnce) {
@@ -162,7 +169,7 @@ export class EventSender {
       const answers = await Promise.all(
         some.map(({ key, seen, row }) => {
           const { dataStore } = this.#wish;
-          const known = JSON.parse(seen) as Seen;
+          const known = JSON.parse(seen) as VersionVector;
           const time = new Date(writtenAt(known[0] ?? 0)).toISOString();
           const event = { dataStore, table: table.name, key: JSON.parse(key), seen: known, time, row };
           return post(url, eventText(event), { "content-type": contentType }, signal);
@@ -177,8 +184,8 @@ export class EventSender {
     return { because, isStuck: false };
   }
 
-  async #forget(table: SharedTable, rows: readonly Noted[]): Promise<void> {
-    if (rows.length > 0) await this.#ask(forgetNotes(table), valuesOf(rows));
+  async #forget(table: SharedTable, rows: readonly OutboxEntry[]): Promise<void> {
+    if (rows.length > 0) await this.#ask(removeOutboxEntries(table), valuesOf(rows));
   }
 
   #ask<R extends object>(text: string, values: readonly unknown[]): Promise<readonly R[]> {
@@ -186,7 +193,7 @@ export class EventSender {
   }
 }
 
-const valuesOf = (rows: readonly Noted[]) => [rows.map(({ key }) => key), rows.map(({ seen }) => seen)];
+const valuesOf = (rows: readonly OutboxEntry[]) => [rows.map(({ key }) => key), rows.map(({ seen }) => seen)];
 
 type Answer = { readonly key: string; readonly waits: boolean };
 
@@ -194,7 +201,7 @@ type Answer = { readonly key: string; readonly waits: boolean };
 async function askOther(other: Other, table: SharedTable, values: readonly unknown[]) {
   if (performance.now() < other.askAgainAt) return null;
   try {
-    const answer = await other.session.query<Answer>(askAbout(table), values, askMaxMs);
+    const answer = await other.session.query<Answer>(outboxStatusSql(table), values, askMaxMs);
     const sender = answer.find(({ key }) => key === "");
     if (!sender) throw new Error("a standby may lack the newest change log entries");
     other.silentSince = sender.waits ? null : (other.silentSince ?? performance.now());

@@ -1,22 +1,22 @@
 /** Gives rows of another region to this one, and keeps those that it did not take: they are tried again. */
-import { joinAll } from "../../../core/active-active/row.ts";
+import { mergeAllRows } from "../../../core/active-active/row.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
-import type { Absorbed } from "./absorb.ts";
-import { type Found, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
+import { type FoundRow, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
+import type { MergeResult } from "./merge-rows.ts";
 import type { Query, SharedTable } from "./shared-table.ts";
 
 /** With more, somebody has to look at the table first. */
 const refusedMax = 10_000;
 
-export interface Taker {
+export interface IntakeTarget {
   /** Those that are shared here. */
   tables(): readonly SharedTable[];
   /** One after the other: no two of them wait for each other's rows. */
-  absorb(table: SharedTable, rows: readonly SentRow[]): Promise<Absorbed>;
+  absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult>;
 }
 
 export class Intake {
-  readonly #taker: Taker;
+  readonly #taker: IntakeTarget;
   /** They were locked for long. */
   readonly #late = new Map<
     string,
@@ -29,7 +29,7 @@ export class Intake {
   /** Late rows that are being tried. */
   #trying = 0;
 
-  constructor(taker: Taker) {
+  constructor(taker: IntakeTarget) {
     this.#taker = taker;
   }
 
@@ -95,7 +95,7 @@ export class Intake {
     for (const key of keys)
       await this.take(
         table,
-        sentRows(table.rule, number, await there<Found>(rowsWithKeys(table), [`[${key}]`])),
+        sentRows(table.rule, number, await there<FoundRow>(rowsWithKeys(table), [`[${key}]`])),
       );
   }
 
@@ -104,7 +104,7 @@ export class Intake {
     for (const table of tables) {
       const keys = [...(this.#refused.get(table.name) ?? [])];
       if (keys.length === 0) continue;
-      const rows = await there<Found>(rowsWithKeys(table), [`[${keys.join(",")}]`]);
+      const rows = await there<FoundRow>(rowsWithKeys(table), [`[${keys.join(",")}]`]);
       const again = await this.take(table, sentRows(table.rule, number, rows));
       const left = [...(this.#refused.get(table.name) ?? [])].filter(
         (key) => again.has(key) || !keys.includes(key),
@@ -125,7 +125,7 @@ function together(
   const all = new Map(some.map((one) => [one.key, one]));
   for (const one of others) {
     const known = all.get(one.key);
-    all.set(one.key, known ? { key: one.key, row: joinAll(rule, [known.row, one.row]).row } : one);
+    all.set(one.key, known ? { key: one.key, row: mergeAllRows(rule, [known.row, one.row]).row } : one);
   }
   return [...all.values()];
 }

@@ -1,7 +1,7 @@
 /**
  * What would keep a table from converging, as SQL over the catalogs. The DDL guard refuses a statement that adds one of these.
  *
- * `core/active-active/door.ts` judges a table before it is replicated. It takes unique indexes and hazards from here.
+ * `core/active-active/table-eligibility.ts` judges a table before it is replicated. It takes unique indexes and hazards from here.
  */
 import { quoteText } from "../server/quote.ts";
 import { schema, stateColumn } from "./shared-table.ts";

@@ -5,9 +5,9 @@
  *     out.
  */
 import type { RegionName } from "../../../core/model/id.ts";
-import { nothingRead } from "./capture.ts";
+import { initialSnapshot } from "./capture.ts";
 import { type Cursor, cursorAt } from "./changes.ts";
-import type { Mark } from "./counterparts.ts";
+import type { ScanPosition } from "./peer-tables.ts";
 import { type Query, schema } from "./shared-table.ts";
 
 export interface Progress {
@@ -20,12 +20,12 @@ export interface Progress {
   readonly shapes?: readonly (readonly [string, string])[];
   /** Tables that the other region is writing, for the DDL guard. Absent: written by 0.3.0. */
   readonly active?: readonly string[];
-  readonly copies: readonly (readonly [string, Mark])[];
+  readonly copies: readonly (readonly [string, ScanPosition])[];
   /** Table -> keys of rows that PostgreSQL did not take. */
   readonly refused: readonly (readonly [string, readonly string[]])[];
 }
 
-export interface Begun {
+export interface InitialProgress {
   /** Of the other region. */
   readonly number: number;
   readonly progress: Progress;
@@ -52,12 +52,12 @@ const lookThere = `select number, pg_current_snapshot()::text as now, pg_postmas
 const xminOf = (snapshot: string) => BigInt(snapshot.split(":")[0] ?? 0);
 
 /** `own`: this region; `other`: the one that it reads. */
-export async function beginWith(
+export async function initializeProgress(
   here: Query,
   there: Query,
   own: { readonly region: RegionName; readonly number: number },
   other: RegionName,
-): Promise<Begun> {
+): Promise<InitialProgress> {
   const [found] = await there<There>(lookThere, [own.region]);
   if (!found) throw new Error("replication has not started in that region yet");
   if (found.is_standby) throw new Error("the server that answers there is a standby");
@@ -82,7 +82,7 @@ export async function beginWith(
 }
 
 /** `isDurable`: resolves when it is on the disk, with all rows before. */
-export async function save(
+export async function saveProgress(
   here: Query,
   other: RegionName,
   progress: Progress,
@@ -99,14 +99,14 @@ export async function save(
  * The other region may forget what was read, and is on the disk here. `isWhole`: all of its rows are; rows that are here without their removals
  * would bring them back there. `isNew`: all rows are read, whatever it has forgotten.
  */
-export async function tell(
+export async function confirmProgress(
   there: Query,
   own: { readonly region: RegionName; readonly number: number },
   read: string,
   { isWhole, isNew }: { readonly isWhole: boolean; readonly isNew: boolean },
 ): Promise<void> {
   const told = await there(
-    `insert into ${schema}.readers as r (region, number, read, removals) values ($1, $2, $3, coalesce($4::pg_snapshot, '${nothingRead}'))
+    `insert into ${schema}.readers as r (region, number, read, removals) values ($1, $2, $3, coalesce($4::pg_snapshot, '${initialSnapshot}'))
       on conflict (region) do update set number = excluded.number, read = excluded.read, removals = coalesce($4::pg_snapshot, r.removals), at = excluded.at,
         former = case when r.number = excluded.number then r.former else r.former || r.number end
       where $5::boolean or pg_snapshot_xmax(r.read) > '1'::xid8 returning 1`,

@@ -12,8 +12,8 @@ import { sharingRole } from "../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Session } from "../server/session.ts";
-import { asOwnerWrote } from "./rights.ts";
-import { placeOf, type Query, schema } from "./shared-table.ts";
+import { ownerFunctionOptions } from "./privileges.ts";
+import { displayNameOf, type Query, schema } from "./shared-table.ts";
 
 /** A change may take as long as it took in the first region. */
 const changeMaxMs: SpanMs = 86_400_000;
@@ -55,8 +55,8 @@ export async function runSteps(admin: Query, session: Session, { table, before, 
 
 function statementsOf(table: string, { role, sql, isConstraint, isVerbatim }: Step): string {
   if (role === undefined) return `execute ${quoteText(sql)};`;
-  const [name, owner, place] = [newName(), quoteIdentifier(role), placeOf(table)[0]];
-  const create = `create function ${name} returns void language plpgsql ${isVerbatim ? asOwnerWrote : asDefiner}
+  const [name, owner, place] = [newName(), quoteIdentifier(role), displayNameOf(table)[0]];
+  const create = `create function ${name} returns void language plpgsql ${isVerbatim ? ownerFunctionOptions : asDefiner}
     ${isVerbatim ? "" : "set check_function_bodies = off"} as ${quoteBody(`begin execute ${quoteText(sql)}; end`)}`;
   // An index needs the right to create in the table's schema, which an owner who was given the table may lack.
   const mayLend = role !== sharingRole && !isVerbatim;

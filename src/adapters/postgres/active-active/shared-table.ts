@@ -1,6 +1,6 @@
 /** A table that every region writes, and how its values are written as text and read again. */
 import { createHash } from "node:crypto";
-import { isWhole, partOf } from "../../../core/active-active/rule.ts";
+import { isWholeRow, partOf } from "../../../core/active-active/rule.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
@@ -14,7 +14,7 @@ export interface SharedTable {
   /** Without the key, generated ones and Holdfast's own. */
   readonly columns: readonly SharedColumn[];
   readonly rule: TableRule;
-  /** Another one after each column that is added or dropped (`isAsKnown`). Absent: nobody changes the table. */
+  /** Another one after each column that is added or dropped (`hasKnownColumns`). Absent: nobody changes the table. */
   readonly shape?: number;
   /** Identifies the schema changes that have affected its rows. Rows travel only between regions that have applied the same ones. */
   readonly history?: string;
@@ -41,7 +41,7 @@ export const textSettings = {
 
 export const schema = "holdfast_shared";
 /** `shop.carts`, or `carts` in the schema `public`. */
-export function placeOf(name: string): readonly [schema: string, table: string] {
+export function displayNameOf(name: string): readonly [schema: string, table: string] {
   const dot = name.indexOf(".");
   return dot < 0 ? ["public", name] : [name.slice(0, dot), name.slice(dot + 1)];
 }
@@ -117,7 +117,7 @@ export function valueFrom(table: SharedTable, column: SharedColumn, json: string
 /** What the row of `alias` has in Holdfast's column, also where nobody has written it since the table is shared. */
 export function stateOf(table: SharedTable, alias: string): string {
   const own = `${alias}.${stateColumn}`;
-  if (isWhole(table.rule)) return `coalesce(${own}, '{"seen": []}')`;
+  if (isWholeRow(table.rule)) return `coalesce(${own}, '{"seen": []}')`;
   const shares = columnsOfKind(table, "counter").map(
     (column) => `${quoteText(column.name)}, jsonb_build_object('0', ${textOf(table, column, alias)})`,
   );
@@ -129,7 +129,7 @@ export function stateOf(table: SharedTable, alias: string): string {
   return `coalesce(${own}, ${begun})`;
 }
 
-export const isParted = ({ rule }: SharedTable) => !isWhole(rule);
+export const hasColumnRules = ({ rule }: SharedTable) => !isWholeRow(rule);
 
 /** SQL for `SharedTable.history`. */
 export const historyOf = (
@@ -138,7 +138,7 @@ export const historyOf = (
   where tab = ${name} and is_made and not starts_with(statement, ${quoteText(rowsUnaffected)}))`;
 
 /** Whether the table still has the columns that are known of it, with the same meaning. A row without a new one would be taken for the whole row. */
-export const isAsKnown = ({ name, sql, shape, history = "0" }: SharedTable): string =>
+export const hasKnownColumns = ({ name, sql, shape, history = "0" }: SharedTable): string =>
   shape === undefined
     ? "true"
     : `((select sum(a.attnum) from pg_attribute a where a.attrelid = ${quoteText(sql)}::regclass and a.attnum > 0 and not a.attisdropped) = ${shape}

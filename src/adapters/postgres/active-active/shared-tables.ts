@@ -9,13 +9,13 @@ import {
 } from "../../../core/model/database/active-active.ts";
 import { sharingRole } from "../../../core/model/database/postgres.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
-import type { Remark } from "../../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { programFile } from "../../../host/program-file.ts";
 import type { Server } from "../server/server.ts";
-import { remarksOfSharing } from "./remarks.ts";
-import { wayToShared } from "./rights.ts";
+import { sharingDiagnostics } from "./diagnostics.ts";
+import { sharingConnection } from "./privileges.ts";
 import type { SharingView } from "./sharing.ts";
 import type { SharingOrder } from "./sharing-thread.ts";
 
@@ -62,11 +62,11 @@ export class SharedTables {
   }
 
   /** What people should know, and figures. */
-  get told(): { readonly remarks: readonly Remark[]; readonly shared?: SharedReport } {
+  get told(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: SharedReport } {
     if (this.#view === null) return { remarks: [] };
     const { tables, from } = this.#view;
     return {
-      remarks: remarksOfSharing(this.#view),
+      remarks: sharingDiagnostics(this.#view),
       shared: {
         behindMs: Object.fromEntries(from.map(({ region, behindMs }) => [region, Math.round(behindMs)])),
         lost: Object.fromEntries(
@@ -107,7 +107,7 @@ export class SharedTables {
       region: own.region,
       place: 1 + writers.findIndex(({ name }) => name === own.name),
       tables: shared?.tables ?? {},
-      own: wayToShared(this.#server, database),
+      own: sharingConnection(this.#server, database),
       admin: this.#server.connectionOptions(database),
       sources: writers
         .filter(({ name }) => name !== own.name)

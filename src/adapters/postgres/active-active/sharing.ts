@@ -2,14 +2,14 @@
  * One region's database of a data store that every region writes: shares its tables as declared, joins what other regions changed, and says
  * how far it is.
  *
- * - A table is shared only while its rows can end the same everywhere (`core/active-active/door.ts`). Otherwise it is an ordinary table
+ * - A table is shared only while its rows can end the same everywhere (`core/active-active/table-eligibility.ts`). Otherwise it is an ordinary table
  *   of this region, and `view` says why. One that was shared goes on saying what changes, if it can.
  * - Of the log goes what every other region has on its disk. One that was away for long reads all rows again.
  * - A removal is remembered until every region has it, however long one is away: its row would come back with that region.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, ClientConfig, QueryResultRow } from "pg";
-import { whyNotShared } from "../../../core/active-active/door.ts";
+import { checkEligibility } from "../../../core/active-active/table-eligibility.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -18,21 +18,27 @@ import { isOwnedBySuperuser } from "../server/own-schema.ts";
 import { verifierOf } from "../server/passwords.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { destroy, Session } from "../server/session.ts";
-import { type Absorbed, absorb, absorbingOptions, newPace, textOptions } from "./absorb.ts";
-import { captureOf, foundation, releaseOf } from "./capture.ts";
-import type { Found, SentRow } from "./changes.ts";
-import { Decider } from "./decider.ts";
+import { captureOf, captureSetupSql, releaseOf } from "./capture.ts";
+import type { FoundRow, SentRow } from "./changes.ts";
+import { ConflictResolver } from "./conflict-resolver.ts";
 import type { EventSender } from "./event-sender.ts";
-import { forget } from "./forget.ts";
+import {
+  type MergeResult,
+  mergeOptions,
+  mergeRemoteRows,
+  newMergeTuning,
+  textOptions,
+} from "./merge-rows.ts";
+import { makeRole } from "./privileges.ts";
+import { pruneHistory } from "./prune.ts";
 import { chooseNumber } from "./region-number.ts";
-import { makeRole } from "./rights.ts";
-import { hasKey, isAsKnown, type SharedTable, schema, stateOf } from "./shared-table.ts";
+import { SchemaApplier } from "./schema-applier.ts";
+import { hasKey, hasKnownColumns, type SharedTable, schema, stateOf } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 import { Stream, type StreamView } from "./stream.ts";
-import { type Surveyed, surveyTable } from "./survey.ts";
-import { TableMaker } from "./table-maker.ts";
+import { surveyTable, type TableSurvey } from "./survey.ts";
 
-export interface SharingWish {
+export interface SharingOptions {
   readonly dataStore: StoreName;
   readonly region: RegionName;
   /** Its place in the topology, from 1 on: a new database gets this number, if no other had it before. */
@@ -89,7 +95,7 @@ function assertAsKnown(table: SharedTable): string {
   const columns = [...table.key, ...table.columns].map(({ name, type }) => quoteText(`${name} ${type}`));
   const hasColumns = `array[${columns.join(", ")}] <@ array(
     select concat(attname, ' ', format_type(atttypid, atttypmod)) from pg_attribute where attrelid = ${quoteText(table.sql)}::regclass)`;
-  return `do ${quoteBody(`begin if not (${isAsKnown(table)} and ${hasColumns}) then raise exception 'its columns are being changed'; end if; end`)}`;
+  return `do ${quoteBody(`begin if not (${hasKnownColumns(table)} and ${hasColumns}) then raise exception 'its columns are being changed'; end if; end`)}`;
 }
 
 const openSession = (way: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
@@ -102,15 +108,15 @@ const openSession = (way: () => ClientConfig, lockMaxMs = changeLockMaxMs) =>
   ]);
 
 export class Sharing {
-  readonly #wish: SharingWish;
+  readonly #wish: SharingOptions;
   readonly #streams: readonly Stream[];
   /** For everything but joining, which ends after a moment (ABSORB-2). */
   readonly #session: Session;
   readonly #admin: Session;
-  readonly #decider: Decider;
+  readonly #decider: ConflictResolver;
   #client: Client | null = null;
   #tables: readonly SharedTable[] = [];
-  #captured: readonly Surveyed[] = [];
+  #captured: readonly TableSurvey[] = [];
   /** Table -> since when it has not been shared. */
   readonly #stalled = new Map<string, number>();
   /** Aborts when a table was created or changed for another region. */
@@ -119,9 +125,9 @@ export class Sharing {
   #missing: ReadonlyMap<string, TableRule> = new Map();
   /** As they were shared last. An agent of 0.3.0 needs all columns that they ever had. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
-  readonly #maker: TableMaker;
+  readonly #maker: SchemaApplier;
   #view: SharingView["tables"] = [];
-  readonly #pace = newPace();
+  readonly #pace = newMergeTuning();
   #settled = "0";
   #countedAt = Number.NEGATIVE_INFINITY;
   /** Table -> versions that lost. */
@@ -135,16 +141,16 @@ export class Sharing {
   /** null: no table has events. */
   #events: EventSender | null = null;
 
-  constructor(wish: SharingWish) {
+  constructor(wish: SharingOptions) {
     this.#wish = wish;
     this.#session = openSession(wish.way);
     this.#admin = openSession(wish.admin);
     const admin = <R extends object>(text: string, values: readonly unknown[]) =>
       this.#prepareBy<R>(text, values);
-    this.#maker = new TableMaker(admin, openSession(wish.way, alterLockMaxMs), (table) =>
+    this.#maker = new SchemaApplier(admin, openSession(wish.way, alterLockMaxMs), (table) =>
       this.#statementsFor(table),
     );
-    this.#decider = new Decider(wish.way, admin);
+    this.#decider = new ConflictResolver(wish.way, admin);
     const receiver = {
       number: () => this.#number,
       isCurrent: () => this.#streams.every(({ isCurrent }) => isCurrent),
@@ -203,7 +209,7 @@ export class Sharing {
     if (this.#client) return this.#client;
     const client = privilegedClient({
       ...this.#wish.way(),
-      options: absorbingOptions,
+      options: mergeOptions,
       application_name: "holdfast-joins",
       connectionTimeoutMillis: connectWithinMs,
       query_timeout: 30_000,
@@ -219,9 +225,9 @@ export class Sharing {
   }
 
   /** One after the other. */
-  #absorb(table: SharedTable, rows: readonly SentRow[]): Promise<Absorbed> {
+  #absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
     const done = this.#turn.then(async () =>
-      absorb(await this.#connected(), table, this.#number, rows, this.#pace),
+      mergeRemoteRows(await this.#connected(), table, this.#number, rows, this.#pace),
     );
     this.#turn = done.catch(() => undefined);
     return done;
@@ -247,7 +253,7 @@ export class Sharing {
     const { tables } = this.#wish;
     this.#known = await this.#prepare();
     const shared: SharedTable[] = [];
-    const captured: Surveyed[] = [];
+    const captured: TableSurvey[] = [];
     const missing = new Map<string, TableRule>();
     const view: SharingView["tables"][number][] = [];
     for (const [name, rule] of Object.entries(tables)) {
@@ -274,7 +280,7 @@ export class Sharing {
     await this.#decider.step(shared);
     if (this.#countedAt + countEveryMs < performance.now()) {
       this.#countedAt = performance.now();
-      await forget(
+      await pruneHistory(
         (text, values) => this.#query(text, values),
         this.#wish.sources.map(({ region }) => region),
       );
@@ -295,7 +301,7 @@ export class Sharing {
     if (found && this.#missing.has(name)) this.#maker.forget(name);
     const unmade = this.#maker.whyUnmade(name);
     if (!found) return { table: undefined, found: undefined, because: unmade ?? notThere };
-    const refusals = whyNotShared(name, rule, found.facts, !found.isCaptured && !this.#known.has(name));
+    const refusals = checkEligibility(name, rule, found.facts, !found.isCaptured && !this.#known.has(name));
     const [why] = refusals.map(({ because, instead }) => `${because}: ${instead}`);
     const capture = captureOf(found.table, this.#number, this.#wish.region);
     const isTakeable = why === undefined || (found.isCaptured && refusals.every((one) => one.isTakeable));
@@ -327,12 +333,12 @@ export class Sharing {
       is?.there &&
       (
         await this.#prepareBy(
-          `select from ${schema}.tables where name = '' and capture = ${quoteText(foundation)}`,
+          `select from ${schema}.tables where name = '' and capture = ${quoteText(captureSetupSql)}`,
         )
       ).length > 0;
     if (!isCurrent)
-      await this.#prepareBy(`${makeRole(await verifierOf(String(this.#wish.way().password)))} ${foundation};
-        insert into ${schema}.tables (name, capture, columns) values ('', ${quoteText(foundation)}, '[]')
+      await this.#prepareBy(`${makeRole(await verifierOf(String(this.#wish.way().password)))} ${captureSetupSql};
+        insert into ${schema}.tables (name, capture, columns) values ('', ${quoteText(captureSetupSql)}, '[]')
           on conflict (name) do update set capture = excluded.capture`);
     const [own] = await this.#prepareBy<{ readonly number: number }>(`select number from ${schema}.region`);
     this.#number = own?.number ?? (await this.#takeNumber());
@@ -359,7 +365,7 @@ export class Sharing {
   }
 
   /** Takes the changes of a table from now on. */
-  #statementsFor({ table, facts }: Surveyed): string {
+  #statementsFor({ table, facts }: TableSurvey): string {
     const { name } = table;
     const capture = captureOf(table, this.#number, this.#wish.region);
     const columns = new Set([
@@ -385,7 +391,7 @@ export class Sharing {
    * other one, so this looks at new removals when all transactions of their time are over.
    */
   async #settle(table: SharedTable, since: string): Promise<void> {
-    const rows = await this.#query<Found>(
+    const rows = await this.#query<FoundRow>(
       `select true as is_gone, g.key, g.state, g.row as values from ${schema}.gone g join ${table.sql} r on ${hasKey(table, "r", "g.key::jsonb")}
         where g.tab = $1 and g.xid >= $2::text::xid8 and (${stateOf(table, "r")}->'seen'->>0)::bigint < (g.state->'seen'->>0)::bigint limit 1000`,
       [table.name, since],

@@ -9,7 +9,6 @@ import type { Client, QueryResultRow } from "pg";
 import type { RegionName } from "../../../core/model/id.ts";
 import { privilegedClient } from "../server/client.ts";
 import { destroy } from "../server/session.ts";
-import { textOptions } from "./absorb.ts";
 import {
   bySize,
   type ChangedRow,
@@ -17,23 +16,24 @@ import {
   changesFunction,
   changesSince,
   cursorAt,
-  type Listed,
+  type ListedRow,
   pageOf,
   readChanges,
   removalsPage,
   sentRows,
 } from "./changes.ts";
 import { Comparison } from "./compare.ts";
-import { Counterparts, type OwnTables } from "./counterparts.ts";
-import { Decisions } from "./decisions.ts";
-import { Intake, type Taker } from "./intake.ts";
-import { beginWith, save, tell } from "./progress.ts";
+import { ConflictDecisions } from "./conflict-decisions.ts";
+import { Intake, type IntakeTarget } from "./intake.ts";
+import { textOptions } from "./merge-rows.ts";
+import { type LocalTables, PeerTables } from "./peer-tables.ts";
+import { confirmProgress, initializeProgress, saveProgress } from "./progress.ts";
 import { activeMs, type Query, type SharedTable, schema } from "./shared-table.ts";
 import type { Source } from "./source.ts";
 import { recordReturning } from "./untracked.ts";
 
 /** The region that gets the rows. */
-export interface Receiver extends OwnTables, Taker {
+export interface Receiver extends LocalTables, IntakeTarget {
   /** Of this region. */
   number(): number;
   /** All that any region has written some seconds ago is here. */
@@ -51,7 +51,7 @@ export interface StreamView {
   /** Tables of which no rows come, and why. */
   readonly apart: readonly { readonly name: string; readonly because: string }[];
   /** Tables whose definitions differ although no change is on its way. */
-  readonly differing: Counterparts["differing"];
+  readonly differing: PeerTables["differing"];
   /** Rows that differed without a reason, and were brought again. */
   readonly mended: number;
   /** Rows that could not be written here, with the last reason. */
@@ -82,10 +82,10 @@ export class Stream {
   readonly #source: Source;
   readonly #own: RegionName;
   readonly #receiver: Receiver;
-  readonly #tables: Counterparts;
+  readonly #tables: PeerTables;
   readonly #intake: Intake;
   readonly #comparison: Comparison;
-  readonly #decisions = new Decisions();
+  readonly #decisions = new ConflictDecisions();
   #because = "the connection is being established";
   #behindMs = 0;
   #heardAt = performance.now();
@@ -105,7 +105,7 @@ export class Stream {
     this.#source = source;
     this.#own = own;
     this.#receiver = receiver;
-    this.#tables = new Counterparts(receiver);
+    this.#tables = new PeerTables(receiver);
     this.#intake = new Intake(receiver);
     this.#comparison = new Comparison({
       take: (table, rows) => this.#intake.take(table, rows),
@@ -192,7 +192,7 @@ export class Stream {
     await Promise.all([other.connect(), catalogs.connect()]);
     const there = askBy(client);
     const { region } = this.#source;
-    const begun = await beginWith(this.#receiver.query, there, this.#self, region);
+    const begun = await initializeProgress(this.#receiver.query, there, this.#self, region);
     const { cursor, since, followed, shapes = [], copies, refused } = begun.progress;
     this.#number = begun.number;
     this.#cursor = cursor;
@@ -290,8 +290,8 @@ export class Stream {
     const mark = this.#tables.copies.get(table.name);
     if (!mark) return;
     const rows = await (mark.isGone
-      ? there<Listed>(removalsPage, [table.name, mark.after])
-      : there<Listed>(pageOf(table), [mark.after]));
+      ? there<ListedRow>(removalsPage, [table.name, mark.after])
+      : there<ListedRow>(pageOf(table), [mark.after]));
     await recordReturning(this.#receiver.query, table, rows);
     const { small, large } = bySize(rows);
     await this.#intake.take(table, sentRows(table.rule, this.#number, small));
@@ -318,12 +318,12 @@ export class Stream {
     };
     const isAllHere = isWhole && this.#intake.refused.count === 0;
     const wholeMs = isAllHere ? performance.now() - this.#wholeAt : Number.POSITIVE_INFINITY;
-    await save(this.#receiver.query, this.#source.region, progress, there !== null);
+    await saveProgress(this.#receiver.query, this.#source.region, progress, there !== null);
     if (Number.isFinite(wholeMs))
       await this.#receiver.query(
         `update ${schema}.sources set whole = clock_timestamp() - $2 * interval '1 ms' where region = $1`,
         [this.#source.region, wholeMs],
       );
-    if (there) await tell(there, this.#self, progress.cursor.read, { isWhole, isNew });
+    if (there) await confirmProgress(there, this.#self, progress.cursor.read, { isWhole, isNew });
   }
 }

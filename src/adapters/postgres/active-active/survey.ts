@@ -1,15 +1,15 @@
 /** Reads from the catalogs what a table is like. */
-import type { TableFacts } from "../../../core/active-active/door.ts";
+import type { TableFacts } from "../../../core/active-active/table-eligibility.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import { conflictingIndexes, hazardsOf, sequencesOf } from "./obstacles.ts";
-import { hasRights } from "./rights.ts";
-import { historyOf, placeOf, type Query, type SharedTable, stateColumn } from "./shared-table.ts";
+import { hasPrivileges } from "./privileges.ts";
+import { displayNameOf, historyOf, type Query, type SharedTable, stateColumn } from "./shared-table.ts";
 
 const survey = `
   select c.oid::regclass::text as sql,
     (select count(*) from pg_attribute a where a.attrelid = c.oid and a.attname = '${stateColumn}' and not a.attisdropped)
       + (select count(*) from pg_trigger t where t.tgrelid = c.oid and t.tgname like '%holdfast\\_%' and t.tgenabled <> 'D') = 6
-      and ${hasRights} as "isCaptured",
+      and ${hasPrivileges} as "isCaptured",
     (select count(*) = 5 from pg_trigger t where t.tgrelid = c.oid and t.tgname like '%holdfast\\_%' and t.tgenabled = 'A') as "isAlwaysCaptured",
     pg_get_userbyid(c.relowner) as owner, ${historyOf("$3")} as history,
     case when c.relispartition then 'partition' when exists (select from pg_inherits i where i.inhrelid = c.oid or i.inhparent = c.oid) and c.relkind = 'r' then 'child'
@@ -37,7 +37,7 @@ const survey = `
       where f.contype = 'c' and f.conrelid = c.oid), '[]') as checks
   from pg_class c join pg_namespace n on n.oid = c.relnamespace where n.nspname = $1 and c.relname = $2`;
 
-export interface Surveyed {
+export interface TableSurvey {
   readonly facts: TableFacts;
   readonly table: SharedTable;
   /** It has all that takes its changes, as far as the catalogs say. */
@@ -48,10 +48,12 @@ export interface Surveyed {
 }
 
 /** The result becomes SQL of the superuser, so `query` must be a session that never runs a statement on a user's table. null: there is no such table. */
-export async function surveyTable(query: Query, name: string, rule: TableRule): Promise<Surveyed | null> {
+export async function surveyTable(query: Query, name: string, rule: TableRule): Promise<TableSurvey | null> {
   const [found] = await query<
-    TableFacts & Omit<Surveyed, "facts" | "table"> & Required<Pick<SharedTable, "sql" | "shape" | "history">>
-  >(survey, [...placeOf(name), name]);
+    TableFacts &
+      Omit<TableSurvey, "facts" | "table"> &
+      Required<Pick<SharedTable, "sql" | "shape" | "history">>
+  >(survey, [...displayNameOf(name), name]);
   if (!found) return null;
   const { sql, isCaptured, isAlwaysCaptured, owner, shape, history, ...facts } = found;
   const columns = facts.columns.map(({ name: column, type, base, isArray, isGenerated }) => ({

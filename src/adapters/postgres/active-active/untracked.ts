@@ -1,22 +1,22 @@
 /** A delete leaves no trace while its table is not replicated. If the table is replicated again, the row comes back, and that is recorded. */
 import { perTick } from "../../../core/active-active/version.ts";
 import { quoteText } from "../server/quote.ts";
-import type { Listed } from "./changes.ts";
+import type { ListedRow } from "./changes.ts";
 import { hasKey, type Query, type SharedTable, schema } from "./shared-table.ts";
 
 const released = `${schema}.released`;
 
 /** When each table's triggers were last removed. */
-export const untrackedFoundation = `create table if not exists ${released} (tab text primary key, tick bigint not null);`;
+export const untrackedSetupSql = `create table if not exists ${released} (tab text primary key, tick bigint not null);`;
 
-export const noteRelease = (name: string) =>
+export const recordRelease = (name: string) =>
   `insert into ${released} values (${quoteText(name)}, ${schema}.tick()) on conflict (tab) do update set tick = excluded.tick`;
 
 /** Before `rows` of another region are written: records those from before the release of which this region has no trace. */
 export async function recordReturning(
   here: Query,
   table: SharedTable,
-  rows: readonly Listed[],
+  rows: readonly ListedRow[],
 ): Promise<void> {
   const [last] = await here<{ readonly tick: string }>(`select tick from ${released} where tab = $1`, [
     table.name,

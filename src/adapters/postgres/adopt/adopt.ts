@@ -10,7 +10,7 @@ import { requireNoLinks } from "../server/storage/directory-checks.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import { removeHandover } from "../server/storage/handover.ts";
 import type { Obstacle } from "./cluster-obstacles.ts";
-import { checkpointFormer, findFormer } from "./former.ts";
+import { checkpointFormer, findFormerCluster } from "./original-service.ts";
 import { type Survey, surveyCluster } from "./survey.ts";
 
 export interface AdoptRequest {
@@ -23,23 +23,23 @@ export interface AdoptRequest {
   readonly runAs?: string | undefined;
 }
 
-export interface LookedAt {
+export interface ClusterInspection {
   readonly account: OsUser;
   readonly adoption: Adoption;
   readonly survey: Survey;
 }
 
-export function stateFolderOf({ dataDir }: Member): string {
+export function stateDirectoryOf({ dataDir }: Member): string {
   return join(dirname(dataDir), `${basename(dataDir)}.holdfast`);
 }
 
 /** The adoption mark; null: there is none. */
 export function adoptionOf(member: Member): Adoption | null {
-  return readAdoption(stateFolderOf(member));
+  return readAdoption(stateDirectoryOf(member));
 }
 
 /** Inspects the cluster without a change. Rejects with DatabaseError if it cannot. */
-export async function lookAtCluster(request: AdoptRequest): Promise<LookedAt> {
+export async function inspectCluster(request: AdoptRequest): Promise<ClusterInspection> {
   const { member, dataDir, superuser } = request;
   const folder = await realpath(dataDir).catch(() => dataDir);
   const { uid } = await stat(join(folder, "PG_VERSION")).catch((cause: unknown) => {
@@ -51,7 +51,7 @@ export async function lookAtCluster(request: AdoptRequest): Promise<LookedAt> {
   });
   const account = accountOf(uid, folder, request.runAs);
   await requireNoLinks(folder, member.name);
-  const former = await findFormer(folder, superuser ?? account.name);
+  const former = await findFormerCluster(folder, superuser ?? account.name);
   const survey = await surveyCluster(former, member, account);
   const obstacles = [
     ...survey.obstacles,
@@ -133,8 +133,11 @@ function isTaken(port: number): Promise<boolean> {
 }
 
 /** Marks the cluster. From then on, its agent takes it over as soon as it can, in its state at that time. */
-export async function markForAdoption(member: Member, { account, adoption }: LookedAt): Promise<void> {
-  const stateDir = stateFolderOf(member);
+export async function markForAdoption(
+  member: Member,
+  { account, adoption }: ClusterInspection,
+): Promise<void> {
+  const stateDir = stateDirectoryOf(member);
   const before = readAdoption(stateDir);
   // The agent may be about to write the next phase.
   if (before !== null && !["failed", "released"].includes(before.phase)) return;
@@ -157,10 +160,10 @@ export async function markForAdoption(member: Member, { account, adoption }: Loo
  * Removes a mark that no agent has acted on yet. False: it is too late, or there is no mark. The file itself stays with the
  * phase `released`: without it, a running agent would take the cluster for its own unresponsive member, and end it.
  */
-export async function unmark(member: Member, runAs?: string): Promise<boolean> {
+export async function removeAdoptionMarker(member: Member, runAs?: string): Promise<boolean> {
   const adoption = adoptionOf(member);
   if (adoption === null || (adoption.phase !== "ready" && adoption.phase !== "failed")) return false;
-  await writeAdoption(stateFolderOf(member), { ...adoption, phase: "released" }, findOsUser(runAs));
+  await writeAdoption(stateDirectoryOf(member), { ...adoption, phase: "released" }, findOsUser(runAs));
   if (adoption.isLinked) await rm(member.dataDir, { force: true });
   return true;
 }

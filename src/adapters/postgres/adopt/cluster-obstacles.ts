@@ -17,12 +17,12 @@ import {
 import type { OsUser } from "../server/os-user.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
-import { type Counted, commandFor, rowsOf, type SurveyPlace } from "./facts.ts";
+import { type ClusterConnection, commandFor, type ObjectCounts, rowsOf } from "./facts.ts";
 
 export function findObstacles(
-  place: SurveyPlace,
+  place: ClusterConnection,
   { name }: Member,
-  { standby, schema, fsync }: Counted,
+  { standby, schema, fsync }: ObjectCounts,
   roles: readonly { readonly name: string }[],
 ): readonly Obstacle[] {
   const { major, isElsewhere } = place;
@@ -59,7 +59,7 @@ export function findObstacles(
 }
 
 /** Finds roles, databases and subscriptions whose commits wait for no standby. They could lose commits that were confirmed. */
-export async function findUnsafe(client: Client, place: SurveyPlace): Promise<readonly Obstacle[]> {
+export async function findUnsafe(client: Client, place: ClusterConnection): Promise<readonly Obstacle[]> {
   const found = await rowsOf<AsyncCommitRow>(client, asyncCommitsQuery.text);
   return found.map((row) => ({
     what: `${describeScope(row)} confirms commits before another region has them, and a failover would lose them (synchronous_commit)`,
@@ -75,7 +75,10 @@ export async function findUnsafe(client: Client, place: SurveyPlace): Promise<re
  * A server whose files have an error goes on with what it had read before, which is in no file. One unknown setting makes it pass
  * over all others of `postgresql.conf`.
  */
-export async function findUnread(client: Client, place: SurveyPlace): Promise<readonly Obstacle[]> {
+export async function findConfigErrors(
+  client: Client,
+  place: ClusterConnection,
+): Promise<readonly Obstacle[]> {
   const rows = await rowsOf<{ file: string; line: number; error: string }>(
     client,
     `select coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) as file, line_number as line, error

@@ -4,7 +4,7 @@ import { quoteIdentifier } from "../server/quote.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 
 /** How to reach the cluster. */
-export interface SurveyPlace {
+export interface ClusterConnection {
   readonly major: number;
   readonly superuser: string;
   /** The command that runs a statement there, from a person's shell. */
@@ -26,7 +26,7 @@ export interface FoundDatabase {
   readonly servers: readonly string[];
 }
 
-export interface Counted {
+export interface ObjectCounts {
   readonly version: string;
   readonly sessions: number;
   /** How long the oldest of their transactions has been open; null: none is. */
@@ -69,13 +69,16 @@ export async function rowsOf<T>(client: Client, statement: string): Promise<read
 }
 
 /** `database`: if it has to be another one than `postgres`. */
-export function commandFor({ psql }: SurveyPlace, statement: string, database?: string): string {
+export function commandFor({ psql }: ClusterConnection, statement: string, database?: string): string {
   const statements =
     database === undefined ? [statement] : [`\\connect ${quoteIdentifier(database)}`, statement];
   return [psql, ...statements.map((one) => `-c '${one.replaceAll("'", "'\\''")}'`)].join(" ");
 }
 
-export async function findDatabases(client: Client, place: SurveyPlace): Promise<readonly FoundDatabase[]> {
+export async function findDatabases(
+  client: Client,
+  place: ClusterConnection,
+): Promise<readonly FoundDatabase[]> {
   // The column of `pg_database` with the ICU locale has had several names.
   const rows = await rowsOf<{ name: string; bytes: string; about: Record<string, string | null> }>(
     client,

@@ -19,25 +19,28 @@ import {
   writeHandover,
   writeStopFailure,
 } from "../server/storage/handover.ts";
-import { stateFolderOf } from "./adopt.ts";
+import { stateDirectoryOf } from "./adopt.ts";
 import type { Obstacle } from "./cluster-obstacles.ts";
-import { oldPassFile, withWriter } from "./copy-of-old.ts";
-import { findLater, type LookedFrom, noteOnConsumers, roleComment } from "./look-from.ts";
+import { oldPrimaryPassFile, withWriter } from "./external-standby.ts";
+import { findRestartRisks, noteOnConsumers, type RemoteInspection, roleComment } from "./inspect-remote.ts";
 import { addressesOf } from "./old-primary.ts";
-import { createWatchRole, endWatch, watchRoleOf, whyUnwatched } from "./old-watch.ts";
+import { createWatchRole, endWatch, unwatchableReason, watchRoleOf } from "./old-primary-watch.ts";
 
 /** null: the member has never copied a primary of others. */
 export function handoverOf(member: Member): Handover | null {
-  return readHandover(stateFolderOf(member));
+  return readHandover(stateDirectoryOf(member));
 }
 
 /**
  * From then on, the member's agent copies the old primary. Resolves with why that could not be watched after the handover; empty: it can
  * be.
  */
-export async function beginCopy(member: Member, { account, handover, keepsIn }: LookedFrom): Promise<string> {
+export async function beginCopy(
+  member: Member,
+  { account, handover, keepsIn }: RemoteInspection,
+): Promise<string> {
   await endOrder(member);
-  const stateDir = stateFolderOf(member);
+  const stateDir = stateDirectoryOf(member);
   let watch = "";
   // The agent of each copy logs in to it as this role. Without a password, nobody can do so from afar.
   const address = await withWriter(handover.from, async (client) => {
@@ -58,14 +61,14 @@ export async function beginCopy(member: Member, { account, handover, keepsIn }: 
       throw new DatabaseError("HOLDFAST_PG_FOLDER", because, { cause });
     });
   await writeHandover(stateDir, { ...handover, watch }, account);
-  return await whyUnwatched({ ...handover.from, addresses: [address] }, member.name, watch);
+  return await unwatchableReason({ ...handover.from, addresses: [address] }, member.name, watch);
 }
 
 /** What prevents the handover on the side of the old primary. */
 export async function findHandoverObstacles(handover: Handover): Promise<readonly Obstacle[]> {
   let found: readonly Obstacle[] = [];
   await withWriter(handover.from, async (client) => {
-    found = await findLater(client);
+    found = await findRestartRisks(client);
   });
   return found;
 }
@@ -91,7 +94,7 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
   // The first checkpoint takes long on a server with much memory. Made now, it delays no agent.
   if (stop !== "gone")
     await withWriter(handover.from, async (client) => void (await client.query("checkpoint")));
-  const stateDir = stateFolderOf(member);
+  const stateDir = stateDirectoryOf(member);
   // Meanwhile the agent may have carried an earlier order out, or another person may have cancelled the copy.
   const now = handoverOf(member);
   if (now?.phase === "following") await removeOrders(stateDir);
@@ -104,14 +107,14 @@ export async function orderHandover(member: Member, stop: Handover["stop"]): Pro
 export async function reportStopFailure(member: Member, problem: string): Promise<void> {
   const handover = handoverOf(member);
   if (handover?.phase === "fenced")
-    await writeStopFailure(stateFolderOf(member), problem, findOsUser(handover.runAs));
+    await writeStopFailure(stateDirectoryOf(member), problem, findOsUser(handover.runAs));
 }
 
 /** Takes an order back that no agent has acted on. False: it is too late. */
-export async function takeOrderBack(member: Member): Promise<boolean> {
+export async function cancelHandoverOrder(member: Member): Promise<boolean> {
   const handover = handoverOf(member);
   if (handover?.phase !== "ready") return false;
-  if ((await decideOrder(stateFolderOf(member), handover, "taken back")) !== "taken back") return false;
+  if ((await decideOrder(stateDirectoryOf(member), handover, "taken back")) !== "taken back") return false;
   await change(member, { phase: "following", stop: "agent" });
   return true;
 }
@@ -120,7 +123,7 @@ export async function takeOrderBack(member: Member): Promise<boolean> {
 async function endOrder(member: Member): Promise<void> {
   const handover = handoverOf(member);
   if (handover === null || ["following", "cancelled"].includes(handover.phase)) return;
-  if (await takeOrderBack(member)) return;
+  if (await cancelHandoverOrder(member)) return;
   throw new DatabaseError(
     "HOLDFAST_PG_STATE",
     `${member.name} is already taking over the writes of ${addressesOf(handover.from)}: "holdfast adopt DATA-STORE --finish" shows the result`,
@@ -136,7 +139,7 @@ const endWithinMs = 30_000;
 export async function cancelCopy(member: Member): Promise<string> {
   const handover = handoverOf(member);
   if (handover?.phase === "adopted") {
-    const stateDir = stateFolderOf(member);
+    const stateDir = stateDirectoryOf(member);
     if (await endWatch(stateDir, handover, findOsUser(handover.runAs))) return "";
   }
   if (handover === null || handover.phase === "adopted")
@@ -165,7 +168,7 @@ export async function cancelCopy(member: Member): Promise<string> {
     });
     // Only a copy, or another try to remove the slot, would need them.
     await change(member, { from: { ...handover.from, password: "" }, watch: undefined });
-    await rm(join(stateFolderOf(member), oldPassFile), { force: true });
+    await rm(join(stateDirectoryOf(member), oldPrimaryPassFile), { force: true });
     return "";
   } catch (error) {
     const because = error instanceof Error ? error.message : error;
@@ -175,5 +178,5 @@ export async function cancelCopy(member: Member): Promise<string> {
 
 async function change(member: Member, to: Partial<Handover>): Promise<void> {
   const before = handoverOf(member);
-  if (before) await writeHandover(stateFolderOf(member), { ...before, ...to }, findOsUser(before.runAs));
+  if (before) await writeHandover(stateDirectoryOf(member), { ...before, ...to }, findOsUser(before.runAs));
 }

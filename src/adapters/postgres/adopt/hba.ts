@@ -17,7 +17,7 @@ export interface HbaRule {
   readonly options: readonly string[] | null;
 }
 
-export interface JudgedRule {
+export interface ConvertedRule {
   /** The original rule. */
   readonly was: string;
   /** null: the rule is left out. */
@@ -34,7 +34,7 @@ const byTransport = ["cert", "gss", "sspi"];
 const oldAndNew = ["md5", "password", ...byAddress];
 
 /** `hasMd5`: some roles have MD5 passwords. All clients now meet the first rule, also those that came by a later one. */
-export function behindGate(rules: readonly HbaRule[], hasMd5 = false): readonly JudgedRule[] {
+export function convertRulesForGate(rules: readonly HbaRule[], hasMd5 = false): readonly ConvertedRule[] {
   const said = new Set<string>();
   const admitsMd5 =
     hasMd5 && rules.some(({ type, method }) => type !== "local" && oldAndNew.includes(method));
@@ -49,14 +49,14 @@ export function behindGate(rules: readonly HbaRule[], hasMd5 = false): readonly 
 }
 
 /** `password`: the method for clients with a password. */
-function judge(rule: HbaRule, password: string): JudgedRule {
+function judge(rule: HbaRule, password: string): ConvertedRule {
   const { type, method, address, netmask, options } = rule;
   const databases = rule.databases.filter((name) => name !== "replication");
-  const whom = (names: readonly string[]) => names.map(quoteWord).join(",");
+  const whom = (names: readonly string[]) => names.map(quoteHbaToken).join(",");
   const rest = [method, ...(options ?? []).map(quoteOption)].join(" ");
   const where = netmask === null ? (address ?? "") : `${address}/${prefixOf(netmask)}`;
   const was = [type, whom(rule.databases), whom(rule.users), where, rest].filter(Boolean).join(" ");
-  const leftOut = (because: string): JudgedRule => ({ was, becomes: null, because });
+  const leftOut = (because: string): ConvertedRule => ({ was, becomes: null, because });
   if (databases.length === 0) return leftOut("Holdfast writes the rules for replication");
   if (type === "local") return { was, becomes: was, because: "" };
   const becomes = (how: string) => `host ${whom(databases)} ${whom(rule.users)} samehost ${how}`;
@@ -109,7 +109,7 @@ function quoteOption(option: string): string {
 const words = /^(all|replication|sameuser|samerole|samegroup|[+/].*)$/;
 
 /** The views of PostgreSQL show names without their quotes. In quotes, a word loses its meaning, and so does the `+` of a group. */
-export function quoteWord(word: string): string {
+export function quoteHbaToken(word: string): string {
   if (words.test(word) && !/[\s,"#]/.test(word)) return word;
   const group = word.startsWith("+") ? "+" : "";
   return `${group}"${word.slice(group.length).replaceAll('"', '""')}"`;

@@ -4,15 +4,21 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 import { isOurSlot } from "../server/settings/slot-settings.ts";
-import { type Counted, commandFor, type FoundDatabase, rowsOf, type SurveyPlace } from "./facts.ts";
+import {
+  type ClusterConnection,
+  commandFor,
+  type FoundDatabase,
+  type ObjectCounts,
+  rowsOf,
+} from "./facts.ts";
 
 /** Shorter transactions are the ordinary work of clients. */
 const longMs = 60_000;
 
 export function notesOn(
-  { isElsewhere }: SurveyPlace,
+  { isElsewhere }: ClusterConnection,
   member: Member,
-  counted: Counted,
+  counted: ObjectCounts,
   tablespaces: number,
   databases: readonly FoundDatabase[],
 ): readonly string[] {
@@ -72,7 +78,7 @@ export function notesOn(
   return notes;
 }
 
-export async function noteOnLogins(client: Client, place: SurveyPlace): Promise<readonly string[]> {
+export async function noteOnLogins(client: Client, place: ClusterConnection): Promise<readonly string[]> {
   const rows = await rowsOf<{ name: string }>(
     client,
     `select rolname as name from pg_authid where rolcanlogin and rolpassword is null

@@ -118,7 +118,7 @@ export async function connectTo(
   }
 }
 
-export type OldState =
+export type OldPrimaryState =
   | { readonly kind: "writes"; readonly address: Address }
   /** A standby. `end`: the end of its WAL, once it has replayed all of it and receives no more from anybody. */
   | { readonly kind: "reads"; readonly address: Address; readonly end: Lsn | null }
@@ -135,9 +135,12 @@ export type OldState =
 const order = ["writes", "changes", "refuses", "silent", "reads", "ended"];
 
 /** The state of the old primary; of several addresses, the one that matters most. */
-export async function lookAtOld(old: OldPrimary, withinMs = connectWithinMs): Promise<OldState> {
-  const all = await Promise.all(old.addresses.map((address) => lookAtAddress(old, address, withinMs)));
-  return all.toSorted((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))[0] as OldState;
+export async function inspectOldPrimary(
+  old: OldPrimary,
+  withinMs = connectWithinMs,
+): Promise<OldPrimaryState> {
+  const all = await Promise.all(old.addresses.map((address) => inspectAddress(old, address, withinMs)));
+  return all.toSorted((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))[0] as OldPrimaryState;
 }
 
 interface Row {
@@ -151,11 +154,11 @@ const look = `select pg_is_in_recovery() as standby,
      where backend_type = 'startup' and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream', 'RecoveryWalAll')
        and not exists (select from pg_stat_wal_receiver where status = 'streaming')) as end`;
 
-export async function lookAtAddress(
+export async function inspectAddress(
   old: OldPrimary,
   address: Address,
   withinMs = connectWithinMs,
-): Promise<OldState> {
+): Promise<OldPrimaryState> {
   let client: Client | undefined;
   try {
     client = await connectTo(old, address, adoptedDatabase, withinMs);
@@ -222,6 +225,6 @@ const stop = `${refuse} && kill -INT "$(head -n 1 postmaster.pid)"`;
 const programs = { canRun, refuse, allow, stop } as const;
 
 /** Runs one of the programs above as the old primary's own user. */
-export async function runThere(client: Client, what: keyof typeof programs): Promise<void> {
+export async function runOnOldPrimary(client: Client, what: keyof typeof programs): Promise<void> {
   await client.query(`copy (select 1) to program ${quoteText(programs[what])}`);
 }

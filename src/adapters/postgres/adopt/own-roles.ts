@@ -13,7 +13,7 @@ import type { Server } from "../server/server.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
 import { adoptedDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
-import { connectToFormer } from "./former.ts";
+import { connectToFormer } from "./original-service.ts";
 
 /** An event trigger of the cluster may refuse all DDL, or write about it. In this role, a session fires none. */
 const withoutTriggers = "session_replication_role = replica";

@@ -17,10 +17,10 @@ import { findTree, killTree } from "../server/process/process-tree.ts";
 import { type FormerCluster, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
 import { moveTablespacesOut } from "../server/storage/tablespaces.ts";
 import { until } from "../until.ts";
-import { stateFolderOf } from "./adopt.ts";
-import { checkpointFormer, maskUnit, restoreFiles, startFormer } from "./former.ts";
+import { stateDirectoryOf } from "./adopt.ts";
+import { checkpointFormer, maskUnit, restoreFiles, startFormer } from "./original-service.ts";
 import { removeOwnRoles } from "./own-roles.ts";
-import { removeOwn } from "./take-over.ts";
+import { removeHoldfastFiles } from "./take-over.ts";
 
 /** Files of this member beside the data that are no longer needed. */
 const leftovers = ["member.json", "settings.json", "pgpass", "socket"];
@@ -39,7 +39,7 @@ export async function releaseCluster(
   letLive: () => Promise<void>,
   runAs?: string,
 ): Promise<FormerCluster> {
-  const stateDir = stateFolderOf(member);
+  const stateDir = stateDirectoryOf(member);
   const adoption = readAdoption(stateDir);
   if (adoption === null)
     throw new DatabaseError("HOLDFAST_PG_STATE", `no cluster of this host was adopted for ${member.name}`);
@@ -52,7 +52,7 @@ export async function releaseCluster(
     await writeAdoption(stateDir, { ...adoption, phase: "releasing" }, account);
   }
   await awaitQuiet(former.dataDir);
-  await removeOwn(former.dataDir);
+  await removeHoldfastFiles(former.dataDir);
   await moveTablespacesOut(former.dataDir, stateDir, account);
   await restoreFiles(former, account);
   await maskUnit(former, false);
@@ -81,8 +81,8 @@ export async function releaseCluster(
 }
 
 /** Makes a checkpoint while the member is still primary, to shorten the pause of writes. Rejects if its former service could not start. */
-export async function readyRelease(member: Member, runAs?: string): Promise<void> {
-  const stateDir = stateFolderOf(member);
+export async function prepareRelease(member: Member, runAs?: string): Promise<void> {
+  const stateDir = stateDirectoryOf(member);
   const former = readAdoption(stateDir)?.former;
   if (!former) return;
   const major = majorOf(former.dataDir) ?? former.major;

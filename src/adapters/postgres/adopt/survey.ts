@@ -5,32 +5,32 @@ import { type AdoptedSettings, adoptedDatabase } from "../server/storage/adopted
 import type { FormerCluster } from "../server/storage/adoption.ts";
 import {
   findClusterObstacles,
+  findConfigErrors,
   findObstacles,
-  findUnread,
   findUnreadable,
   findUnsafe,
   type Obstacle,
 } from "./cluster-obstacles.ts";
+import { type ClassifiedSetting, findIdent, findRules, findSettings } from "./existing-settings.ts";
 import {
-  type Counted,
+  type ClusterConnection,
   counts,
   type FoundDatabase,
   findDatabases,
+  type ObjectCounts,
   rowsOf,
-  type SurveyPlace,
 } from "./facts.ts";
-import { connectToFormer } from "./former.ts";
-import { findIdent, findRules, findSettings, type JudgedSetting } from "./found-settings.ts";
-import { behindGate, type JudgedRule } from "./hba.ts";
+import { type ConvertedRule, convertRulesForGate } from "./hba.ts";
 import { noteOnLogins, notesOn } from "./notes.ts";
+import { connectToFormer } from "./original-service.ts";
 
 export interface Survey {
   readonly version: string;
   readonly databases: readonly FoundDatabase[];
   readonly roles: readonly string[];
   readonly tablespaces: readonly { readonly name: string; readonly location: string }[];
-  readonly settings: readonly JudgedSetting[];
-  readonly rules: readonly JudgedRule[];
+  readonly settings: readonly ClassifiedSetting[];
+  readonly rules: readonly ConvertedRule[];
   readonly sessions: number;
   readonly obstacles: readonly Obstacle[];
   /** What a person should know before the adoption, without having to act. */
@@ -48,7 +48,7 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
     isElsewhere: false,
     connect: (database: string) => connectToFormer(former, account, database),
   };
-  const survey = await surveyPlace(place, member);
+  const survey = await surveyConnection(place, member);
   return {
     ...survey,
     obstacles: [
@@ -59,7 +59,7 @@ export async function surveyCluster(former: FormerCluster, member: Member, accou
   };
 }
 
-export async function surveyPlace(place: SurveyPlace, member: Member): Promise<Survey> {
+export async function surveyConnection(place: ClusterConnection, member: Member): Promise<Survey> {
   const client = await place.connect(adoptedDatabase);
   try {
     const settings = await findSettings(client);
@@ -67,7 +67,7 @@ export async function surveyPlace(place: SurveyPlace, member: Member): Promise<S
       client,
       "select from pg_authid where rolcanlogin and rolpassword ~ '^md5' limit 1",
     );
-    const rules = behindGate(await findRules(client), old !== undefined);
+    const rules = convertRulesForGate(await findRules(client), old !== undefined);
     const databases = await findDatabases(client, place);
     const tablespaces = await rowsOf<{ name: string; location: string }>(
       client,
@@ -77,7 +77,7 @@ export async function surveyPlace(place: SurveyPlace, member: Member): Promise<S
       client,
       "select rolname as name from pg_roles where rolname !~ '^pg_' order by 1",
     );
-    const [counted] = await rowsOf<Counted>(client, counts);
+    const [counted] = await rowsOf<ObjectCounts>(client, counts);
     if (counted === undefined) throw new Error("a query without FROM has one row");
     return {
       version: counted.version,
@@ -90,7 +90,7 @@ export async function surveyPlace(place: SurveyPlace, member: Member): Promise<S
       obstacles: [
         ...findObstacles(place, member, counted, roles),
         ...(await findUnsafe(client, place)),
-        ...(await findUnread(client, place)),
+        ...(await findConfigErrors(client, place)),
       ],
       notes: [
         ...notesOn(place, member, counted, tablespaces.length, databases),

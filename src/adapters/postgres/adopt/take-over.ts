@@ -24,11 +24,11 @@ import { type MemberFile, markerFile, newIncarnation } from "../server/storage/m
 import {
   awaitUnit,
   checkpointFormer,
-  findFormer,
-  keepFromStarting,
+  disableAutostart,
+  findFormerCluster,
   restoreFiles,
   startFormer,
-} from "./former.ts";
+} from "./original-service.ts";
 import { createOwnRoles, removeOwnRoles } from "./own-roles.ts";
 import { surveyCluster } from "./survey.ts";
 
@@ -52,7 +52,7 @@ export async function takeOver(
   const incarnation = newIncarnation();
   let isStopped = !isRunning;
   try {
-    await keepFromStarting(former, account);
+    await disableAutostart(former, account);
     await writeDurable(join(dataDir, adoptedFile), `${JSON.stringify(adoption.brings, null, 2)}\n`, account);
     await server.files.prevalidate();
     isStopped = true;
@@ -87,7 +87,7 @@ export async function takeOver(
 /** The settings may have changed in the days since the mark was written. */
 async function lookAgain(server: Server, marked: Adoption): Promise<Adoption> {
   const { account, conf, stateDir } = server.context;
-  const former = await findFormer(marked.former.dataDir, marked.former.superuser);
+  const former = await findFormerCluster(marked.former.dataDir, marked.former.superuser);
   const { brings, obstacles } = await surveyCluster(former, conf.member, account);
   const [first] = obstacles;
   if (first === undefined) return { ...marked, former, brings };
@@ -105,7 +105,7 @@ async function goBack(
 ): Promise<DatabaseError> {
   const { account, stateDir } = server.context;
   if (isStopped) await server.kill(AbortSignal.timeout(5000));
-  await removeOwn(server.dataDir);
+  await removeHoldfastFiles(server.dataDir);
   await restoreFiles(adoption.former, account);
   // Before its stop, the old server has noticed nothing.
   if (isStopped) await startFormer(adoption.former, account);
@@ -120,6 +120,6 @@ async function goBack(
 }
 
 /** Removes Holdfast's files from a data folder that it did not make. */
-export async function removeOwn(dataDir: string): Promise<void> {
+export async function removeHoldfastFiles(dataDir: string): Promise<void> {
   for (const name of [markerFile, adoptedFile, roleFile]) await rm(join(dataDir, name), { force: true });
 }

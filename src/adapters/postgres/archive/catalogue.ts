@@ -15,7 +15,7 @@ export interface Catalogue {
 }
 
 /** A part of the WAL, and the id of the timeline that has it. */
-export interface ArchivedStretch extends TimelineRange {
+export interface ArchivedRange extends TimelineRange {
   readonly id: string;
 }
 
@@ -55,11 +55,11 @@ async function readRecords<T extends { readonly schema: 1 }>(
 }
 
 /** The WAL that leads to the timeline `id`, oldest first. Timelines from before the archive are missing. */
-export function lineageOf({ timelines }: Catalogue, id: string): readonly ArchivedStretch[] {
+export function lineageOf({ timelines }: Catalogue, id: string): readonly ArchivedRange[] {
   const last = timelines.get(id);
   if (last === undefined) return [];
   const stretches = parseHistory(last.timeline, last.history);
-  const found: ArchivedStretch[] = [];
+  const found: ArchivedRange[] = [];
   let at: string | null = id;
   for (const stretch of stretches.toReversed()) {
     if (at === null || timelineOf(at) !== stretch.timeline) break;
@@ -70,7 +70,7 @@ export function lineageOf({ timelines }: Catalogue, id: string): readonly Archiv
 }
 
 /** The backups that lead to a timeline, else to the newest: none of another cluster, and none of a primary that had no successor. */
-export function backupsOnWay(
+export function backupsInLineage(
   catalogue: Catalogue,
   id = [...catalogue.timelines.keys()].at(-1) ?? "",
 ): readonly ArchivedBackup[] {
@@ -83,7 +83,7 @@ export function backupsOnWay(
 }
 
 /** Ids of the timelines that may have led at `moment`, and whose end the data of today lacks: a restore has gone back, or none has followed. */
-export function leftAfter({ timelines }: Catalogue, moment: WallMs): readonly string[] {
+export function abandonedTimelines({ timelines }: Catalogue, moment: WallMs): readonly string[] {
   const all = [...timelines];
   const { systemId, major } = all.at(-1)?.[1] ?? {};
   return all.slice(0, -1).flatMap(([id, one]) => {
@@ -103,7 +103,7 @@ export function leftAfter({ timelines }: Catalogue, moment: WallMs): readonly st
  */
 export function historiesOf(
   { timelines }: Catalogue,
-  lineage: readonly ArchivedStretch[],
+  lineage: readonly ArchivedRange[],
   last: number,
 ): ReadonlyMap<string, string> {
   const own = lineage.flatMap(({ id }) => timelines.get(id) ?? []);
@@ -138,7 +138,7 @@ export async function requireNewest(
 }
 
 /** Pieces of a base backup without its record. */
-export interface Unrecorded {
+export interface UnrecordedBackup {
   readonly name: string;
   readonly pieces: readonly string[];
   /** Of the newest piece. */
@@ -147,8 +147,11 @@ export interface Unrecorded {
   readonly isWhole: boolean;
 }
 
-export async function findUnrecorded(place: Objects, signal: AbortSignal): Promise<readonly Unrecorded[]> {
-  const found = new Map<string, Unrecorded & { readonly pieces: string[] }>();
+export async function findUnrecorded(
+  place: Objects,
+  signal: AbortSignal,
+): Promise<readonly UnrecordedBackup[]> {
+  const found = new Map<string, UnrecordedBackup & { readonly pieces: string[] }>();
   for (const piece of await place.list("base/", signal)) {
     const [, name, file = ""] = /^base\/(\d{8}T\d{6}Z)\/([\w.]+)\.\d{6}\./.exec(piece.name) ?? [];
     if (name === undefined) continue;

@@ -18,7 +18,7 @@ import { openUpstream } from "../replication/open-upstream.ts";
 import { AuxiliaryProcess } from "../server/process/activity.ts";
 import type { Server } from "../server/server.ts";
 import { writeDurable } from "../server/storage/durable-file.ts";
-import { type ArchivedStretch, lineageOf, readCatalogue } from "./catalogue.ts";
+import { type ArchivedRange, lineageOf, readCatalogue } from "./catalogue.ts";
 import { readArchived, type Segment, segmentsFrom } from "./segments.ts";
 
 /** Bounds the disk space for WAL that is not replayed yet. */
@@ -36,7 +36,7 @@ const attemptsMax = 3;
 
 interface Source {
   readonly place: Objects;
-  readonly lineage: readonly ArchivedStretch[];
+  readonly lineage: readonly ArchivedRange[];
   readonly segmentBytes: number;
   /** Where the WAL that the primary still has begins. */
   readonly retainedFrom: Lsn;

@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { hostOf } from "../../../core/model/hosts.ts";
-import type { ArchivePlace } from "../../../core/model/topology.ts";
+import type { ArchiveDestination } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedCopy, CopyTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -16,17 +16,17 @@ import { fetchBase } from "./fetch-base.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
 
 /** A place that this host reaches. */
-export interface NearPlace {
+export interface ReachableDestination {
   readonly objects: Objects;
   /** On a disk of this host: no link between regions has to carry the copy. */
   readonly isHere: boolean;
 }
 
-export function placesNear(
-  places: readonly ArchivePlace[],
+export function reachableDestinations(
+  places: readonly ArchiveDestination[],
   region: string,
-  open: (place: ArchivePlace) => Objects,
-): readonly NearPlace[] {
+  open: (place: ArchiveDestination) => Objects,
+): readonly ReachableDestination[] {
   return places
     .filter(({ to }) => to.kind === "s3" || hostOf(to) === region)
     .map((place) => ({ objects: open(place), isHere: place.to.kind === "folder" }));
@@ -37,7 +37,7 @@ export function placesNear(
  * primary could not be copied (`isOnly`). null: there is none.
  */
 export async function findArchivedCopy(
-  places: readonly NearPlace[],
+  places: readonly ReachableDestination[],
   { systemId, timeline }: { readonly systemId: string; readonly timeline: number },
   isOnly: boolean,
   signal: AbortSignal,

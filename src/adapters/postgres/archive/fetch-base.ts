@@ -5,7 +5,7 @@ import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { type DirectorySink, manifestFile } from "../replication/base-backup.ts";
-import { pieceName } from "./take-base.ts";
+import { pieceName } from "./base-backup.ts";
 
 const atATime = 4;
 

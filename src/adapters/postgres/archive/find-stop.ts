@@ -22,7 +22,7 @@ import {
 } from "../replication/wal-reader.ts";
 import { readArchived, type Segment } from "./segments.ts";
 
-export interface Stop {
+export interface RecoveryStop {
   readonly lsn: Lsn;
   /** Of the record there. */
   readonly end: Lsn;
@@ -40,14 +40,14 @@ export interface Stop {
 const clockErrorMs = 600_000;
 
 /** `to`: null: the end. `atLeast`: where the data becomes consistent. */
-export async function findStop(
+export async function findRecoveryStop(
   place: Objects,
   segments: readonly Segment[],
   to: WallMs | null,
   atLeast: Lsn,
   segmentBytes: number,
   signal: AbortSignal,
-): Promise<Stop> {
+): Promise<RecoveryStop> {
   const wanted = to ?? Number.POSITIVE_INFINITY;
   const late = segments.findIndex(({ storedAt }) => wanted - clockErrorMs <= storedAt);
   let early = late < 0 ? segments.length : late;
@@ -72,9 +72,9 @@ export async function findStop(
   let at: Lsn | null = null;
   let last: Lsn | null = null;
   let lastCommitAt: string | null = null;
-  let commits: Stop["commits"] = [];
+  let commits: RecoveryStop["commits"] = [];
   /** The first record that no transaction needs so far. */
-  let spare: Pick<Stop, "lsn" | "end"> | null = null;
+  let spare: Pick<RecoveryStop, "lsn" | "end"> | null = null;
   for (const segment of segments.slice(first)) {
     const bytes = await readArchived(place, segment, segmentBytes, signal);
     loaded.set(segment.begin, bytes.subarray(0, segment.end - segment.begin));

@@ -11,16 +11,16 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import {
-  type ArchivedStretch,
-  backupsOnWay,
+  type ArchivedRange,
+  abandonedTimelines,
+  backupsInLineage,
   type Catalogue,
   historiesOf,
-  leftAfter,
   lineageOf,
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
-import { findStop, type Stop } from "./find-stop.ts";
+import { findRecoveryStop, type RecoveryStop } from "./find-stop.ts";
 import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface RestorePlan {
@@ -31,7 +31,7 @@ export interface RestorePlan {
   readonly timeline: number;
   /** Name of each history file -> its content. */
   readonly histories: ReadonlyMap<string, string>;
-  readonly stop: Stop;
+  readonly stop: RecoveryStop;
   /** null: the end of the archive. */
   readonly to: WallMs | null;
   /** The archive goes beyond that moment. False: nothing was written since, or it is not archived yet. */
@@ -67,8 +67,9 @@ export async function planRestore(
 async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
   const catalogue = await readCatalogue(place, signal);
   const newest = [...catalogue.timelines.keys()].at(-1) ?? "";
-  const hasBackup = (id: string) => backupsOnWay(catalogue, id).some(({ endedAt }) => endedAt <= (to ?? 0));
-  const left = to === null ? [] : leftAfter(catalogue, to).filter(hasBackup);
+  const hasBackup = (id: string) =>
+    backupsInLineage(catalogue, id).some(({ endedAt }) => endedAt <= (to ?? 0));
+  const left = to === null ? [] : abandonedTimelines(catalogue, to).filter(hasBackup);
   // No backup of the newest cluster reaches back before a major upgrade.
   const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;
   let plan = { ...(await planOnWay(place, catalogue, first, to, signal)), isLeft: first !== newest };
@@ -110,7 +111,7 @@ async function planOnWay(
   signal: AbortSignal,
 ): Promise<RestorePlan> {
   const lineage = lineageOf(catalogue, id);
-  const usable = backupsOnWay(catalogue, id);
+  const usable = backupsInLineage(catalogue, id);
   const [first] = usable;
   const { segmentBytes } = catalogue.timelines.get(id) ?? {};
   if (segmentBytes === undefined || first === undefined)
@@ -124,7 +125,7 @@ async function planOnWay(
     const isWhole = backup.end <= (segments.at(-1)?.end ?? 0);
     if (gap && !isWhole) throw gap;
     if (!isWhole) continue;
-    const stop = await findStop(place, segments, to, backup.end, segmentBytes, signal);
+    const stop = await findRecoveryStop(place, segments, to, backup.end, segmentBytes, signal);
     // What is missing later does not matter.
     if (stop.isIncluded && gap) throw withWayOut(gap, stop);
     const next = stop.nextCommit === undefined ? undefined : timelineAt(lineage, stop.nextCommit);
@@ -150,7 +151,7 @@ async function planOnWay(
   );
 }
 
-const timelineAt = (lineage: readonly ArchivedStretch[], lsn: Lsn) =>
+const timelineAt = (lineage: readonly ArchivedRange[], lsn: Lsn) =>
   lineage.findLast(({ begin }) => begin <= lsn)?.timeline;
 
 /** The archive has the segment of a fork from the later timeline, and a recovery that ends before the fork asks for that of its own. */
@@ -162,8 +163,8 @@ function askedOn(timeline: number, segment: Segment, segmentBytes: number): Segm
 /** The first commit of a timeline does not count: restored data makes it while the former primary still leads. */
 function lastLed(
   backup: ArchivedBackup,
-  { commits: [last, before] }: Stop,
-  lineage: readonly ArchivedStretch[],
+  { commits: [last, before] }: RecoveryStop,
+  lineage: readonly ArchivedRange[],
   segments: readonly Segment[],
   to: WallMs | null,
 ): Pick<RestorePlan, "ledAt" | "ledIn"> {
@@ -176,7 +177,7 @@ function lastLed(
 }
 
 /** A moment is known to be whole only if a commit follows it. */
-function withWayOut(gap: HoldfastError, { lastCommitAt }: Stop): HoldfastError {
+function withWayOut(gap: HoldfastError, { lastCommitAt }: RecoveryStop): HoldfastError {
   if (lastCommitAt === null) return gap;
   const before = new Date(Date.parse(lastCommitAt) - 1).toISOString();
   return new HoldfastError(gap.code, `${gap.message}; "--to ${before}" restores what comes before it`);

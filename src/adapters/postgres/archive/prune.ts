@@ -3,7 +3,7 @@ import { plainName, readWalName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { backupsOnWay, findUnrecorded, lineageOf, readCatalogue } from "./catalogue.ts";
+import { backupsInLineage, findUnrecorded, lineageOf, readCatalogue } from "./catalogue.ts";
 
 const dayMs = 24 * 3_600_000;
 /** A base backup that has stored nothing for so long was interrupted. */
@@ -22,7 +22,7 @@ export async function pruneArchive(
   signal: AbortSignal,
 ): Promise<readonly ArchivedBackup[]> {
   const catalogue = await readCatalogue(place, signal);
-  const onWay = backupsOnWay(catalogue);
+  const onWay = backupsInLineage(catalogue);
   const first = onWay.findLast(({ endedAt }) => endedAt <= now - keepMs);
   const isNeeded = ({ takenAt }: ArchivedBackup) => first === undefined || first.takenAt <= takenAt;
   for (const { name } of catalogue.backups.filter((one) => !isNeeded(one))) {

@@ -7,14 +7,14 @@
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { percentOf, progressOf, type RestoreProgress, usualRates } from "../../../core/archive/estimate.ts";
+import { defaultRates, percentOf, progressOf, type RestoreProgress } from "../../../core/archive/estimate.ts";
 import type { RestoreRates } from "../../../core/model/archive.ts";
 import { formatLsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { requireRoom } from "../backup/files.ts";
+import { requireFreeSpace } from "../backup/files.ts";
 import { findLinks, ScratchServer } from "../backup/scratch-server.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import { DirectorySink } from "../replication/base-backup.ts";
@@ -168,7 +168,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
 
 /** Takes the bytes that are done, also those from before an interruption. */
 function reporter(
-  { plan, clock, rates = usualRates, onProgress }: RestoreRequest,
+  { plan, clock, rates = defaultRates, onProgress }: RestoreRequest,
   what: RestoreProgress["what"],
 ): (doneBytes: number) => void {
   const sizes = { bytes: plan.backup.bytes, walBytes: plan.segments.length * plan.segmentBytes };
@@ -242,7 +242,7 @@ async function copyBase(
     return writeDurable(journalFile, `${JSON.stringify(next)}\n`, account);
   };
   await write(journal);
-  requireRoom(folder, neededBytes(plan) - (isResuming ? journal.bytes : 0));
+  requireFreeSpace(folder, neededBytes(plan) - (isResuming ? journal.bytes : 0));
   const sink = new DirectorySink(dataDir, join(dataDir, "pg_tblspc"), account, true, {
     isResuming,
     isPaced: !request.isAlone,

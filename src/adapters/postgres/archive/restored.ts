@@ -15,7 +15,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { Member } from "../../../core/model/topology.ts";
-import { stateFolderOf } from "../adopt/adopt.ts";
+import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { undoEditsIn } from "../backup/wal-tablespaces.ts";
 import { beforeRestoreMarker, findPreRestoreData } from "../changes/retained-data.ts";
@@ -71,7 +71,7 @@ function readRestored(stateDir: string): Restored | null {
 }
 
 /** As an inspection tells it. */
-export function restoredBeside(stateDir: string): Pick<MemberInspection, "restored"> {
+export function stagedRestoreOf(stateDir: string): Pick<MemberInspection, "restored"> {
   const mark = readRestored(stateDir);
   if (mark === null) return {};
   const { request, phase, what } = mark;
@@ -94,20 +94,20 @@ export interface InPlaceRequest extends Omit<RestoreRequest, "folder" | "plan" |
 const folderOf = ({ dataDir }: Member) => join(dataDir, retainedName, "pgsql_tmp.restored");
 
 /** Makes what is above that folder, for PostgreSQL's user. */
-export async function prepareFolder(member: Member, runAs: string | undefined): Promise<string> {
+export async function prepareDirectory(member: Member, runAs: string | undefined): Promise<string> {
   const account = findOsUser(runAs);
   await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
   for (const path of [member.dataDir, join(member.dataDir, retainedName)])
     await makePrivateDirectory(path, account);
   // An attempt that was interrupted after its recovery starts again from the base backup.
-  await dropRestoredTablespaces(join(folderOf(member), "data"), stateFolderOf(member));
+  await dropRestoredTablespaces(join(folderOf(member), "data"), stateDirectoryOf(member));
   return folderOf(member);
 }
 
 /** Restores data beside that of a member, which goes on. After an interruption it goes on too. */
-export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal): Promise<void> {
+export async function stageRestore(order: InPlaceRequest, signal: AbortSignal): Promise<void> {
   const { member, request, clock, from } = order;
-  const stateDir = stateFolderOf(member);
+  const stateDir = stateDirectoryOf(member);
   const account = findOsUser(order.runAs);
   const at = new Date(clock.wall()).toISOString().replace(/[-:.]/g, "");
   const to = from?.plan.to ?? null;
@@ -122,7 +122,7 @@ export async function restoreBeside(order: InPlaceRequest, signal: AbortSignal):
   };
   if (from) requireVersion(order, from.plan.backup.major);
   if (readRestored(stateDir)?.request !== request) await dropRestored(member);
-  const folder = await prepareFolder(member, order.runAs);
+  const folder = await prepareDirectory(member, order.runAs);
   await mark("begun", "");
   const { data, ...recovered } = from
     ? { ...(await restoreFromArchive({ ...order, ...from, folder }, signal)), data: join(folder, "data") }
@@ -192,7 +192,7 @@ async function recoverKept(
 ): Promise<Pick<Recovered, "server" | "walEdits"> & { readonly data: string }> {
   const { member, binDir, restoredAt } = order;
   const all = await findPreRestoreData(
-    retainedDirectoryIn(stateFolderOf(member)),
+    retainedDirectoryIn(stateDirectoryOf(member)),
     join(member.dataDir, retainedName),
   );
   // What an earlier restore has set aside lacks everything that was written after it.
@@ -242,13 +242,13 @@ export async function dropRestored(member: Member): Promise<void> {
   const folder = folderOf(member);
   // A restore that was killed may have left its server.
   if (existsSync(folder)) await killTree(treePathsOf(join(folder, "data")), AbortSignal.timeout(10_000));
-  await dropRestoredTablespaces(join(folder, "data"), stateFolderOf(member));
+  await dropRestoredTablespaces(join(folder, "data"), stateDirectoryOf(member));
   await rm(folder, { recursive: true, force: true });
-  await rm(markOf(stateFolderOf(member)), { force: true });
+  await rm(markOf(stateDirectoryOf(member)), { force: true });
 }
 
 /** RESTORE-6. Begins `epoch` with the restored data. The server runs frozen then. */
-export async function beginWithRestoredBeside(
+export async function activateStagedRestore(
   server: Server,
   file: MemberFile,
   epoch: Epoch,
@@ -282,7 +282,7 @@ export async function beginWithRestoredBeside(
     await enter("in");
   }
   await rm(join(found.data, beforeRestoreMarker), { force: true });
-  await moveIn(found.data, dataDir);
+  await moveIntoDataDir(found.data, dataDir);
   await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
   await server.start(signal);
   await writeCanary(server, epoch, conf.member.name);
@@ -303,8 +303,8 @@ export async function beginWithRestoredBeside(
  * Sets data aside again that was to come back, before its member, which did not begin with it, gets a new copy: nobody else has it. No server
  * runs on it.
  */
-export async function returnKept(member: Member, account: OsUser): Promise<void> {
-  const stateDir = stateFolderOf(member);
+export async function returnRetainedData(member: Member, account: OsUser): Promise<void> {
+  const stateDir = stateDirectoryOf(member);
   const found = readRestored(stateDir);
   if (found?.phase !== "in" || found.data.startsWith(folderOf(member))) return;
   const { data, request } = found;
@@ -318,7 +318,7 @@ export async function returnKept(member: Member, account: OsUser): Promise<void>
 const run = promisify(execFile);
 
 /** Moves restored data to the place of a member, which has none. */
-export async function moveIn(from: string, dataDir: string): Promise<void> {
+export async function moveIntoDataDir(from: string, dataDir: string): Promise<void> {
   const wal = await findLinkedWal(dataDir);
   const restored = join(from, "pg_wal");
   // Its WAL belongs on a disk of its own (FOLDER-3).

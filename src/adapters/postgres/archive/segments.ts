@@ -4,7 +4,7 @@ import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import type { ArchivedStretch } from "./catalogue.ts";
+import type { ArchivedRange } from "./catalogue.ts";
 import { isWalOf } from "./wal-bytes.ts";
 
 export interface Segment {
@@ -31,7 +31,7 @@ export const settlesWithinMs = 2000;
 /** The segments from that of `from` on. */
 export async function segmentsFrom(
   place: Objects,
-  lineage: readonly ArchivedStretch[],
+  lineage: readonly ArchivedRange[],
   from: Lsn,
   segmentBytes: number,
   signal: AbortSignal,

@@ -34,8 +34,16 @@ import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import type { Server } from "../server/server.ts";
 import { readCatalogue } from "./catalogue.ts";
-import { atATime, findChild, lastIn, leave, lossOf, originOf, wholeUpTo } from "./shipped.ts";
-import { readOwn, readWal } from "./wal-bytes.ts";
+import {
+  abandonTimeline,
+  completeSegmentsEnd,
+  concurrentUploads,
+  findChild,
+  lastIn,
+  lossOf,
+  originOf,
+} from "./shipped.ts";
+import { readLocalWal, readWal } from "./wal-bytes.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
 /** For a member that does not answer, and may have WAL that no other has. Meanwhile nothing newer is archived. */
@@ -109,12 +117,16 @@ export class WalShipper {
     const { begin } = await originOf(place, upTo, signal);
     // Two primaries that do not know each other choose the same number.
     if (old === undefined || next === undefined || old.begin !== begin)
-      return leave(place, upTo, history, segmentBytes, signal);
+      return abandonTimeline(place, upTo, history, segmentBytes, signal);
     // The next timeline has the segment of the fork from its start on.
     const until = startOf(old.end);
     if (upTo.position < until) {
       // SHIP-4
-      const had = await unlessWriteOnly(place, wholeUpTo(place, upTo, segmentBytes, signal), signal);
+      const had = await unlessWriteOnly(
+        place,
+        completeSegmentsEnd(place, upTo, segmentBytes, signal),
+        signal,
+      );
       const from = { ...upTo, position: Math.min(until, Math.max(upTo.position, had ?? 0)) };
       return this.#copy(request, from, until, { timeline: number, segmentBytes }, false, signal);
     }
@@ -206,7 +218,7 @@ export class WalShipper {
     let at = upTo.position;
     while (at < goal) {
       // A later one may be there first, and stay behind a gap if the host is lost or the disk is full: only a backlog is worth that.
-      const most = bytesPerCall < end - at ? atATime : 1;
+      const most = bytesPerCall < end - at ? concurrentUploads : 1;
       const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
       for (let next = at; next < goal && pieces.length < most; next = pieces.at(-1)?.to as number) {
         const begin = next - (next % segmentBytes);
@@ -303,7 +315,8 @@ export class WalShipper {
   async #firstKept(timeline: number, from: Lsn, end: Lsn, segmentBytes: number): Promise<Lsn> {
     const { dataDir } = this.#server;
     for (let at = from - (from % segmentBytes) + segmentBytes; at < end; at += segmentBytes)
-      if ((await readOwn(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null) return at;
+      if ((await readLocalWal(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null)
+        return at;
     return end - (end % segmentBytes);
   }
 }

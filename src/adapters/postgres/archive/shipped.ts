@@ -18,13 +18,13 @@ import { readCatalogue } from "./catalogue.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
 /** Segments on their way at a time. Each is packed by one of the four threads that also do all that the agent does with files. */
-export const atATime = 2;
+export const concurrentUploads = 2;
 
 /**
  * The primary that the archive followed had no successor, or the data was restored to an earlier moment: it goes back to where the history of
  * today has left that one's, over as many timelines as came since.
  */
-export async function leave(
+export async function abandonTimeline(
   place: Objects,
   upTo: ArchivedUpTo,
   history: readonly TimelineRange[],
@@ -92,12 +92,12 @@ export async function lastIn(
   const objects = await listWal(place, timeline, 0, segmentBytes, signal);
   const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
   // The last ones were on their way together, and need not all have arrived.
-  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - atATime * segmentBytes);
+  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - concurrentUploads * segmentBytes);
   return { upTo: { timeline, position: withoutGap(objects, from).at(-1)?.to ?? from }, from };
 }
 
 /** The end of the whole segments that the place has from `upTo` on, without a gap. */
-export async function wholeUpTo(
+export async function completeSegmentsEnd(
   place: Objects,
   { timeline, position }: ArchivedUpTo,
   segmentBytes: number,

@@ -23,7 +23,7 @@ const look = `select restart_lsn::text as from, wal_status as status, (case when
   from pg_replication_slots where slot_name = $1`;
 
 /** See `MemberWal.keepFrom`. */
-export async function keepFrom(server: Server, position: Lsn | null): Promise<number | null> {
+export async function retainWalFrom(server: Server, position: Lsn | null): Promise<number | null> {
   const [slot] = await server.query<Row>(look, [archiveSlot]);
   const drop = () => server.query("select pg_drop_replication_slot($1)", [archiveSlot]);
   if (position === null) {

@@ -9,16 +9,16 @@ import type { Damage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { pieceName } from "./base-backup.ts";
 import {
-  backupsOnWay,
+  abandonedTimelines,
+  backupsInLineage,
   findUnrecorded,
-  leftAfter,
   lineageOf,
   readCatalogue,
   requireNewest,
 } from "./catalogue.ts";
 import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
-import { pieceName } from "./take-base.ts";
 
 export interface Verified {
   readonly backups: number;
@@ -123,8 +123,8 @@ export async function verifyArchive(
   }
   const wal = new Map<string | undefined, Segment>();
   // RESTORE-7. What was left may end before the WAL of its last backup had come.
-  for (const last of [id, ...leftAfter(catalogue, since)]) {
-    const onWay = backupsOnWay(catalogue, last).filter((one) => backups.includes(one));
+  for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
+    const onWay = backupsInLineage(catalogue, last).filter((one) => backups.includes(one));
     const way = lineageOf(catalogue, last);
     // Behind a gap, the next backup begins again.
     for (let [from] = onWay; from && newest; ) {

@@ -20,7 +20,7 @@ export async function readWal(
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<Buffer | null> {
-  const own = await readOwn(server.dataDir, timeline, lsn, length, segmentBytes);
+  const own = await readLocalWal(server.dataDir, timeline, lsn, length, segmentBytes);
   if (own !== null) return own;
   const { conf } = server.context;
   const failures: unknown[] = [];
@@ -68,7 +68,7 @@ export async function markPrimary(server: Server, primary: MemberName, signal: A
 }
 
 /** Like `readWal`, from the files of the member on this host alone. */
-export async function readOwn(
+export async function readLocalWal(
   dataDir: string,
   timeline: number,
   lsn: Lsn,

@@ -145,7 +145,7 @@ async function readWhole(
 }
 
 /** Rejects with HOLDFAST_BACKUP_NO_ROOM if the disk of `folder` has less than `bytes` free. */
-export function requireRoom(folder: string, bytes: number): void {
+export function requireFreeSpace(folder: string, bytes: number): void {
   const { bavail, bsize } = statfsSync(folder);
   const free = bavail * bsize;
   if (bytes <= free) return;

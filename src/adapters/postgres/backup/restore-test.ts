@@ -19,11 +19,18 @@ import { findInaccessibleParent, findOsUser, type OsUser } from "../server/os-us
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
 import { hostErrors } from "../server/storage/corruption.ts";
 import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import {
+  backupOwner,
+  clearUnfinished,
+  dataDirectory,
+  recordFile,
+  testFile,
+  unfinishedName,
+} from "./backup-directory.ts";
 import { checkRestored } from "./check-restored.ts";
-import { copyChecked, damagesMax, isForbidden, requireRoom } from "./files.ts";
+import { copyChecked, damagesMax, isForbidden, requireFreeSpace } from "./files.ts";
 import { type Manifest, readManifest } from "./manifest.ts";
 import { ScratchServer } from "./scratch-server.ts";
-import { clearUnfinished, dataFolder, recordFile, shelfOwner, testFile, unfinishedName } from "./shelf.ts";
 
 export interface TestRequest {
   readonly backup: StoredBackup;
@@ -69,7 +76,7 @@ export async function testBackup(request: TestRequest, signal: AbortSignal): Pro
     tookMs: Math.round(clock.now() - begin),
     ...found,
   };
-  await writeDurable(join(backup.folder, testFile), `${JSON.stringify(test, null, 2)}\n`, shelfOwner);
+  await writeDurable(join(backup.folder, testFile), `${JSON.stringify(test, null, 2)}\n`, backupOwner);
   return test;
 }
 
@@ -77,14 +84,14 @@ async function examine(request: TestRequest, signal: AbortSignal): Promise<Findi
   const { backup, scratch } = request;
   const { record } = backup;
   if (!record) return { ...nothing, damages: [{ file: recordFile, because: "it cannot be read" }] };
-  const path = join(backup.folder, dataFolder, manifestFile);
+  const path = join(backup.folder, dataDirectory, manifestFile);
   let manifest: Manifest;
   try {
     manifest = readManifest(await readFile(path));
   } catch (error) {
     if (isForbidden(error)) throw error;
     const because = error instanceof RangeError ? error.message : `it cannot be read: ${error}`;
-    return { ...nothing, damages: [{ file: join(dataFolder, manifestFile), because }] };
+    return { ...nothing, damages: [{ file: join(dataDirectory, manifestFile), because }] };
   }
   const account = findOsUser(request.runAs);
   const binaries = await findBinariesOf(record, request, account);
@@ -95,7 +102,7 @@ async function examine(request: TestRequest, signal: AbortSignal): Promise<Findi
       `user ${account.name} cannot reach ${scratch}: it may not enter ${barrier}; run "chmod o+x ${barrier}" or name another directory with --scratch`,
     );
   await clearUnfinished(scratch, signal);
-  requireRoom(scratch, record.bytes + recoveryBytes);
+  requireFreeSpace(scratch, record.bytes + recoveryBytes);
   const place = join(scratch, unfinishedName("testing"));
   await rm(place, { recursive: true, force: true });
   await makePrivateDirectory(place, account);
@@ -119,10 +126,10 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
   const { request, record, manifest, account, binaries, place } = parts;
   const { backup, clock, say } = request;
   const begin = clock.now();
-  const dataDir = join(place, dataFolder);
+  const dataDir = join(place, dataDirectory);
   const told = progressReporter(10, (text) => say(`checked and restored ${text}`));
   const { bytes, damages } = await copyChecked({
-    from: join(backup.folder, dataFolder),
+    from: join(backup.folder, dataDirectory),
     to: dataDir,
     listed: [...manifest.files, ...record.unlisted],
     known: [manifestFile],
@@ -152,13 +159,13 @@ async function restore(parts: Parts, signal: AbortSignal): Promise<Findings> {
     ...known,
     ...checked,
     restoreMs,
-    lastCommitAt: await newestCommit(join(backup.folder, dataFolder), manifest),
+    lastCommitAt: await newestCommit(join(backup.folder, dataDirectory), manifest),
     damages: checked.damages.slice(0, damagesMax).map(below),
   };
 }
 
 function below({ file, because }: Damage): Damage {
-  return { file: file && `${dataFolder}/${file}`, because };
+  return { file: file && `${dataDirectory}/${file}`, because };
 }
 
 /** The time of the last commit in the backup's own WAL. The time of earlier commits is unknown. */

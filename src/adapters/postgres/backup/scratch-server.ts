@@ -24,7 +24,7 @@ import { until } from "../until.ts";
 import { loginTo, type readerRole } from "./reader.ts";
 import { confineWalIn } from "./wal-tablespaces.ts";
 
-export interface ScratchPlace {
+export interface ScratchContext {
   /** A folder that is removed with the test. */
   readonly place: string;
   readonly dataDir: string;
@@ -44,14 +44,14 @@ const noConnections = {
 };
 
 export class ScratchServer implements AsyncDisposable {
-  readonly #place: ScratchPlace;
+  readonly #place: ScratchContext;
   /** Where it accepts connections, without a password. */
   readonly socketDir: string;
   readonly port = port;
   readonly preparedTransactionsMax: number;
   readonly #logFile: string;
 
-  private constructor(place: ScratchPlace, socketDir: string, preparedTransactionsMax: number) {
+  private constructor(place: ScratchContext, socketDir: string, preparedTransactionsMax: number) {
     this.preparedTransactionsMax = preparedTransactionsMax;
     this.#place = place;
     this.socketDir = socketDir;
@@ -60,7 +60,7 @@ export class ScratchServer implements AsyncDisposable {
 
   /** Replaces the member's configuration, which is not meant for a server beside the real ones. */
   static async prepare(
-    place: ScratchPlace,
+    place: ScratchContext,
     /** Settings of a recovery from an archive. Absent: it recovers the backup's own WAL. */
     recovery?: Readonly<Record<string, string>>,
   ): Promise<ScratchServer> {

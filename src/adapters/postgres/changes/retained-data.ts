@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { DivergedWrites } from "../../../core/model/database/loss.ts";
-import type { Remark } from "../../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
 import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
@@ -23,8 +23,8 @@ export class RetainedData {
   /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
   unreadableDataMessage = "";
   /** The diagnostic for data that a restore has set aside; null if there is none. */
-  beforeRestore: Remark | null = null;
-  otherVersion: Remark | null = null;
+  beforeRestore: MemberDiagnostic | null = null;
+  otherVersion: MemberDiagnostic | null = null;
 
   /** Old data stays on its own filesystem, so `dataDir` is searched too. */
   constructor(directory: string, dataDir: string) {
@@ -82,7 +82,7 @@ export async function findPreRestoreData(directory: string, onDataDisk: string):
     .sort((a, b) => (time(a) < time(b) ? -1 : 1));
 }
 
-async function preRestoreDiagnostic(directories: readonly string[]): Promise<Remark> {
+async function preRestoreDiagnostic(directories: readonly string[]): Promise<MemberDiagnostic> {
   const isUndone = await readFile(join(directories.at(-1) ?? "", beforeRestoreMarker), "utf8")
     .then((text) => JSON.parse(text).isUndone === true)
     .catch(() => false);

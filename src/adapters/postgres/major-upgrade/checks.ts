@@ -9,8 +9,8 @@ import type { Server } from "../server/server.ts";
 import { Session } from "../server/session.ts";
 import { findRefused } from "../server/settings/user-settings.ts";
 import { readAdoption } from "../server/storage/adoption.ts";
-import { about, note, obstacle, risk } from "./findings.ts";
-import { askMember, inEachDatabase, namesIn } from "./member-queries.ts";
+import { findingAbout, note, obstacle, risk } from "./findings.ts";
+import { inEachDatabase, namesIn, queryMember } from "./member-queries.ts";
 import { type NewCluster, runPgUpgrade } from "./pg-upgrade.ts";
 import { checkCollations, checkTextSearch } from "./text-checks.ts";
 import { userCodeQuery, userCodeRisk } from "./user-code.ts";
@@ -64,7 +64,7 @@ const reserveBytes = 2 ** 30;
 async function checkSpace(server: Server): Promise<readonly Finding[]> {
   const { stateDir } = server.context;
   const tablespaces = existsSync(join(stateDir, "tablespaces")) ? join(stateDir, "tablespaces") : stateDir;
-  const sizes = await askMember<{ is_builtin: boolean; bytes: number }>(
+  const sizes = await queryMember<{ is_builtin: boolean; bytes: number }>(
     server,
     "select oid < 16384 as is_builtin, sum(pg_tablespace_size(oid))::float8 as bytes from pg_tablespace group by 1 order by 1",
   );
@@ -97,7 +97,7 @@ async function checkSettings(server: Server, { binaries }: NewCluster): Promise<
   );
   return [
     ...given.messages.map((text) => obstacle("settings", `PostgreSQL ${binaries.major}: ${text}`)),
-    ...about(
+    ...findingAbout(
       adopted.invalid.map(({ name }) => name),
       (list) => note("settings", `these adopted settings will be left out: ${list}`),
     ),
@@ -120,7 +120,7 @@ async function checkMinorRelease(server: Server, { binaries }: NewCluster): Prom
   );
   // A wrapper script proves nothing.
   if (!programs[0]?.includes("n_distinct")) return [];
-  return about(
+  return findingAbout(
     added.filter((name) => !programs.some((program) => program.includes(name))),
     (list) =>
       obstacle(
@@ -148,7 +148,7 @@ export async function checkLosses(
   action: "upgrade" | "roll-back",
 ): Promise<readonly Finding[]> {
   const names = async (query: string) =>
-    (await askMember<{ name: string }>(server, query)).map(({ name }) => name);
+    (await queryMember<{ name: string }>(server, query)).map(({ name }) => name);
   const slots = await names(
     "select slot_name as name from pg_replication_slots where not temporary and slot_name !~ '^holdfast_'",
   );
@@ -166,22 +166,22 @@ export async function checkLosses(
     "select current_database() || '.' || oid::regclass::text as name from pg_class where relpersistence = 'u' and relkind in ('r', 'S') order by 1",
   );
   return [
-    ...about(slots, (list) =>
+    ...findingAbout(slots, (list) =>
       risk(
         "slots",
         `these replication slots are not carried over, so their consumers must start again from a new snapshot: ${list}`,
       ),
     ),
-    ...about(subscriptions, (list) =>
+    ...findingAbout(subscriptions, (list) =>
       risk("subscriptions", `these subscriptions ${subscriptionLoss}: ${list}`),
     ),
-    ...about(archivers, (list) =>
+    ...findingAbout(archivers, (list) =>
       risk(
         "archive-command",
         `${list} will receive the WAL of another cluster: prepare your backup tool for that, and take a full backup afterwards`,
       ),
     ),
-    ...about(
+    ...findingAbout(
       unlogged.map(({ name }) => name),
       (list) =>
         risk("unlogged", `these unlogged tables and sequences will be reset, as in a switchover: ${list}`),
@@ -203,11 +203,11 @@ async function checkExtensions(server: Server, next: Session): Promise<readonly 
   );
   const other = used.filter(({ name, version }) => available.get(name) !== version).map(({ name }) => name);
   return [
-    ...about(
+    ...findingAbout(
       other.filter((name) => !available.has(name)),
       (list) => obstacle("extensions", `install these extensions for the new version, or drop them: ${list}`),
     ),
-    ...about(
+    ...findingAbout(
       other.filter((name) => available.has(name)),
       (list) => note("extensions", `run ALTER EXTENSION ... UPDATE afterwards for: ${list}`),
     ),

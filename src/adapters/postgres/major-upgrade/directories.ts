@@ -9,7 +9,7 @@ import { existsSync } from "node:fs";
 import { readlink, rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Incarnation } from "../../../core/model/id.ts";
-import { moveIn } from "../archive/restored.ts";
+import { moveIntoDataDir } from "../archive/restored.ts";
 import { DatabaseError } from "../database-error.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
@@ -53,7 +53,7 @@ export async function createWorkspace(
   return workspace;
 }
 
-export function keptDataOf(dataDir: string, incarnation: Incarnation): string {
+export function retainedDataOf(dataDir: string, incarnation: Incarnation): string {
   return join(dataDir, retainedName, retainedVersionPrefix + incarnation);
 }
 
@@ -79,7 +79,9 @@ export async function switchData(
   await finishSwitch(dataDir, file);
   const { incarnation: from, member } = file.state;
   if (from === to) return;
-  const source = [keptDataOf(dataDir, to), workspaceOf(dataDir, to).newData].find((path) => majorOf(path));
+  const source = [retainedDataOf(dataDir, to), workspaceOf(dataDir, to).newData].find((path) =>
+    majorOf(path),
+  );
   if (source === undefined || from === null)
     throw new DatabaseError(
       "HOLDFAST_PG_STATE",
@@ -98,10 +100,10 @@ export async function finishSwitch(dataDir: string, file: MemberFile): Promise<v
   if (file.state.incarnation === from && existsSync(source)) {
     await file.update({ unfinished: "seed" });
     if (!journal.isAside) {
-      await syncDirectory(await setAside(dataDir, keptDataOf(dataDir, from), file.account));
+      await syncDirectory(await setAside(dataDir, retainedDataOf(dataDir, from), file.account));
       await writeDurable(journalOf(file), JSON.stringify({ ...journal, isAside: true }), file.account);
     }
-    await moveIn(source, dataDir);
+    await moveIntoDataDir(source, dataDir);
     await file.writeMarker(dataDir, to);
     await file.update({
       incarnation: to,
@@ -133,7 +135,7 @@ export async function removeCopies(
     const prefix = [scratchPrefix, retainedVersionPrefix].find((one) => name.startsWith(one));
     if (prefix === undefined) continue;
     const incarnation = name.slice(prefix.length);
-    const kept = keptDataOf(dataDir, incarnation);
+    const kept = retainedDataOf(dataDir, incarnation);
     if (prefix === scratchPrefix) {
       const { root, oldData, newData } = workspaceOf(dataDir, incarnation);
       for (const data of [oldData, newData]) await release(data, dataDir);

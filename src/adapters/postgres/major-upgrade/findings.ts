@@ -13,7 +13,7 @@ export const note = (code: string, text: string): Finding => ({ kind: "note", co
 const namesMax = 50;
 
 /** One finding about all `names`, if there are any. */
-export function about(names: Iterable<string>, create: (list: string) => Finding): readonly Finding[] {
+export function findingAbout(names: Iterable<string>, create: (list: string) => Finding): readonly Finding[] {
   const unique = [...new Set(names)];
   const rest = unique.length > namesMax ? ` and ${unique.length - namesMax} more` : "";
   return unique.length === 0 ? [] : [create(unique.slice(0, namesMax).join(", ") + rest)];

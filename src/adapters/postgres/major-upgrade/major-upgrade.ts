@@ -17,7 +17,7 @@ import { syncTree, writeUnsynced } from "../server/storage/durable-file.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import { checkLosses, checkUpgrade } from "./checks.ts";
-import { createWorkspace, keptDataOf, removeCopies, type Workspace } from "./directories.ts";
+import { createWorkspace, removeCopies, retainedDataOf, type Workspace } from "./directories.ts";
 import { obstacle } from "./findings.ts";
 import {
   createCluster,
@@ -75,7 +75,7 @@ export class PostgresUpgrade implements MajorUpgrade {
   async checkKept(incarnation: Incarnation): Promise<StepResult> {
     const { dataDir, context } = this.#server;
     const { major } = context.binaries;
-    const kept = majorOf(keptDataOf(dataDir, incarnation));
+    const kept = majorOf(retainedDataOf(dataDir, incarnation));
     const refuse = (code: string, text: string) => ({ major, findings: [obstacle(code, text)] });
     if (kept === undefined)
       return refuse("old-data", 'the data from before the upgrade is missing: use "holdfast restore"');

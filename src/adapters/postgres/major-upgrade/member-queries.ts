@@ -2,7 +2,7 @@
 import type { Server } from "../server/server.ts";
 
 /** In a session of its own, so that a slow query delays no failover. */
-export async function askMember<Row extends object>(
+export async function queryMember<Row extends object>(
   server: Server,
   text: string,
   database?: string,
@@ -24,8 +24,8 @@ export async function inEachDatabase<Row extends object>(
   query: string,
 ): Promise<readonly Row[]> {
   const rows: Row[] = [];
-  for (const { datname } of await askMember<{ datname: string }>(server, databasesQuery))
-    rows.push(...(await askMember<Row>(server, query, datname)));
+  for (const { datname } of await queryMember<{ datname: string }>(server, databasesQuery))
+    rows.push(...(await queryMember<Row>(server, query, datname)));
   return rows;
 }
 

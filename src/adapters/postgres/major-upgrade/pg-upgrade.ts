@@ -14,7 +14,7 @@ import { quoteSetting, type Settings } from "../server/settings/settings.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import type { Workspace } from "./directories.ts";
-import { askMember } from "./member-queries.ts";
+import { queryMember } from "./member-queries.ts";
 import type { Sandbox } from "./sandbox.ts";
 
 /** What the new cluster must have in common with the old one. */
@@ -28,7 +28,7 @@ export interface ClusterFacts {
 }
 
 export async function readClusterFacts(server: Server): Promise<ClusterFacts> {
-  const [facts] = await askMember<ClusterFacts>(
+  const [facts] = await queryMember<ClusterFacts>(
     server,
     `select (select rolname from pg_roles where oid = 10) as "installUser",
       current_setting('data_checksums')::bool as "hasChecksums",

@@ -5,7 +5,7 @@
 import { closeSync, existsSync, fstatSync, openSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import { execve } from "../../../host/become.ts";
+import { execve } from "../../../host/exec.ts";
 import type { OsUser } from "../server/os-user.ts";
 
 export interface Sandbox {

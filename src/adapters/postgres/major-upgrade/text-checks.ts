@@ -3,7 +3,7 @@ import type { Finding } from "../../../core/model/database/major-upgrade.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import type { Session } from "../server/session.ts";
-import { about, obstacle, risk } from "./findings.ts";
+import { findingAbout, obstacle, risk } from "./findings.ts";
 import { inEachDatabase, namesIn } from "./member-queries.ts";
 
 /** These versions move parts of text search from libc's LC_CTYPE to the locale provider of the database. */
@@ -33,10 +33,10 @@ export async function checkTextSearch(server: Server, to: number): Promise<reado
   if (!textSearchChanges.some((major) => from < major && major <= to)) return [];
   const cause = `PostgreSQL ${to} processes non-ASCII text differently, so searches may miss rows until you`;
   return [
-    ...about(await namesIn(server, textSearchColumns), (list) =>
+    ...findingAbout(await namesIn(server, textSearchColumns), (list) =>
       risk("text-search", `${cause} recompute these columns: ${list}`),
     ),
-    ...about(await namesIn(server, textSearchIndexes), (list) =>
+    ...findingAbout(await namesIn(server, textSearchIndexes), (list) =>
       risk("text-search", `${cause} REINDEX these indexes: ${list}`),
     ),
   ];
@@ -75,8 +75,10 @@ export async function checkCollations(server: Server, next: Session): Promise<re
     }
   }
   return [
-    ...about(missing, (list) => obstacle("collations", `the new version lacks these ICU locales: ${list}`)),
-    ...about(changed, (list) =>
+    ...findingAbout(missing, (list) =>
+      obstacle("collations", `the new version lacks these ICU locales: ${list}`),
+    ),
+    ...findingAbout(changed, (list) =>
       risk(
         "collations",
         `these ICU collations change, so their indexes may return wrong results until you REINDEX them: ${list}`,

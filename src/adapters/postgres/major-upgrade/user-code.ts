@@ -1,6 +1,6 @@
 /** SQL-3: pg_upgrade restores the schema as the superuser, and PostgreSQL evaluates parts of some definitions while it does. */
 import type { Finding } from "../../../core/model/database/major-upgrade.ts";
-import { about, risk } from "./findings.ts";
+import { findingAbout, risk } from "./findings.ts";
 import { sandboxLimit } from "./sandbox.ts";
 
 /**
@@ -35,7 +35,7 @@ export const userCodeQuery = `
 
 /** `names`: the rows of `userCodeQuery`. */
 export function userCodeRisk(names: readonly string[]): readonly Finding[] {
-  return about(names, (list) =>
+  return findingAbout(names, (list) =>
     risk(
       "user-functions",
       `pg_upgrade may run these functions as the superuser, also in a rehearsal, so review them and what they call (${sandboxLimit()}): ${list}`,

@@ -1,5 +1,5 @@
 /** Reports a user's inactive replication slot that retains much WAL, because its consumer is down or was forgotten. */
-import type { Remark } from "../../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import { psqlInstruction } from "../server/checks/psql-command.ts";
 import type { Server } from "../server/server.ts";
 import { isOurSlot } from "../server/settings/slot-settings.ts";
@@ -9,7 +9,7 @@ import type { Slot } from "./slot-plan.ts";
 const excessWalStatuses = ["extended", "unreserved"];
 
 /** The diagnostic for the first such slot; null if there is none. */
-export function inactiveSlotDiagnostic(server: Server, slots: readonly Slot[]): Remark | null {
+export function inactiveSlotDiagnostic(server: Server, slots: readonly Slot[]): MemberDiagnostic | null {
   const slot = slots.find(
     ({ name, isActive, status }) => !isActive && !isOurSlot(name) && excessWalStatuses.includes(status ?? ""),
   );

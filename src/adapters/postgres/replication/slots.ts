@@ -15,7 +15,7 @@
  */
 
 import type { Epoch } from "../../../core/model/id.ts";
-import type { Remark } from "../../../core/model/remark.ts";
+import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
@@ -132,7 +132,7 @@ export class Slots {
   /** Names of slots that were dropped here because a failover had made them useless. */
   lost: readonly string[] = [];
   /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
-  inactiveSlotDiagnostic: Remark | null = null;
+  inactiveSlotDiagnostic: MemberDiagnostic | null = null;
   /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
   copies: readonly string[] | null = null;
   /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */

@@ -64,7 +64,7 @@ export async function createDatabase(
 }
 
 /** What belongs to the database of `source` and is not copied with it. */
-export async function databaseRemarks(source: Client): Promise<readonly string[]> {
+export async function databaseWarnings(source: Client): Promise<readonly string[]> {
   const { rows } = await source.query<{ text: string }>(
     `select concat('the setting ', unnest(setconfig), ' of the role ' || nullif(setrole, 0)::regrole) as text
       from pg_db_role_setting join pg_database d on d.oid = setdatabase where datname = current_database()

@@ -8,14 +8,14 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Client } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { requireRoom } from "../backup/files.ts";
+import { requireFreeSpace } from "../backup/files.ts";
 import { loginTo } from "../backup/reader.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { conninfoText } from "../server/settings/settings.ts";
-import { createDatabase, databaseRemarks } from "./create-database.ts";
+import { createDatabase, databaseWarnings } from "./create-database.ts";
 import { createPublicSchema, findConflict, withoutExisting } from "./existing-objects.ts";
 import type { FoundScope } from "./find-scope.ts";
 import { trackPrivileges } from "./privileges.ts";
@@ -73,7 +73,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   const binaries = await findDumpPrograms(source, request.binDir);
   const all = await relationsIn(source, scope);
   const dumpMaxBytes = all.reduce((sum, { bytes }) => sum + bytes, 0);
-  requireRoom(folder, dumpMaxBytes);
+  requireFreeSpace(folder, dumpMaxBytes);
   await using opened = await openOrCreate(request, source, signal);
   const { target } = opened;
   await requireEmpty(target, scope);
@@ -132,7 +132,7 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
     if (hasRows)
       gaps.push(`The rows of ${title} are missing from its parent: restore it with --table, and attach it`);
     else remarks.push(`The ${title} used this schema, and is missing or uses the renamed one: recreate it`);
-  if (scope.schema === null) remarks.push(...(await databaseRemarks(source)));
+  if (scope.schema === null) remarks.push(...(await databaseWarnings(source)));
   const unlogged = all.filter(({ isUnlogged }) => isUnlogged).map(({ name }) => name);
   if (unlogged.length > 0) remarks.push(`No archive has the rows of unlogged tables: ${unlogged.join(", ")}`);
   request.onProgress("analyzing the tables");

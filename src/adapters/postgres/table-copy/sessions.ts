@@ -1,7 +1,7 @@
 /** Sessions of a copy of a table: both ends write and read names and values alike, whatever people have set for their databases and roles. */
 import { type Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { sayWhy } from "../../../host/network/failure.ts";
+import { describeNetworkError } from "../../../host/network/failure.ts";
 import { createReader, loginTo, readerRole } from "../backup/reader.ts";
 import { type PrivilegedConfig, privilegedClient } from "../server/client.ts";
 import { destroy } from "../server/session.ts";
@@ -71,7 +71,7 @@ export async function openRestored(
         : `. If it does not run any more, remove it with "holdfast restore --end", and restore it again`;
     throw new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `cannot read the restored copy: ${sayWhy(error, connectWithinMs)}${advice}`,
+      `cannot read the restored copy: ${describeNetworkError(error, connectWithinMs)}${advice}`,
       error,
     );
   }
@@ -92,7 +92,7 @@ export async function openPrimary(urls: readonly string[], signal: AbortSignal):
       return Object.assign(client, { url: connectionString });
     } catch (error) {
       signal.throwIfAborted();
-      const because = sayWhy(error, connectWithinMs);
+      const because = describeNetworkError(error, connectWithinMs);
       if (!failures.has(because)) failures.set(because, `${new URL(connectionString).host}: ${because}`);
     }
   throw new HoldfastError(

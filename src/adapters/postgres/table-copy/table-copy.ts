@@ -8,14 +8,14 @@
 import { type Client, DatabaseError } from "pg";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
-import { type Belonging, belongingsOf } from "./belongings.ts";
+import { type DependentObject, dependentObjectsOf } from "./dependent-objects.ts";
 import { type FoundTable, partsOf } from "./find-table.ts";
-import { type Need, needsOf } from "./needs.ts";
-import { pour } from "./pour.ts";
+import { pipeCopy } from "./pipe-copy.ts";
+import { type Prerequisite, prerequisitesOf } from "./prerequisites.ts";
 import { trackPrivileges } from "./privileges.ts";
 import { openPrimary, openRestored, type RestoredServer } from "./sessions.ts";
-import { type Shape, shapeOf } from "./shape.ts";
 import { advanceStatement } from "./surviving-sequence.ts";
+import { type TableDefinition, tableDefinitionOf } from "./table-definition.ts";
 
 export interface TableCopy {
   readonly server: RestoredServer;
@@ -44,11 +44,11 @@ interface Work {
   readonly table: FoundTable;
   readonly path: string;
   readonly isOwnName: boolean;
-  readonly shape: Shape;
+  readonly shape: TableDefinition;
   /** What PostgreSQL had removed with it, and the part of that which is made again. */
-  readonly all: readonly Belonging[];
-  readonly own: readonly Belonging[];
-  readonly made: Need[];
+  readonly all: readonly DependentObject[];
+  readonly own: readonly DependentObject[];
+  readonly made: Prerequisite[];
   /** Statements that check its foreign keys after the commit, which lock no other table against writes. */
   readonly unchecked: string[];
   readonly remarks: string[];
@@ -80,7 +80,7 @@ export async function copyTables(
       if (namesOf(copies).includes(own)) continue;
       const work = await begin({ source, target, table }, as, tables, copies);
       copies.push(work);
-      work.made.push(...(await makeNeeds(work, await needsOf(source, table.oid, work.own))));
+      work.made.push(...(await makeNeeds(work, await prerequisitesOf(source, table.oid, work.own))));
       work.rows = await makeWithRows(work);
       await countOn(work, work.made);
     }
@@ -150,8 +150,8 @@ async function begin(
   const path = await freePath(target, table, as, tables);
   const isOwnName = path === pathOf(table.schema, table.name);
   // RETURN-1 lets a table inherit only from parents that were copied with it.
-  const shape = await shapeOf(source, table.oid, path, isOwnName ? namesOf(before) : []);
-  const all = await belongingsOf(source, table.oid, path);
+  const shape = await tableDefinitionOf(source, table.oid, path, isOwnName ? namesOf(before) : []);
+  const all = await dependentObjectsOf(source, table.oid, path);
   const own = all.filter(({ isOwn, isForCopy, isInherited }) =>
     isOwnName ? isOwn && !(isInherited && shape.inherits) : isForCopy,
   );
@@ -223,7 +223,7 @@ async function attemptOrTell(work: Work, text: string): Promise<void> {
   if (refusal !== null) reportFailed(work, `Failed: ${text} (${reasonOf(refusal)})`);
 }
 
-async function isMissing(target: Client, { address }: Need | Belonging): Promise<boolean> {
+async function isMissing(target: Client, { address }: Prerequisite | DependentObject): Promise<boolean> {
   const refusal = await attempt(
     target,
     `select pg_get_object_address(type, object_names, object_args)
@@ -234,8 +234,11 @@ async function isMissing(target: Client, { address }: Need | Belonging): Promise
 }
 
 /** Resolves with those that it has made. */
-async function makeNeeds({ target, shape, remarks }: Work, needs: readonly Need[]): Promise<readonly Need[]> {
-  const made: Need[] = [];
+async function makeNeeds(
+  { target, shape, remarks }: Work,
+  needs: readonly Prerequisite[],
+): Promise<readonly Prerequisite[]> {
+  const made: Prerequisite[] = [];
   for (const need of needs) {
     if (!(await isMissing(target, need))) continue;
     const refusal = need.create === null ? null : await attempt(target, need.create);
@@ -255,14 +258,14 @@ async function makeWithRows({ source, target, table, path, isOwnName, shape }: W
   const columns = shape.columns.join(", ");
   const from = `${shape.children.length === 0 ? "" : "only "}${pathOf(table.schema, table.name)}`;
   const encoding = `(encoding ${quoteText(shape.encoding)})`;
-  return pour(
+  return pipeCopy(
     { client: source, text: `copy (select ${columns} from ${from}) to stdout ${encoding}` },
     { client: target, text: `copy ${path} ${columns && `(${columns})`} from stdin ${encoding}` },
   );
 }
 
 /** Lets new sequences go on where theirs were. RETURN-1: one that the primary still has is left to the operator. */
-async function countOn(work: Work, made: readonly Need[]): Promise<void> {
+async function countOn(work: Work, made: readonly Prerequisite[]): Promise<void> {
   const { source, target, path, shape } = work;
   const moveOn = async (name: string, sequence: string) => {
     const { rows } = await source.query({
@@ -318,7 +321,7 @@ const namesOf = (copies: readonly Work[]) =>
 
 async function makeBelonging(
   work: Work,
-  { title, create, unnamed, validate, comment }: Belonging,
+  { title, create, unnamed, validate, comment }: DependentObject,
 ): Promise<void> {
   const { target, isOwnName } = work;
   const text = (isOwnName ? create : unnamed) ?? "";
@@ -356,7 +359,7 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
   if (shape.attach !== null && !shape.inherits)
     remarks.push(`To make its rows visible in the parent table, run: ${shape.attach}`);
   const { rows } = await target.query("select $1::regclass::oid as oid", [work.path]);
-  const attached = await belongingsOf(target, rows[0].oid, work.path);
+  const attached = await dependentObjectsOf(target, rows[0].oid, work.path);
   for (const one of all.filter(({ isOwn }) => !isOwn)) {
     if (attached.some(({ title }) => title === one.title)) continue;
     const statement = [one.create, one.validate].filter(Boolean).join("; ");

@@ -8,7 +8,7 @@ import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { TimelineRange } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
-import type { WalFolder } from "./wal-folder.ts";
+import type { WalDirectory } from "./wal-directory.ts";
 
 /** How often the primary is asked for a sign of life, and how long it, or the disk, may give none. */
 const askEveryMs: SpanMs = 1000;
@@ -18,7 +18,7 @@ const waitingMaxBytes = 8 * 1024 * 1024;
 
 export class WalReceiver {
   readonly #connection: ReplicationConnection;
-  readonly #folder: WalFolder;
+  readonly #folder: WalDirectory;
   #waiting: Buffer[] = [];
   #received: Lsn;
   #writing: Promise<void> | null = null;
@@ -28,7 +28,7 @@ export class WalReceiver {
   /** Since when the disk has owed an answer; null: it owes none. */
   #writingSince: number | null = null;
 
-  constructor(connection: ReplicationConnection, folder: WalFolder) {
+  constructor(connection: ReplicationConnection, folder: WalDirectory) {
     this.#connection = connection;
     this.#folder = folder;
     this.#received = folder.end;

@@ -19,7 +19,7 @@ import type { MemberInspection } from "../../../core/model/inspection.ts";
 import { lowFreePercent } from "../../../core/model/record.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { WalCopy } from "../../../core/model/topology.ts";
-import { replaceFileLater } from "../../../host/files/atomic-file.ts";
+import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import type { Database, Outcome, Upstream } from "../../../ports/database.ts";
@@ -34,7 +34,7 @@ import { standbyName } from "../server/settings/settings.ts";
 import { DiskSpace } from "../server/storage/disk-health.ts";
 import { until } from "../until.ts";
 import { WalReceiver } from "./receive.ts";
-import { WalFolder } from "./wal-folder.ts";
+import { WalDirectory } from "./wal-directory.ts";
 
 const connectWithinMs: SpanMs = 3000;
 /** As a standby does. */
@@ -79,7 +79,7 @@ export async function openWalCopy(request: WalCopyRequest): Promise<Database> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   const text = readTextIfAny(join(path, "state.json"));
   const memory = text === null ? nothing : { ...nothing, ...(JSON.parse(text) as Memory) };
-  return new WalCopyDatabase(request, path, memory, await WalFolder.open(path, memory.segmentBytes));
+  return new WalCopyDatabase(request, path, memory, await WalDirectory.open(path, memory.segmentBytes));
 }
 
 class WalCopyDatabase implements Database {
@@ -89,7 +89,7 @@ class WalCopyDatabase implements Database {
   readonly #operations = new Operations(async () => undefined);
   readonly #space: DiskSpace;
   #memory: Memory;
-  #folder: WalFolder;
+  #folder: WalDirectory;
   #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
   #receiver: WalReceiver | null = null;
   #isUp = false;
@@ -99,7 +99,7 @@ class WalCopyDatabase implements Database {
   #problem = "";
   #tidiedAt = 0;
 
-  constructor(request: WalCopyRequest, path: string, memory: Memory, folder: WalFolder) {
+  constructor(request: WalCopyRequest, path: string, memory: Memory, folder: WalDirectory) {
     this.#request = request;
     this.#path = path;
     this.#memory = memory;
@@ -193,7 +193,11 @@ class WalCopyDatabase implements Database {
       if (!goesOn) {
         await this.#remember({ ...following, ...floor, incarnation: null });
         await this.#folder.close();
-        this.#folder = await WalFolder.empty(this.#path, segmentBytes, position - (position % segmentBytes));
+        this.#folder = await WalDirectory.empty(
+          this.#path,
+          segmentBytes,
+          position - (position % segmentBytes),
+        );
       }
       const incarnation = goesOn ? this.#memory.incarnation : randomUUID();
       await this.#remember({ ...following, ...floor, incarnation });
@@ -236,7 +240,7 @@ class WalCopyDatabase implements Database {
     await rename(this.#path, aside);
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     this.#memory = nothing;
-    this.#folder = await WalFolder.open(this.#path, segmentBytes);
+    this.#folder = await WalDirectory.open(this.#path, segmentBytes);
     note(
       `${this.#path} had the WAL of another cluster, such as that of an earlier installation or PostgreSQL version: it was moved to ${aside}; Holdfast does not need it, so you can remove it`,
     );
@@ -339,7 +343,7 @@ class WalCopyDatabase implements Database {
   #remember(change: Partial<Memory>): Promise<void> {
     const done = this.#remembered.then(async () => {
       const memory = { ...this.#memory, ...change };
-      await replaceFileLater(join(this.#path, "state.json"), `${JSON.stringify(memory, null, 2)}\n`);
+      await replaceFileAsync(join(this.#path, "state.json"), `${JSON.stringify(memory, null, 2)}\n`);
       this.#memory = memory;
     });
     this.#remembered = done.catch(() => undefined);

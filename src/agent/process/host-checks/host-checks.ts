@@ -3,18 +3,18 @@ import { listInstallations } from "../../../adapters/adapters.ts";
 import type { HostProblem, Requirement } from "../../../core/model/host-requirements.ts";
 import type { CheckHost } from "../../../features/host-checks/controller.ts";
 import { membersIn } from "../../units.ts";
-import { hasOwnEtcd, ownMember } from "../own-member.ts";
+import { hasManagedEtcd, localEtcdMember } from "../local-etcd-member.ts";
 import type { AgentSetup } from "../setup.ts";
 import { checkEtcdSize } from "./etcd-size.ts";
 import { checkExpiry } from "./expiry.ts";
-import { findUnmet } from "./requirements.ts";
+import { findUnmetRequirements } from "./requirements.ts";
 
 /** Certificates and etcd's size change slowly. */
 const slowChecksEveryMs = 60_000;
 
 export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckHost {
   const { topology, region: host, secretsDir, stateDir, pgBin, trust } = setup;
-  const runsEtcd = hasOwnEtcd(secretsDir) && ownMember(topology, host) !== null;
+  const runsEtcd = hasManagedEtcd(secretsDir) && localEtcdMember(topology, host) !== null;
   let slow = { nextAt: 0, problems: [] as readonly HostProblem[] };
   return async (data) => {
     if (slow.nextAt <= performance.now()) {
@@ -22,7 +22,7 @@ export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckH
       const size = runsEtcd ? await checkEtcdSize(host, secretsDir, stateDir) : [];
       slow = { nextAt: performance.now() + slowChecksEveryMs, problems: [...expiry, ...size] };
     }
-    const unmet = await findUnmet(
+    const unmet = await findUnmetRequirements(
       topology,
       data,
       { name: host, commandsFile, runsEtcd, pgBin },

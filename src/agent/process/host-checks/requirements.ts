@@ -9,7 +9,7 @@ import {
   listInstallations,
   majorOf,
   packageAdvice,
-  whyNoSingleton,
+  singletonRefusal,
 } from "../../../adapters/adapters.ts";
 import {
   type Requirement,
@@ -31,23 +31,23 @@ export interface CheckedHost {
   readonly account?: Pick<Account, "uid" | "gid"> | null;
 }
 
-export interface Unmet {
+export interface UnmetRequirement {
   readonly requirement: Requirement;
   readonly text: string;
   readonly advice: string;
 }
 
-export async function findUnmet(
+export async function findUnmetRequirements(
   topology: Topology,
   data: RequirementsByStore,
   host: CheckedHost,
   isChecked: (requirement: Requirement) => boolean = () => true,
-): Promise<readonly Unmet[]> {
+): Promise<readonly UnmetRequirement[]> {
   const all = requirementsOf(topology, host.name, data, host.runsEtcd);
   const installations = all.some(({ kind }) => kind === "postgres")
     ? await listInstallations(host.pgBin)
     : [];
-  const unmet: Unmet[] = [];
+  const unmet: UnmetRequirement[] = [];
   for (const requirement of all.filter(isChecked)) {
     const problem = await check(requirement, host, installations);
     if (problem) unmet.push({ requirement, ...problem });
@@ -74,7 +74,7 @@ async function check(
   requirement: Requirement,
   host: CheckedHost,
   installations: readonly Installation[],
-): Promise<Omit<Unmet, "requirement"> | null> {
+): Promise<Omit<UnmetRequirement, "requirement"> | null> {
   const { kind, name } = requirement;
   const uid = host.account?.uid ?? process.getuid?.();
   const user = () => readAccounts().find((one) => one.uid === uid)?.name ?? uid;
@@ -101,7 +101,7 @@ async function check(
     }
     case "singleton":
     case "hook": {
-      const reason = (kind === "hook" ? findCommand : whyNoSingleton)(host.commandsFile, name, uid);
+      const reason = (kind === "hook" ? findCommand : singletonRefusal)(host.commandsFile, name, uid);
       if (typeof reason !== "string" || reason === "") return null;
       return {
         text: `${host.name} cannot run ${name} (${reason})`,

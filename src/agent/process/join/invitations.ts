@@ -21,13 +21,13 @@ export interface Invitation {
   readonly until: WallMs;
 }
 
-export interface Taken {
+export interface InvitationClaim {
   /** A random name that the host gave itself. */
   readonly guest: string;
   readonly at: WallMs;
 }
 
-export const invitedForMs = 3_600_000;
+export const invitationValidityMs = 3_600_000;
 /** So long a host can say that an invitation was used or is over. */
 const keptForMs = 24 * 3_600_000;
 
@@ -57,19 +57,19 @@ export function findInvitation(folder: string, secret: string): Invitation | nul
 }
 
 /** Who has taken the invitation; `guest`, if nobody had before (INVITE-1). */
-export function takeInvitation(folder: string, secret: string, guest: string, at: WallMs): Taken {
+export function claimInvitation(folder: string, secret: string, guest: string, at: WallMs): InvitationClaim {
   const path = join(folder, takenFile(`${idOf(secret)}.json`));
   try {
     writeFileSync(path, JSON.stringify({ guest, at }), { flag: "wx", mode: 0o600 });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
   }
-  return whoTook(folder, secret) ?? { guest: "", at };
+  return readInvitationClaim(folder, secret) ?? { guest: "", at };
 }
 
 /** null: nobody has. */
-export function whoTook(folder: string, secret: string): Taken | null {
-  return jsonIn<Taken>(join(folder, takenFile(`${idOf(secret)}.json`)));
+export function readInvitationClaim(folder: string, secret: string): InvitationClaim | null {
+  return jsonIn<InvitationClaim>(join(folder, takenFile(`${idOf(secret)}.json`)));
 }
 
 const takenFile = (file: string) => file.replace(/\.json$/, ".taken");

@@ -4,7 +4,7 @@ import type { RegionName } from "../../model/id.ts";
 import type { DnsZone, Topology } from "../../model/topology.ts";
 import { finding } from "./finding.ts";
 
-export function nameFindings({ dnsZones = [], edges }: Topology): readonly Diagnostic[] {
+export function dnsFindings({ dnsZones = [], edges }: Topology): readonly Diagnostic[] {
   const regionsOf = (names: readonly string[]) => [
     ...new Set(edges.filter(({ name }) => names.includes(name)).map(({ region }) => region)),
   ];

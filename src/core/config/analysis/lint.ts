@@ -9,7 +9,7 @@ import { hasNeighbours, standbyRole } from "../../model/survival.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
-import { nameFindings } from "./dns-losses.ts";
+import { dnsFindings } from "./dns-losses.ts";
 import { type FindingCode, finding } from "./finding.ts";
 import { hostLossFindings } from "./host-losses.ts";
 import { lossFindings } from "./losses.ts";
@@ -26,7 +26,7 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Dia
     ...topology.dataStores.flatMap((store) => hostLossFindings(topology, store, assumptions)),
     ...voters(topology),
     ...lossFindings(topology),
-    ...nameFindings(topology),
+    ...dnsFindings(topology),
     ...topology.dataStores.flatMap((store) => stack(topology, store)),
     ...edges(topology),
     ...controlStore(topology, assumptions),

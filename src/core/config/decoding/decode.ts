@@ -1,19 +1,19 @@
 /** Decodes a YAML node by its shape, as far as it fits, and reports every problem with its place. */
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument } from "yaml";
-import { formatPath, type Path, type Range, spot, type TextDocument, wordOf } from "./read.ts";
-import { example, fitting, type Names, offer, quote, readScalar } from "./scalar.ts";
+import { formatPath, type Path, type Range, reportRangeOf, scalarText, type TextDocument } from "./read.ts";
+import { describeValid, example, type Names, quote, readScalar, suggestNames } from "./scalar.ts";
 import {
   type Field,
   needsNothing,
   type ObjectShape,
-  type Rough,
+  type PartiallyDecoded,
   type ScalarShape,
   type Shape,
   type ValueOf,
 } from "./shape.ts";
 import { nearest } from "./similar-word.ts";
 
-export interface Misfit {
+export interface DecodeProblem {
   readonly at: Range;
   readonly path: Path;
   readonly message: string;
@@ -25,9 +25,9 @@ export interface Misfit {
 export interface Scope {
   readonly document: TextDocument;
   readonly names: Names;
-  readonly misfits: Misfit[];
+  readonly misfits: DecodeProblem[];
   /** Values that fit, and probably mean another one. */
-  readonly doubtful: Misfit[];
+  readonly doubtful: DecodeProblem[];
   /** Number of nodes that may still be visited, since anchors can make a short text very long. */
   nodesLeft: number;
 }
@@ -42,7 +42,7 @@ interface Spot {
 }
 
 export function decode<S extends Shape>(scope: Scope, shape: S, node: Node | null, at: Range) {
-  return visit(scope, shape, { node, path: [], at }) as Rough<ValueOf<S>> | undefined;
+  return visit(scope, shape, { node, path: [], at }) as PartiallyDecoded<ValueOf<S>> | undefined;
 }
 
 function visit(scope: Scope, shape: Shape, { node: written, path, at }: Spot): unknown {
@@ -69,7 +69,7 @@ function visitObject(scope: Scope, shape: ObjectShape, here: Spot): unknown {
   if (pairs === null) return undefined;
   const unknown = pairs.filter(({ key }) => !Object.hasOwn(shape.fields, key));
   for (const pair of unknown) {
-    const hint = offer(pair.key, keys, "key");
+    const hint = suggestNames(pair.key, keys, "key");
     tell(scope, { ...pair, at: pair.keyAt }, `unknown key ${quote(pair.key)}`, hint);
   }
   const entries = Object.entries(shape.fields).map(([key, field]): readonly [string, unknown] => {
@@ -118,7 +118,7 @@ function visitVariant(scope: Scope, shape: Shape & { kind: "variant" }, here: Sp
   if (pairs === null) return undefined;
   const known = pairs.filter(({ key }) => Object.hasOwn(shape.cases, key));
   for (const pair of pairs.filter((candidate) => !known.includes(candidate))) {
-    const hint = offer(pair.key, keys, "key");
+    const hint = suggestNames(pair.key, keys, "key");
     tell(scope, { ...pair, at: pair.keyAt }, `unknown key ${quote(pair.key)}`, hint);
   }
   for (const pair of known.slice(1)) {
@@ -140,7 +140,7 @@ function visitList(scope: Scope, shape: Shape & { kind: "list" }, here: Spot): u
     const dash = isMap(here.node)
       ? ': begin each element with "- "'
       : isScalar(here.node)
-        ? `: write [${wordOf(here.node)}]`
+        ? `: write [${scalarText(here.node)}]`
         : "";
     tellFound(scope, here, `${formatPath(here.path)} is a list${dash}`);
     return undefined;
@@ -150,7 +150,11 @@ function visitList(scope: Scope, shape: Shape & { kind: "list" }, here: Spot): u
   }
   return here.node.items.map((item, index) => {
     const node = item as Node | null;
-    return visit(scope, shape.of, { node, path: [...here.path, index], at: spot(null, node) ?? here.at });
+    return visit(scope, shape.of, {
+      node,
+      path: [...here.path, index],
+      at: reportRangeOf(null, node) ?? here.at,
+    });
   });
 }
 
@@ -209,12 +213,12 @@ function writtenPairs(scope: Scope, here: Spot, fits: string): readonly PairSpot
   for (const item of here.node.items) {
     const keyNode = item.key as Node | null;
     const value = item.value as Node | null;
-    const keyAt = spot(null, keyNode) ?? here.at;
+    const keyAt = reportRangeOf(null, keyNode) ?? here.at;
     if (!isScalar(keyNode) || keyNode.value === null) {
       tell(scope, { ...here, at: keyAt }, `found ${describe(keyNode)} as a key`, "keys are single words");
       continue;
     }
-    const key = wordOf(keyNode);
+    const key = scalarText(keyNode);
     if (keys.has(key)) {
       const message = `the key ${key} is written twice in one mapping`;
       const hint = key === "<<" ? "write one with a list: <<: [*a, *b]" : "keep one of the two";
@@ -238,7 +242,7 @@ function writtenPairs(scope: Scope, here: Spot, fits: string): readonly PairSpot
       keyAt,
       node: value,
       path: [...here.path, key],
-      at: spot(keyNode, value) ?? keyAt,
+      at: reportRangeOf(keyNode, value) ?? keyAt,
     });
   }
   return pairs;
@@ -246,16 +250,16 @@ function writtenPairs(scope: Scope, here: Spot, fits: string): readonly PairSpot
 
 function visitScalar(scope: Scope, shape: ScalarShape, here: Spot): unknown {
   if (isEmpty(scope, here.node)) {
-    tell(scope, here, `${formatPath(here.path)} is empty`, fitting(shape));
+    tell(scope, here, `${formatPath(here.path)} is empty`, describeValid(shape));
     return undefined;
   }
   if (!isScalar(here.node)) {
-    tellFound(scope, here, fitting(shape));
+    tellFound(scope, here, describeValid(shape));
     return undefined;
   }
-  const outcome = readScalar(shape, here.node.value, wordOf(here.node), scope.names);
+  const outcome = readScalar(shape, here.node.value, scalarText(here.node), scope.names);
   if (outcome.kind === "fits") {
-    const word = wordOf(here.node);
+    const word = scalarText(here.node);
     // Thousands with a point, as in much of Europe. YAML reads the point as the decimal one.
     if (typeof outcome.value === "number" && /^[1-9]\d{0,2}\.\d{3}$/.test(word))
       scope.doubtful.push({
@@ -293,7 +297,7 @@ function isEmpty(scope: Scope, node: Node | null): boolean {
 function describe(node: Node | null): string {
   if (isMap(node)) return "a mapping";
   if (isSeq(node)) return "a list";
-  if (isScalar(node)) return node.value === null ? "nothing" : quote(wordOf(node));
+  if (isScalar(node)) return node.value === null ? "nothing" : quote(scalarText(node));
   return isAlias(node) ? `*${node.source}, an alias without its anchor` : "something else";
 }
 

@@ -1,14 +1,14 @@
 /** Problems of a text with their exact places, as values for people and programs, never as exceptions. */
 
 /** A stretch of a text; lines and columns count from 1, columns in UTF-16 units as editors do. */
-export interface Place {
+export interface SourceSpan {
   readonly line: number;
   readonly column: number;
   /** Characters that it spans, 1 or more; may run past the end of the line. */
   readonly length: number;
 }
 
-export interface Problem extends Place {
+export interface Problem extends SourceSpan {
   readonly severity: "error" | "warning";
   readonly file: string;
   /** Such as `DataStore/orders-db spec.members[1].region`; empty if the text is not valid YAML. */
@@ -21,7 +21,7 @@ export interface Problem extends Place {
   readonly related: readonly Related[];
 }
 
-export interface Related extends Place {
+export interface Related extends SourceSpan {
   readonly label: string;
 }
 

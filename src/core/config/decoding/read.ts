@@ -13,18 +13,18 @@ import {
   visit,
 } from "yaml";
 import { countLines } from "./lines.ts";
-import type { Place, Problem, Related } from "./problem.ts";
+import type { Problem, Related, SourceSpan } from "./problem.ts";
 import { variable, variableHint } from "./scalar.ts";
 
 /** 2,000 services in 30 regions each are 3 MB, read in 4 s and 340 MB of memory. */
 export const textMax = 10_000_000;
 
-export interface Reading {
+export interface ParsedText {
   readonly file: string;
   readonly documents: readonly TextDocument[];
   /** Grows while the text is read, decoded and checked. */
   readonly problems: Problem[];
-  place(range: Range): Place;
+  place(range: Range): SourceSpan;
 }
 
 export interface TextDocument {
@@ -40,9 +40,9 @@ export interface TextDocument {
 export type Range = readonly [from: number, to: number];
 export type Path = readonly (string | number)[];
 
-export function readText(text: string, file: string): Reading {
+export function readText(text: string, file: string): ParsedText {
   const lines = countLines(text);
-  const place = ([from, to]: Range): Place => {
+  const place = ([from, to]: Range): SourceSpan => {
     return { ...lines.position(from), length: Math.max(1, to - from) };
   };
   const problems: Problem[] = [];
@@ -172,18 +172,18 @@ export function pairOf(document: TextDocument, node: Node | null, key: string | 
     return isNode(item) ? { key: null, value: item } : undefined;
   }
   if (!isMap(resolved)) return undefined;
-  const pair = resolved.items.find((item) => isScalar(item.key) && wordOf(item.key) === key);
+  const pair = resolved.items.find((item) => isScalar(item.key) && scalarText(item.key) === key);
   if (pair === undefined) return undefined;
   return { key: pair.key as Node, value: isNode(pair.value) ? pair.value : null };
 }
 
 /** The text of a scalar: `1`, `true` and `null` as written. */
-export function wordOf({ value, source }: Scalar): string {
+export function scalarText({ value, source }: Scalar): string {
   return typeof value === "string" ? value : (source ?? "null");
 }
 
 /** The best place to report a pair: its value if that is one word, else its key, else its beginning. */
-export function spot(key: Node | null, value: Node | null): Range | null {
+export function reportRangeOf(key: Node | null, value: Node | null): Range | null {
   const word = isScalar(value) || isAlias(value) ? value.range : null;
   if (word && word[0] < word[1]) return [word[0], word[1]];
   const range = key?.range ?? value?.range;
@@ -192,12 +192,12 @@ export function spot(key: Node | null, value: Node | null): Range | null {
 
 /** The place of the value at `path`, or of the nearest existing value around it. */
 export function rangeOf(document: TextDocument, path: Path): Range {
-  let range: Range = spot(null, document.content) ?? [0, 1];
+  let range: Range = reportRangeOf(null, document.content) ?? [0, 1];
   let node: Node | null = document.content;
   for (const step of path) {
     const pair = pairOf(document, node, step);
     if (pair === undefined) break;
-    range = spot(pair.key, pair.value) ?? range;
+    range = reportRangeOf(pair.key, pair.value) ?? range;
     node = pair.value;
   }
   return range;

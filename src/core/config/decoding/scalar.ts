@@ -20,7 +20,7 @@ export function readScalar(shape: ScalarShape, value: unknown, source: string, n
   // Templates of other tools put their values in quotes.
   const outcome = read(shape, typeof value === "string" ? yamlValue(shape, value) : value, source, names);
   if (outcome.kind === "misfits" && variable.test(source)) return { ...outcome, hint: variableHint };
-  if (outcome.kind === "fits" || outcome.hint !== fitting(shape)) return outcome;
+  if (outcome.kind === "fits" || outcome.hint !== describeValid(shape)) return outcome;
   const meant = candidatesFor(shape, source).find(
     (word) => read(shape, yamlValue(shape, word), word, names).kind === "fits",
   );
@@ -44,7 +44,7 @@ function yamlValue({ kind }: ScalarShape, word: string): unknown {
 }
 
 function read(shape: ScalarShape, value: unknown, source: string, names: Names): ScalarOutcome {
-  const misfit = (hint = fitting(shape)): ScalarOutcome => ({
+  const misfit = (hint = describeValid(shape)): ScalarOutcome => ({
     kind: "misfits",
     message: `found ${describeScalar(value)}`,
     hint,
@@ -95,7 +95,7 @@ function read(shape: ScalarShape, value: unknown, source: string, names: Names):
   if (typeof value !== "string") {
     const quoted = typeof value === "number" || typeof value === "boolean";
     return misfit(
-      quoted ? `${fitting(shape)}; text that looks like a ${typeof value} needs quotes` : undefined,
+      quoted ? `${describeValid(shape)}; text that looks like a ${typeof value} needs quotes` : undefined,
     );
   }
   switch (shape.kind) {
@@ -108,12 +108,12 @@ function read(shape: ScalarShape, value: unknown, source: string, names: Names):
       return {
         kind: "misfits",
         message: `unknown ${label} ${quote(value)}`,
-        hint: offer(value, known, label),
+        hint: suggestNames(value, known, label),
       };
     }
     case "choice":
       if (shape.values.includes(value)) return { kind: "fits", value };
-      return misfit(offer(value, shape.values, "value"));
+      return misfit(suggestNames(value, shape.values, "value"));
     case "text":
       return outcome(shape.pattern === undefined || new RegExp(shape.pattern).test(value) ? value : null);
     case "address":
@@ -135,7 +135,7 @@ function read(shape: ScalarShape, value: unknown, source: string, names: Names):
 }
 
 /** `did you mean "eu-west"?` if a name is similar, and the existing names. */
-export function offer(word: string, known: readonly string[], label: string): string {
+export function suggestNames(word: string, known: readonly string[], label: string): string {
   if (known.length === 0) return `the file has no ${label} yet`;
   const near = nearest(word, known);
   const shown = known.length <= 12 ? known.join(", ") : `${known.slice(0, 12).join(", ")}, ...`;
@@ -143,7 +143,7 @@ export function offer(word: string, known: readonly string[], label: string): st
 }
 
 /** Describes valid values for people. */
-export function fitting(shape: ScalarShape): string {
+export function describeValid(shape: ScalarShape): string {
   switch (shape.kind) {
     case "value":
       return `expected a value, such as ${shape.example}`;

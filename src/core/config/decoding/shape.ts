@@ -115,11 +115,11 @@ export function given<T>(value: T): Given<T> {
 }
 
 /** A value as far as it could be decoded. Any part may be missing; its problem is already reported. */
-export type Rough<T> = T extends string | number | boolean | null
+export type PartiallyDecoded<T> = T extends string | number | boolean | null
   ? T
   : T extends readonly (infer E)[]
-    ? readonly (Rough<E> | undefined)[]
-    : { readonly [K in keyof T]?: Rough<T[K]> | undefined };
+    ? readonly (PartiallyDecoded<E> | undefined)[]
+    : { readonly [K in keyof T]?: PartiallyDecoded<T[K]> | undefined };
 
 export function required<const S extends Shape>(shape: S, doc: string) {
   return { shape, doc, need: "required" } as const;

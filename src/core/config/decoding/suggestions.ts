@@ -3,7 +3,7 @@ import type { ScalarShape } from "./shape.ts";
 
 /** Ways to write `word` so that it may fit, the likeliest first. */
 export function candidatesFor(shape: ScalarShape, word: string): readonly string[] {
-  const plain = straighten(word).trim();
+  const plain = normalizePunctuation(word).trim();
   const unquoted = plain.replace(/^(["'`])(.*)\1$/, "$2").trim();
   return [...new Set([unquoted, ...meant(shape, unquoted)])].filter((candidate) => candidate !== word);
 }
@@ -56,7 +56,7 @@ function meant(shape: ScalarShape, word: string): readonly string[] {
 
 /** `EU West_1` -> `eu-west-1`. */
 export function nameOf(word: string): string {
-  return straighten(word)
+  return normalizePunctuation(word)
     .trim()
     .toLowerCase()
     .replace(/[\s_./]+/g, "-")
@@ -124,7 +124,7 @@ const entities: Readonly<Record<string, string>> = {
 };
 
 /** Restores quotes, dashes and spaces as a keyboard types them, which web pages, chats and office programs replace. */
-export function straighten(text: string): string {
+export function normalizePunctuation(text: string): string {
   return text
     .replace(/&(quot|apos|amp|lt|gt|nbsp|#39|#x27);/g, (found, name: string) => entities[name] ?? found)
     .replace(/[\u201c-\u201f\u2033\u00ab\u00bb]/g, '"')

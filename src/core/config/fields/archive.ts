@@ -13,7 +13,7 @@ import {
   variant,
 } from "../decoding/shape.ts";
 import { absolutePath } from "../decoding/units.ts";
-import { assemblePlace, hostField } from "./hosts.ts";
+import { assemblePlacement, hostField } from "./hosts.ts";
 import { url } from "./notification.ts";
 
 const path = (example: string) => ({ kind: "path", example }) as const;
@@ -125,7 +125,10 @@ export function assembleArchive(spec: ValueOf<typeof archiveKind>, baseDir: stri
     ...(spec.keyFile !== null && { keyFile: absolutePath(baseDir, spec.keyFile) }),
     places: spec.places.map(({ name, to }) => {
       if (to.kind === "folder")
-        return { name, to: { kind: to.kind, ...assemblePlace(to), path: absolutePath(baseDir, to.path) } };
+        return {
+          name,
+          to: { kind: to.kind, ...assemblePlacement(to), path: absolutePath(baseDir, to.path) },
+        };
       const { endpoint, addressing, credentialsFile, ...bucket } = to;
       return {
         name,

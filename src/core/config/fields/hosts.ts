@@ -29,7 +29,7 @@ export const hostField = optional(
 );
 
 /** Naming the default host changes nothing, so that it restarts no process. */
-export function assemblePlace({
+export function assemblePlacement({
   region,
   host,
 }: {

@@ -1,5 +1,5 @@
 /** Who hears of faults: the fields, and what they compile to. */
-import type { Channel, Notifier } from "../../model/notice.ts";
+import type { Channel, Notifier } from "../../model/notification.ts";
 import {
   byDefault,
   choice,

@@ -1,16 +1,16 @@
 /** Checks data stores that every region writes: what could not be shared, or has no meaning there. */
 
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 import { partName } from "../fields/active-active.ts";
 import { writtenHost } from "../fields/hosts.ts";
-import { isThere } from "./may-serve.ts";
+import { isDefined } from "./may-serve.ts";
 
-export function sharedBreaches(drafts: Drafts): readonly Breach[] {
+export function activeActiveViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DataStore.flatMap((draft) => {
     if (draft.spec.writes === "everywhere")
       return [...ofStore(draft, drafts), ...ofStandbys(draft), ...ofTables(draft)];
-    const found = (draft.spec.members ?? []).flatMap((member, index): readonly Breach[] => {
+    const found = (draft.spec.members ?? []).flatMap((member, index): readonly Violation[] => {
       const path = ["spec", "members", index, "standbyOf"];
       const message = "every member of this data store is a standby of the primary";
       return member?.standbyOf == null ? [] : [{ draft, path, message, hint: 'remove "standbyOf"' }];
@@ -26,10 +26,10 @@ export function sharedBreaches(drafts: Drafts): readonly Breach[] {
 const ownRegion =
   "a standby needs a host with an agent of its own: describe that host as a Region, or among the hosts of one, and name it here";
 
-function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
+function ofStandbys(draft: Draft<"DataStore">): readonly Violation[] {
   const { members = [] } = draft.spec;
   const writers = members.filter((member) => member?.standbyOf === null);
-  return members.flatMap((member, index): readonly Breach[] => {
+  return members.flatMap((member, index): readonly Violation[] => {
     const of = member?.standbyOf;
     if (member === undefined || of == null) return [];
     const breach = (field: string, message: string, hint: string) => [
@@ -46,13 +46,13 @@ function ofStandbys(draft: Draft<"DataStore">): readonly Breach[] {
   });
 }
 
-function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
+function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Violation[] {
   const { members = [], replication, databases, readLagMax } = draft.spec;
-  const found: Breach[] = [];
-  const tell = (path: Breach["path"], message: string, hint: string) =>
+  const found: Violation[] = [];
+  const tell = (path: Violation["path"], message: string, hint: string) =>
     void found.push({ draft, path: ["spec", ...path], message, hint });
   const places = members.map((member) => (member?.standbyOf == null ? member?.region : undefined));
-  const regions = places.filter(isThere);
+  const regions = places.filter(isDefined);
   for (const [index, region] of places.entries())
     if (region !== undefined && places.indexOf(region) < index)
       tell(
@@ -131,7 +131,7 @@ function ofStore(draft: Draft<"DataStore">, drafts: Drafts): readonly Breach[] {
   return found;
 }
 
-function ofTables(draft: Draft<"DataStore">): readonly Breach[] {
+function ofTables(draft: Draft<"DataStore">): readonly Violation[] {
   const tables = draft.spec.tables ?? {};
   return Object.entries(tables).flatMap(([name, rule]) => {
     const short = name.replace(/^public\./, "");

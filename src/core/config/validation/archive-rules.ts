@@ -2,17 +2,17 @@
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Drafts } from "../draft.ts";
-import { isThere } from "./may-serve.ts";
+import type { Drafts, Violation } from "../draft.ts";
+import { isDefined } from "./may-serve.ts";
 
-export function archiveBreaches(drafts: Drafts): readonly Breach[] {
+export function archiveViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DataStore.flatMap((draft) => {
-    const limits = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isThere);
+    const limits = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
     const members = (draft.spec.members ?? []).map((member) => member?.region);
     const places = draft.spec.archive?.places ?? [];
-    return places.flatMap((place, index): readonly Breach[] => {
+    return places.flatMap((place, index): readonly Violation[] => {
       const at: Path = ["spec", "archive", "places", index];
-      const found: Breach[] = [];
+      const found: Violation[] = [];
       if (place?.name !== undefined && places.findIndex((one) => one?.name === place.name) < index)
         found.push({
           draft,

@@ -1,8 +1,8 @@
 /** Checks the classes and levels of a service against each other. */
 import type { LevelMode } from "../../model/traffic/degradation.ts";
 import type { Path } from "../decoding/read.ts";
-import { offer, quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import { quote, suggestNames } from "../decoding/scalar.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
 /** Limit for classes, since each is a label of metrics, and is checked for every request. */
 const classesMax = 16;
@@ -11,18 +11,18 @@ const levelsMax = 9;
 
 const modeRanks: Readonly<Record<LevelMode, number>> = { rw: 0, ro: 1, static: 2 };
 
-export function degradations(drafts: Drafts): readonly Breach[] {
+export function degradationViolations(drafts: Drafts): readonly Violation[] {
   return drafts.Service.flatMap((draft) => [...classBreaches(draft), ...levelBreaches(draft)]);
 }
 
 type Tell = (path: Path, message: string, hint: string) => void;
 
-function collector(draft: Draft<"Service">): { readonly found: Breach[]; readonly tell: Tell } {
-  const found: Breach[] = [];
+function collector(draft: Draft<"Service">): { readonly found: Violation[]; readonly tell: Tell } {
+  const found: Violation[] = [];
   return { found, tell: (path, message, hint) => found.push({ draft, path, message, hint }) };
 }
 
-function classBreaches(draft: Draft<"Service">): readonly Breach[] {
+function classBreaches(draft: Draft<"Service">): readonly Violation[] {
   const { found, tell } = collector(draft);
   const classes = draft.spec.classes ?? [];
   if (classes.length > classesMax)
@@ -42,7 +42,7 @@ function classBreaches(draft: Draft<"Service">): readonly Breach[] {
         tell(
           ["spec", "classes", index, "divertTo", at],
           `${quote(draft.name ?? "this service")} has no endpoint in ${quote(region)}`,
-          offer(region, endpoints as readonly string[], "endpoint"),
+          suggestNames(region, endpoints as readonly string[], "endpoint"),
         );
     const match = each?.match;
     const takesAll = match?.methods?.length === 0 && match.paths?.length === 0 && match.header === null;
@@ -57,7 +57,7 @@ function classBreaches(draft: Draft<"Service">): readonly Breach[] {
   return found;
 }
 
-function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
+function levelBreaches(draft: Draft<"Service">): readonly Violation[] {
   const { found, tell } = collector(draft);
   const { classes = [], levels = {}, rules } = draft.spec;
   const { steps = [], flags = {}, automatic } = levels;
@@ -80,7 +80,7 @@ function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
       const known = names.filter((each) => each !== undefined);
       const named = classes.find((each) => each?.name === name);
       if (named === undefined && known.length === names.length)
-        tell(at("classes", name), `unknown class ${quote(name)}`, offer(name, known, "class"));
+        tell(at("classes", name), `unknown class ${quote(name)}`, suggestNames(name, known, "class"));
       if (named !== undefined && treatment === "divert" && named.divertTo?.length === 0)
         tell(
           at("classes", name),
@@ -117,5 +117,5 @@ function levelBreaches(draft: Draft<"Service">): readonly Breach[] {
 
 function flagHint(flag: string, known: readonly string[]): string {
   if (known.length === 0) return `set its value for level 0 under levels.flags: "${flag}: true"`;
-  return `${offer(flag, known, "flag")}; levels.flags defines the value of each flag at level 0`;
+  return `${suggestNames(flag, known, "flag")}; levels.flags defines the value of each flag at level 0`;
 }

@@ -2,7 +2,7 @@
 
 import type { Path } from "../decoding/read.ts";
 import { absolutePath, hostKey } from "../decoding/units.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 import { draftHosts } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
 import type { KindName } from "../language.ts";
@@ -19,7 +19,7 @@ interface Folder {
 }
 
 /** The same path on two hosts is no conflict. A folder inside another one is, since a new copy empties its folder. */
-export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
+export function directoryConflicts(drafts: Drafts, baseDir: string): readonly Violation[] {
   const machines = machinesOf(drafts);
   const all: Folder[] = [];
   for (const draft of drafts.Topology) {
@@ -101,7 +101,7 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
       folder,
     });
   }
-  const ofTheSystem = all.flatMap(({ draft, path, folder }): readonly Breach[] => {
+  const ofTheSystem = all.flatMap(({ draft, path, folder }): readonly Violation[] => {
     if (path.at(-1) !== "dataDir" || !systemFolder.test(folder)) return [];
     const message = `${folder} is a system directory, but PostgreSQL needs a data directory of its own`;
     return [
@@ -113,7 +113,7 @@ export function folders(drafts: Drafts, baseDir: string): readonly Breach[] {
       },
     ];
   });
-  const shared = all.flatMap((later, index): readonly Breach[] => {
+  const shared = all.flatMap((later, index): readonly Violation[] => {
     const first = all
       .slice(0, index)
       .find((earlier) => meet(earlier, later, machines) && overlap(earlier, later));

@@ -2,10 +2,10 @@
 import { parseNetwork } from "../../model/traffic/network.ts";
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
-import { isThere, mayServe } from "./may-serve.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
+import { isDefined, mayServe } from "./may-serve.ts";
 
-export function dnsBreaches(drafts: Drafts): readonly Breach[] {
+export function dnsViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DnsZone.flatMap((draft) => [
     ...unserved(draft),
     ...misread(draft),
@@ -15,7 +15,7 @@ export function dnsBreaches(drafts: Drafts): readonly Breach[] {
   ]);
 }
 
-function misread(draft: Draft<"DnsZone">): readonly Breach[] {
+function misread(draft: Draft<"DnsZone">): readonly Violation[] {
   const { servers, regions, near } = draft.spec;
   const addresses: (readonly [Path, string | undefined])[] = [
     ...(servers ?? []).flatMap((server, at) =>
@@ -28,7 +28,7 @@ function misread(draft: Draft<"DnsZone">): readonly Breach[] {
     ),
   ];
   const wrong = addresses.filter(([, ip]) => ip !== undefined && parseNetwork(ip) === null);
-  const networks = (near ?? []).flatMap((rule, at): readonly Breach[] => {
+  const networks = (near ?? []).flatMap((rule, at): readonly Violation[] => {
     if (rule?.network === undefined || parseNetwork(rule.network)) return [];
     const hint = "write an address, or a network such as 10.2.0.0/16 or 2001:db8::/32";
     const message = `${quote(rule.network)} is not a network`;
@@ -45,7 +45,7 @@ function misread(draft: Draft<"DnsZone">): readonly Breach[] {
   ];
 }
 
-function unserved(draft: Draft<"DnsZone">): readonly Breach[] {
+function unserved(draft: Draft<"DnsZone">): readonly Violation[] {
   const { servers, updates, providers } = draft.spec;
   if (servers === undefined || servers.length > 0 || updates !== null || providers !== null) return [];
   const hint =
@@ -53,8 +53,8 @@ function unserved(draft: Draft<"DnsZone">): readonly Breach[] {
   return [{ draft, path: ["spec"], message: "no DNS server serves this domain", hint }];
 }
 
-function silentServers(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach[] {
-  return (draft.spec.servers ?? []).flatMap((server, at): readonly Breach[] => {
+function silentServers(draft: Draft<"DnsZone">, drafts: Drafts): readonly Violation[] {
+  return (draft.spec.servers ?? []).flatMap((server, at): readonly Violation[] => {
     const edge = drafts.Edge.find(({ name }) => name !== undefined && name === server?.edge);
     if (edge === undefined || edge.spec.dns !== null) return [];
     const message = `${quote(edge.name ?? "")} does not listen for DNS queries`;
@@ -64,15 +64,15 @@ function silentServers(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach
   });
 }
 
-function takenNames(draft: Draft<"DnsZone">): readonly Breach[] {
+function takenNames(draft: Draft<"DnsZone">): readonly Violation[] {
   const { names, servers, aliases } = draft.spec;
   const twice = Object.keys(aliases ?? {}).filter((label) => Object.hasOwn(names ?? {}, label));
-  const aliased = twice.map((label): Breach => {
+  const aliased = twice.map((label): Violation => {
     const message = `${quote(label)} is an alias and a service at once`;
     const first = { draft, path: ["spec", "names", label], label: "the service" };
     return { draft, path: ["spec", "aliases", label], message, hint: "remove one of them", first };
   });
-  const serving = (servers ?? []).flatMap((server, at): readonly Breach[] => {
+  const serving = (servers ?? []).flatMap((server, at): readonly Violation[] => {
     if (server?.name === undefined || !Object.hasOwn(names ?? {}, server.name)) return [];
     const message = `${quote(server.name)} is a DNS server and a service at once`;
     const first = { draft, path: ["spec", "names", server.name], label: "the service" };
@@ -84,18 +84,18 @@ function takenNames(draft: Draft<"DnsZone">): readonly Breach[] {
 }
 
 /** Reports names without an address, which would always give an empty answer. */
-function emptyNames(draft: Draft<"DnsZone">, drafts: Drafts): readonly Breach[] {
+function emptyNames(draft: Draft<"DnsZone">, drafts: Drafts): readonly Violation[] {
   const { names, regions } = draft.spec;
   if (regions === undefined) return [];
-  return Object.entries(names ?? {}).flatMap(([label, named]): readonly Breach[] => {
+  return Object.entries(names ?? {}).flatMap(([label, named]): readonly Violation[] => {
     const service = drafts.Service.find(({ name }) => name !== undefined && name === named?.service);
     const { sovereignty } = service?.spec ?? {};
     if (service === undefined || sovereignty === undefined) return [];
     const allowed = drafts.Region.filter((region) =>
       mayServe(
         region,
-        (sovereignty.regions ?? []).filter(isThere),
-        (sovereignty.jurisdictions ?? []).filter(isThere),
+        (sovereignty.regions ?? []).filter(isDefined),
+        (sovereignty.jurisdictions ?? []).filter(isDefined),
       ),
     ).map(({ name }) => name ?? "");
     if (allowed.some((region) => Object.hasOwn(regions, region))) return [];

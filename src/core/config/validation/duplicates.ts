@@ -3,10 +3,10 @@
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import { isLocal, parseOrigin } from "../decoding/units.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 import type { KindName } from "../language.ts";
 
-export function doubles(drafts: Drafts): readonly Breach[] {
+export function findDuplicates(drafts: Drafts): readonly Violation[] {
   return [
     ...(
       ["Topology", "Region", "DataStore", "Service", "DnsZone", "Notification", "Plan", "Guardrail"] as const
@@ -30,9 +30,9 @@ interface Unique {
   readonly hint: string;
 }
 
-function repeated(uniques: readonly Unique[]): readonly Breach[] {
+function repeated(uniques: readonly Unique[]): readonly Violation[] {
   const seen = new Map<string, Unique>();
-  const found: Breach[] = [];
+  const found: Violation[] = [];
   for (const unique of uniques) {
     const first = seen.get(unique.key);
     if (first === undefined) seen.set(unique.key, unique);
@@ -70,7 +70,7 @@ function domainsOf(drafts: Drafts): readonly Unique[] {
   });
 }
 
-function second(drafts: Drafts, draft: Draft<"Topology">): Breach {
+function second(drafts: Drafts, draft: Draft<"Topology">): Violation {
   const first = { draft: drafts.Topology[0]!, path: ["kind"], label: "the first Topology" };
   return {
     draft,

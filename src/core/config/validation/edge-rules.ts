@@ -1,10 +1,10 @@
 /** Checks an edge for mistakes between its fields. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
-export function servingBreaches(drafts: Drafts): readonly Breach[] {
-  const found: Breach[] = [];
+export function edgeViolations(drafts: Drafts): readonly Violation[] {
+  const found: Violation[] = [];
   for (const draft of drafts.Edge) {
     const { trustedProxies, concurrency } = draft.spec;
     for (const [index, network] of (trustedProxies ?? []).entries()) {
@@ -23,8 +23,8 @@ export function servingBreaches(drafts: Drafts): readonly Breach[] {
   return [...found, ...drafts.Edge.flatMap(certificates), ...bulkheads(drafts)];
 }
 
-function certificates(draft: Draft<"Edge">): readonly Breach[] {
-  return (["tls", "tcpTls"] as const).flatMap((part): readonly Breach[] => {
+function certificates(draft: Draft<"Edge">): readonly Violation[] {
+  return (["tls", "tcpTls"] as const).flatMap((part): readonly Violation[] => {
     const listener = draft.spec[part];
     if (!listener) return [];
     const { acme } = listener;
@@ -35,7 +35,7 @@ function certificates(draft: Draft<"Edge">): readonly Breach[] {
     }
     if (!acme) return [];
     const names = (acme.names ?? []).map((name) => name?.toLowerCase());
-    const twice = names.flatMap((name, index): readonly Breach[] => {
+    const twice = names.flatMap((name, index): readonly Violation[] => {
       if (name === undefined || names.indexOf(name) === index) return [];
       const path = ["spec", part, "acme", "names", index];
       return [{ draft, path, message: `${quote(name)} is listed twice`, hint: "remove one of the two" }];
@@ -48,7 +48,7 @@ function certificates(draft: Draft<"Edge">): readonly Breach[] {
 }
 
 /** Each process needs a share of at least one request, or it would refuse all clients. */
-function bulkheads(drafts: Drafts): readonly Breach[] {
+function bulkheads(drafts: Drafts): readonly Violation[] {
   const counts = drafts.Edge.flatMap((edge) =>
     typeof edge.spec.processes === "number" ? [{ edge, processes: edge.spec.processes }] : [],
   );

@@ -2,9 +2,9 @@
 import { parseIp } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
 import { isAnyAddress, parseOrigin } from "../decoding/units.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
-export function endpointBreaches(drafts: Drafts): readonly Breach[] {
+export function endpointViolations(drafts: Drafts): readonly Violation[] {
   return drafts.Service.flatMap((draft) => [
     ...discoveryBreaches(draft),
     ...privateBreaches(draft, drafts),
@@ -12,8 +12,8 @@ export function endpointBreaches(drafts: Drafts): readonly Breach[] {
   ]);
 }
 
-function discoveryBreaches(draft: Draft<"Service">): readonly Breach[] {
-  const found: Breach[] = [];
+function discoveryBreaches(draft: Draft<"Service">): readonly Violation[] {
+  const found: Violation[] = [];
   for (const [index, endpoint] of (draft.spec.endpoints ?? []).entries()) {
     const report = (field: string, message: string, hint: string) =>
       found.push({ draft, path: ["spec", "endpoints", index, field], message, hint });
@@ -32,9 +32,9 @@ function discoveryBreaches(draft: Draft<"Service">): readonly Breach[] {
   return found;
 }
 
-function privateBreaches(draft: Draft<"Service">, { Edge, Router }: Drafts): readonly Breach[] {
+function privateBreaches(draft: Draft<"Service">, { Edge, Router }: Drafts): readonly Violation[] {
   const endpoints = draft.spec.endpoints ?? [];
-  return endpoints.flatMap((endpoint, index): readonly Breach[] => {
+  return endpoints.flatMap((endpoint, index): readonly Violation[] => {
     const region = endpoint?.region;
     if (!endpoint?.private || region === undefined) return [];
     const at = { draft, path: ["spec", "endpoints", index, "private"] };
@@ -61,7 +61,7 @@ function privateBreaches(draft: Draft<"Service">, { Edge, Router }: Drafts): rea
   });
 }
 
-function protocolBreaches(draft: Draft<"Service">, { Router: [router] }: Drafts): readonly Breach[] {
+function protocolBreaches(draft: Draft<"Service">, { Router: [router] }: Drafts): readonly Violation[] {
   const { protocol, grpc } = draft.spec;
   if (grpc && protocol !== undefined && protocol !== "grpc") {
     const message = "grpc has no effect without protocol: grpc";

@@ -1,12 +1,12 @@
 /** Checks the singletons, role-change hooks and TCP routes of each data store. */
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
 /** Each is a line of the agent's record, which every agent reads with each heartbeat. */
 const commandsMax = 8;
 
-export function followPrimaryBreaches({ DataStore }: Drafts): readonly Breach[] {
+export function followPrimaryViolations({ DataStore }: Drafts): readonly Violation[] {
   const singletons = DataStore.flatMap((draft) =>
     (draft.spec.singletons ?? []).map((one, at) => named(draft, ["singletons", at, "run"], one?.run)),
   );
@@ -32,7 +32,7 @@ function named(draft: Draft<"DataStore">, path: Path, name: string | undefined) 
   return { draft, path: ["spec", ...path], name };
 }
 
-function repeated(all: readonly ReturnType<typeof named>[], hint: string): readonly Breach[] {
+function repeated(all: readonly ReturnType<typeof named>[], hint: string): readonly Violation[] {
   return all.flatMap((one) => {
     const first = all.find(({ name }) => name === one.name);
     if (one.name === undefined || first === undefined || first === one) return [];
@@ -41,7 +41,7 @@ function repeated(all: readonly ReturnType<typeof named>[], hint: string): reado
   });
 }
 
-function tooMany(draft: Draft<"DataStore">): readonly Breach[] {
+function tooMany(draft: Draft<"DataStore">): readonly Violation[] {
   return (["singletons", "onRoleChange"] as const)
     .filter((field) => commandsMax < (draft.spec[field]?.length ?? 0))
     .map((field) => ({
@@ -52,7 +52,7 @@ function tooMany(draft: Draft<"DataStore">): readonly Breach[] {
     }));
 }
 
-function withoutSinglePrimary(draft: Draft<"DataStore">): readonly Breach[] {
+function withoutSinglePrimary(draft: Draft<"DataStore">): readonly Violation[] {
   if (draft.spec.writes !== "everywhere") return [];
   return (["singletons", "onRoleChange", "tcpRoutes"] as const)
     .filter((field) => draft.spec[field]?.length)
@@ -65,13 +65,13 @@ function withoutSinglePrimary(draft: Draft<"DataStore">): readonly Breach[] {
     }));
 }
 
-function incompleteRoutes(draft: Draft<"DataStore">): readonly Breach[] {
+function incompleteRoutes(draft: Draft<"DataStore">): readonly Violation[] {
   const regions = new Set(
     (draft.spec.members ?? []).flatMap((one) => (one?.promotable === false ? [] : (one?.region ?? []))),
   );
   return (draft.spec.tcpRoutes ?? []).flatMap((route, at) => {
     const { listen, targets, memberTargets } = route ?? {};
-    const found: Breach[] = [];
+    const found: Violation[] = [];
     const missing = targets ? [...regions].filter((region) => !Object.hasOwn(targets, region)) : [];
     if (missing.length > 0)
       found.push({

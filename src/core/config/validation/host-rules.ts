@@ -4,10 +4,10 @@ import { majorityOf } from "../../model/voters.ts";
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
-import { type Breach, type Draft, type Drafts, draftHosts, lacksAgent } from "../draft.ts";
+import { type Draft, type Drafts, draftHosts, lacksAgent, type Violation } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
 
-export function hostBreaches(drafts: Drafts): readonly Breach[] {
+export function hostViolations(drafts: Drafts): readonly Violation[] {
   const misplaced = [
     ...hostNames(drafts),
     ...placesOf(drafts).flatMap((place) => unknownHost(drafts, place)),
@@ -15,7 +15,7 @@ export function hostBreaches(drafts: Drafts): readonly Breach[] {
   return misplaced.length > 0 ? misplaced : [...memberHosts(drafts), ...etcdPlacement(drafts)];
 }
 
-function hostNames({ Region }: Drafts): readonly Breach[] {
+function hostNames({ Region }: Drafts): readonly Violation[] {
   const both = Region.filter(({ spec }) => spec.agent && spec.hosts).map((draft) => ({
     draft,
     path: ["spec", "agent"],
@@ -23,7 +23,7 @@ function hostNames({ Region }: Drafts): readonly Breach[] {
     hint: `move this address into hosts, with the name ${quote(draft.name ?? "")} if that agent already runs`,
   }));
   const hosts = draftHosts(Region).filter(({ draft, name }) => draft.spec.hosts && name !== undefined);
-  const taken = hosts.flatMap(({ draft, path, name = "" }, index): readonly Breach[] => {
+  const taken = hosts.flatMap(({ draft, path, name = "" }, index): readonly Violation[] => {
     const earlier = hosts.slice(0, index).find((host) => host.name === name);
     const region = Region.find((other) => other !== draft && other.name === name);
     const first = earlier
@@ -39,7 +39,7 @@ function hostNames({ Region }: Drafts): readonly Breach[] {
 }
 
 /** An object with the fields `region` and `host`. */
-interface Place extends Pick<Breach, "draft" | "path"> {
+interface Place extends Pick<Violation, "draft" | "path"> {
   readonly spec: Parameters<typeof writtenHost>[0];
 }
 
@@ -72,7 +72,7 @@ function fieldOf({ path, spec }: Place): Path {
   return [...path, spec?.host ? "host" : "region"];
 }
 
-function unknownHost({ Region }: Drafts, place: Place): readonly Breach[] {
+function unknownHost({ Region }: Drafts, place: Place): readonly Violation[] {
   const { draft, spec } = place;
   const region = Region.find(({ name }) => name === spec?.region);
   if (region?.name === undefined || region.spec.hosts === undefined || spec?.host === undefined) return [];
@@ -89,10 +89,10 @@ function unknownHost({ Region }: Drafts, place: Place): readonly Breach[] {
 }
 
 /** Only in regions that list hosts: files of earlier releases stay valid. */
-function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Breach[] {
+function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Violation[] {
   const isListed = ({ spec }: Place) =>
     spec?.host !== undefined && Region.some((region) => region.name === spec.region && region.spec.hosts);
-  const found: Breach[] = [];
+  const found: Violation[] = [];
   const refuse = (place: Place, what: string, hint: string) =>
     found.push({
       draft: place.draft,
@@ -129,7 +129,7 @@ function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Breach[] {
 }
 
 /** Recognizes the members of etcd by the addresses of agents. With fewer than three regions, no placement survives the loss of each. */
-function etcdPlacement({ Topology: [draft], Region }: Drafts): readonly Breach[] {
+function etcdPlacement({ Topology: [draft], Region }: Drafts): readonly Violation[] {
   const store = draft?.spec.store;
   if (!draft || store?.kind !== "etcd" || Region.filter(({ spec }) => !lacksAgent(spec)).length < 3)
     return [];

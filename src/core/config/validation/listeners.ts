@@ -5,9 +5,9 @@
 
 import type { Address } from "../../model/topology.ts";
 import type { Path } from "../decoding/read.ts";
-import type { Rough } from "../decoding/shape.ts";
+import type { PartiallyDecoded } from "../decoding/shape.ts";
 import { formatAddress, hostKey, isAnyAddress, isLocal, parseOrigin } from "../decoding/units.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 import { draftHosts } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
 import type { KindName } from "../language.ts";
@@ -22,16 +22,16 @@ interface Listener {
 
 export interface Collisions {
   /** The same address twice. */
-  readonly certain: readonly Breach[];
+  readonly certain: readonly Violation[];
   /** `0.0.0.0` and an address that it includes. This works only in containers with separate addresses. */
-  readonly likely: readonly Breach[];
+  readonly likely: readonly Violation[];
 }
 
-export function takenTwice(drafts: Drafts): Collisions {
+export function findAddressCollisions(drafts: Drafts): Collisions {
   const machines = machinesOf(drafts);
   /** By port. */
   const seen = new Map<number, Listener[]>();
-  const found = { certain: [] as Breach[], likely: [] as Breach[] };
+  const found = { certain: [] as Violation[], likely: [] as Violation[] };
   const collide = (later: Listener): boolean => {
     const earlier = seen.get(later.address.port) ?? [];
     const same = earlier.find((each) => isSame(each, later, machines));
@@ -49,7 +49,7 @@ export function takenTwice(drafts: Drafts): Collisions {
   return found;
 }
 
-function breach({ draft, path, address }: Listener, first: Listener): Breach {
+function breach({ draft, path, address }: Listener, first: Listener): Violation {
   const label = `the address ${formatAddress(first.address)} is first used here`;
   const message = `the address ${formatAddress(address)} is used twice`;
   return { draft, path, message, hint: "each listener needs its own port", first: { ...first, label } };
@@ -130,7 +130,7 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return all;
 }
 
-type Written = readonly [path: Path, address: Rough<Address> | null | undefined];
+type Written = readonly [path: Path, address: PartiallyDecoded<Address> | null | undefined];
 
 function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return drafts.Service.flatMap((draft) =>

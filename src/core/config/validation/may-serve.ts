@@ -14,6 +14,6 @@ export function mayServe(
   return role !== "witness" && named && lawful;
 }
 
-export function isThere<T>(value: T | undefined): value is T {
+export function isDefined<T>(value: T | undefined): value is T {
   return value !== undefined;
 }

@@ -1,15 +1,15 @@
 /** Checks the PostgreSQL fields of a data store without a server. The agent later checks the rest with the installed one. */
 import {
   defaultRole,
+  managedSettingReason,
   ownRoles,
   whyNoHbaRule,
-  whyOwned,
   whyUnwritable,
 } from "../../model/database/postgres.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
-export function postgresBreaches(drafts: Drafts): readonly Breach[] {
+export function postgresViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DataStore.flatMap((draft) => [
     ...settings(draft),
     ...rules(draft),
@@ -19,15 +19,15 @@ export function postgresBreaches(drafts: Drafts): readonly Breach[] {
   ]);
 }
 
-function settings(draft: Draft<"DataStore">): readonly Breach[] {
-  const found: Breach[] = [];
+function settings(draft: Draft<"DataStore">): readonly Violation[] {
+  const found: Violation[] = [];
   const names = new Set<string>();
   for (const [name, value = ""] of Object.entries(draft.spec.settings ?? {})) {
     const path = ["spec", "settings", name];
     const plain = name.toLowerCase();
     const tell = (message: string, hint: string) => found.push({ draft, path, message, hint });
     const unwritable = whyUnwritable(name, value);
-    const because = whyOwned(name, value);
+    const because = managedSettingReason(name, value);
     if (names.has(plain))
       tell(`${name} is listed twice`, "setting names are case-insensitive in PostgreSQL: keep one");
     else if (plain === "shared_preload_libraries")
@@ -41,8 +41,8 @@ function settings(draft: Draft<"DataStore">): readonly Breach[] {
 
 const ofPostgres = ["template0", "template1", "postgres"];
 
-function names(draft: Draft<"DataStore">, room: "databases" | "roles"): readonly Breach[] {
-  const found: Breach[] = [];
+function names(draft: Draft<"DataStore">, room: "databases" | "roles"): readonly Violation[] {
+  const found: Violation[] = [];
   const seen = new Set<string>();
   for (const [index, each] of (draft.spec[room] ?? []).entries()) {
     const name = each?.name;
@@ -64,7 +64,7 @@ function names(draft: Draft<"DataStore">, room: "databases" | "roles"): readonly
   return found;
 }
 
-function owners(draft: Draft<"DataStore">): readonly Breach[] {
+function owners(draft: Draft<"DataStore">): readonly Violation[] {
   const known = [defaultRole, ...(draft.spec.roles ?? []).map((role) => role?.name)];
   return (draft.spec.databases ?? []).flatMap((database, index) => {
     const owner = database?.owner;
@@ -75,7 +75,7 @@ function owners(draft: Draft<"DataStore">): readonly Breach[] {
   });
 }
 
-function rules(draft: Draft<"DataStore">): readonly Breach[] {
+function rules(draft: Draft<"DataStore">): readonly Violation[] {
   return (draft.spec.hba ?? []).flatMap((line, index) => {
     const because = line === undefined ? "" : whyNoHbaRule(line);
     if (because === "") return [];

@@ -1,10 +1,10 @@
 /** Checks that no two services claim the same requests. */
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Drafts } from "../draft.ts";
+import type { Drafts, Violation } from "../draft.ts";
 import { assembleRoute } from "../fields/routes.ts";
 
-export function routeBreaches({ Service }: Drafts): readonly Breach[] {
-  const claimed = new Map<string, Pick<Breach, "draft" | "path">>();
+export function routeViolations({ Service }: Drafts): readonly Violation[] {
+  const claimed = new Map<string, Pick<Violation, "draft" | "path">>();
   return Service.flatMap((draft) =>
     (draft.spec.routes ?? []).flatMap((route, index) => {
       if (route?.path === undefined || route.host === undefined) return [];

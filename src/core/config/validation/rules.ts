@@ -2,49 +2,49 @@
 
 import { formatDuration } from "../../model/primitives/describe.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 import { lacksAgent } from "../draft.ts";
-import { planBreaches } from "../plans/breaches.ts";
-import { sharedBreaches } from "./active-active-rules.ts";
-import { archiveBreaches } from "./archive-rules.ts";
-import { degradations } from "./degradation-rules.ts";
-import { folders } from "./directory-conflicts.ts";
-import { dnsBreaches } from "./dns-rules.ts";
-import { doubles } from "./duplicates.ts";
-import { servingBreaches } from "./edge-rules.ts";
-import { endpointBreaches } from "./endpoint-rules.ts";
-import { followPrimaryBreaches } from "./follow-primary-rules.ts";
-import { hostBreaches } from "./host-rules.ts";
-import { takenTwice } from "./listeners.ts";
-import { isThere, mayServe } from "./may-serve.ts";
-import { postgresBreaches } from "./postgres-rules.ts";
-import { routeBreaches } from "./route-rules.ts";
-import { standbyBreaches } from "./standby-rules.ts";
-import { survivalBreaches } from "./survival-rules.ts";
-import { requestLimitBreaches } from "./traffic-rules.ts";
-import { walCopyBreaches } from "./wal-copy-rules.ts";
+import { planViolations } from "../plans/violations.ts";
+import { activeActiveViolations } from "./active-active-rules.ts";
+import { archiveViolations } from "./archive-rules.ts";
+import { degradationViolations } from "./degradation-rules.ts";
+import { directoryConflicts } from "./directory-conflicts.ts";
+import { dnsViolations } from "./dns-rules.ts";
+import { findDuplicates } from "./duplicates.ts";
+import { edgeViolations } from "./edge-rules.ts";
+import { endpointViolations } from "./endpoint-rules.ts";
+import { followPrimaryViolations } from "./follow-primary-rules.ts";
+import { hostViolations } from "./host-rules.ts";
+import { findAddressCollisions } from "./listeners.ts";
+import { isDefined, mayServe } from "./may-serve.ts";
+import { postgresViolations } from "./postgres-rules.ts";
+import { routeViolations } from "./route-rules.ts";
+import { standbyViolations } from "./standby-rules.ts";
+import { survivalViolations } from "./survival-rules.ts";
+import { requestLimitViolations } from "./traffic-rules.ts";
+import { walCopyViolations } from "./wal-copy-rules.ts";
 
-export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
+export function findViolations(drafts: Drafts, baseDir: string): readonly Violation[] {
   return [
-    ...doubles(drafts),
-    ...takenTwice(drafts).certain,
-    ...folders(drafts, baseDir),
+    ...findDuplicates(drafts),
+    ...findAddressCollisions(drafts).certain,
+    ...directoryConflicts(drafts, baseDir),
     ...placements(drafts),
-    ...hostBreaches(drafts),
-    ...survivalBreaches(drafts),
-    ...archiveBreaches(drafts),
-    ...walCopyBreaches(drafts),
-    ...followPrimaryBreaches(drafts),
-    ...standbyBreaches(drafts),
-    ...postgresBreaches(drafts),
-    ...sharedBreaches(drafts),
+    ...hostViolations(drafts),
+    ...survivalViolations(drafts),
+    ...archiveViolations(drafts),
+    ...walCopyViolations(drafts),
+    ...followPrimaryViolations(drafts),
+    ...standbyViolations(drafts),
+    ...postgresViolations(drafts),
+    ...activeActiveViolations(drafts),
     ...withoutAgent(drafts),
     ...services(drafts),
-    ...endpointBreaches(drafts),
-    ...routeBreaches(drafts),
-    ...degradations(drafts),
-    ...servingBreaches(drafts),
-    ...dnsBreaches(drafts),
+    ...endpointViolations(drafts),
+    ...routeViolations(drafts),
+    ...degradationViolations(drafts),
+    ...edgeViolations(drafts),
+    ...dnsViolations(drafts),
     ...unverifiable(drafts),
     ...halfLogins(drafts),
     ...plans(drafts),
@@ -52,7 +52,7 @@ export function breaches(drafts: Drafts, baseDir: string): readonly Breach[] {
   ];
 }
 
-function emptyTimes({ Guardrail }: Drafts): readonly Breach[] {
+function emptyTimes({ Guardrail }: Drafts): readonly Violation[] {
   return Guardrail.flatMap((draft) => {
     const { refuse } = draft.spec;
     if (refuse?.kind !== "between" || !refuse.from || !refuse.until || refuse.from < refuse.until) return [];
@@ -62,8 +62,8 @@ function emptyTimes({ Guardrail }: Drafts): readonly Breach[] {
   });
 }
 
-function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly Breach[] {
-  const found = planBreaches(Plan, {
+function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly Violation[] {
+  const found = planViolations(Plan, {
     services: new Map(
       Service.map(({ name = "", spec }) => [
         name,
@@ -91,7 +91,7 @@ function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly B
   });
 }
 
-function halfLogins(drafts: Drafts): readonly Breach[] {
+function halfLogins(drafts: Drafts): readonly Violation[] {
   return drafts.Notification.flatMap((draft) => {
     const { to } = draft.spec;
     if (to?.kind !== "mail" || (to.user == null) === (to.passwordFile == null)) return [];
@@ -102,7 +102,7 @@ function halfLogins(drafts: Drafts): readonly Breach[] {
 }
 
 /** HAProxy can compare a certificate with a host name but not with an address. TLS to an address would not protect against interception. */
-function unverifiable(drafts: Drafts): readonly Breach[] {
+function unverifiable(drafts: Drafts): readonly Violation[] {
   const [router] = drafts.Router;
   if (!router) return [];
   const first = { draft: router, path: ["kind"], label: "the data plane" };
@@ -118,10 +118,10 @@ function unverifiable(drafts: Drafts): readonly Breach[] {
 }
 
 /** Members may only be in regions that may hold their rows, and not in a witness region. */
-function placements(drafts: Drafts): readonly Breach[] {
-  const found: Breach[] = [];
+function placements(drafts: Drafts): readonly Violation[] {
+  const found: Violation[] = [];
   for (const draft of drafts.DataStore) {
-    const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isThere);
+    const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
     for (const [index, member] of (draft.spec.members ?? []).entries()) {
       const region = drafts.Region.find(({ name }) => name !== undefined && name === member?.region);
       if (region === undefined || member === undefined) continue;
@@ -155,7 +155,7 @@ function placements(drafts: Drafts): readonly Breach[] {
 }
 
 /** Checks regions without an agent for things that need one. */
-function withoutAgent(drafts: Drafts): readonly Breach[] {
+function withoutAgent(drafts: Drafts): readonly Violation[] {
   const bare = drafts.Region.filter(({ spec }) => lacksAgent(spec));
   const [first] = bare;
   if (first && bare.length === drafts.Region.length) {
@@ -185,7 +185,7 @@ function withoutAgent(drafts: Drafts): readonly Breach[] {
 }
 
 /** Backups need a region with a member: only hosts of members may copy the data, and such a region may hold the rows. */
-function backupPlace(draft: Draft<"DataStore">): readonly Breach[] {
+function backupPlace(draft: Draft<"DataStore">): readonly Violation[] {
   const region = draft.spec.backups?.region;
   const regions = (draft.spec.members ?? []).map((member) => member?.region);
   if (region === undefined || regions.includes(region) || regions.includes(undefined)) return [];
@@ -195,12 +195,12 @@ function backupPlace(draft: Draft<"DataStore">): readonly Breach[] {
   return [{ draft, path, message, hint }];
 }
 
-function services(drafts: Drafts): readonly Breach[] {
-  const found: Breach[] = [];
+function services(drafts: Drafts): readonly Violation[] {
+  const found: Violation[] = [];
   const serving = drafts.Region.filter(({ spec }) => spec.role !== "witness");
   for (const draft of drafts.Service) {
-    const regions = (draft.spec.sovereignty?.regions ?? []).filter(isThere);
-    const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isThere);
+    const regions = (draft.spec.sovereignty?.regions ?? []).filter(isDefined);
+    const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
     const allowed = serving
       .filter((region) => mayServe(region, regions, jurisdictions))
       .map(({ name }) => name);
@@ -212,7 +212,7 @@ function services(drafts: Drafts): readonly Breach[] {
       const message = `region ${quote(region.name!)} may not serve ${quote(draft.name ?? "this service")}`;
       const hint = witness
         ? "a witness only monitors and votes"
-        : `its sovereignty allows ${allowed.filter(isThere).join(", ") || "no region"}`;
+        : `its sovereignty allows ${allowed.filter(isDefined).join(", ") || "no region"}`;
       const first = witness
         ? { draft: region, path: ["spec", "role"], label: "a witness" }
         : { draft, path: ["spec", "sovereignty"], label: "the limit" };
@@ -224,7 +224,7 @@ function services(drafts: Drafts): readonly Breach[] {
       found.push({ draft, path: ["spec", "sovereignty"], message, hint });
     }
     found.push(
-      ...requestLimitBreaches(drafts, draft, (some, lawful) =>
+      ...requestLimitViolations(drafts, draft, (some, lawful) =>
         serving
           .filter((region) => allowed.includes(region.name) && mayServe(region, some, lawful))
           .map(({ name }) => name),

@@ -1,9 +1,9 @@
 /** Checks that a region has what its declared standby mode needs. */
 
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Drafts } from "../draft.ts";
+import type { Drafts, Violation } from "../draft.ts";
 
-export function standbyBreaches({ Region, DataStore, Service, Plan }: Drafts): readonly Breach[] {
+export function standbyViolations({ Region, DataStore, Service, Plan }: Drafts): readonly Violation[] {
   return Region.flatMap((draft) => {
     const { standby, role } = draft.spec;
     if (standby?.mode === undefined) return [];
@@ -32,7 +32,7 @@ export function standbyBreaches({ Region, DataStore, Service, Plan }: Drafts): r
       [mode !== "hot" && plan === null, "names no plan", 'add "plan": the one that starts its services'],
       [mode === "hot" && typeof plan === "string", "names a plan", 'remove "plan", or choose "warm"'],
     ] as const;
-    const breach = (field: string, message: string, hint: string): Breach => ({
+    const breach = (field: string, message: string, hint: string): Violation => ({
       ...{ draft, path: ["spec", "standby", field], message, hint },
     });
     const plans = Plan.map(({ name }) => name);

@@ -1,14 +1,14 @@
 /** Checks that the members of a data store are placed so that commits can survive what the file asks for. */
 
 import { quote } from "../decoding/scalar.ts";
-import { type Breach, type Draft, type Drafts, draftHosts } from "../draft.ts";
+import { type Draft, type Drafts, draftHosts, type Violation } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
 
-export function survivalBreaches(drafts: Drafts): readonly Breach[] {
+export function survivalViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DataStore.flatMap((draft) => breachOf(drafts, draft) ?? []);
 }
 
-function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Breach | null {
+function breachOf({ Region }: Drafts, draft: Draft<"DataStore">): Violation | null {
   const { replication, members = [], walCopy, writes } = draft.spec;
   if (replication?.kind !== "synchronous" || replication.survive === undefined) return null;
   const { survive, rpo, acknowledgements = 1 } = replication;

@@ -1,23 +1,23 @@
 /** Checks the limits on a service's requests for mistakes between fields. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, Violation } from "../draft.ts";
 
 /** `allowed`: regions that may serve the service under its own limits. */
-export type Allowing = (
+export type CheckAllowedRegions = (
   regions: readonly string[],
   jurisdictions: readonly string[],
 ) => readonly (string | undefined)[];
 
-export function requestLimitBreaches(
+export function requestLimitViolations(
   drafts: Drafts,
   draft: Draft<"Service">,
-  allowing: Allowing,
-): readonly Breach[] {
+  allowing: CheckAllowedRegions,
+): readonly Violation[] {
   const requests = draft.spec.sovereignty?.requests;
   if (!requests) return [];
   const above = ["spec", "sovereignty", "requests"] as const;
-  const found: Breach[] = [];
+  const found: Violation[] = [];
   for (const [index, limit] of (requests.limits ?? []).entries()) {
     if (limit === undefined) continue;
     const path = [...above, "limits", index];

@@ -2,24 +2,24 @@
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Breach, Drafts } from "../draft.ts";
+import type { Drafts, Violation } from "../draft.ts";
 import { lacksAgent } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
-import { isThere } from "./may-serve.ts";
+import { isDefined } from "./may-serve.ts";
 
 /** Like the name of a member, since commits wait for it as for one. */
 export const walCopyName = (dataStore: string) => `${dataStore}-wal`;
 
-export function walCopyBreaches(drafts: Drafts): readonly Breach[] {
+export function walCopyViolations(drafts: Drafts): readonly Violation[] {
   const members = drafts.DataStore.flatMap(({ spec }) => spec.members ?? []);
   return drafts.DataStore.flatMap((draft) => {
     const { walCopy, replication, sovereignty } = draft.spec;
     if (walCopy?.region === undefined) return [];
-    const found: Breach[] = [];
+    const found: Violation[] = [];
     const tell = (path: Path, message: string, hint: string) =>
       found.push({ draft, path: ["spec", ...path], message, hint });
     const at = drafts.Region.find(({ name }) => name === walCopy.region)?.spec;
-    const limits = (sovereignty?.jurisdictions ?? []).filter(isThere);
+    const limits = (sovereignty?.jurisdictions ?? []).filter(isDefined);
     const jurisdiction = at?.jurisdiction;
     if (draft.spec.members?.some((member) => writtenHost(member) === writtenHost(walCopy)))
       tell(

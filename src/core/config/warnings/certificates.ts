@@ -1,13 +1,13 @@
 /** Finds certificates that an authority would not issue. */
 import { groupBy } from "../../model/primitives/group-by.ts";
-import type { Doubt, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 
-export function doubtfulCertificates(drafts: Drafts): readonly Doubt[] {
+export function certificateWarnings(drafts: Drafts): readonly DraftWarning[] {
   return [...drafts.Edge.flatMap(challengesElsewhere), ...tooManyAlike(drafts)];
 }
 
 /** An authority asks at port 80 (RFC 8555, 8.3). Balancers may pass that on to any port. */
-function challengesElsewhere(draft: Draft<"Edge">): readonly Doubt[] {
+function challengesElsewhere(draft: Draft<"Edge">): readonly DraftWarning[] {
   const { http, tls, tcpTls, trustedProxies } = draft.spec;
   if (!(tls?.acme || tcpTls?.acme) || !http?.port || http.port === 80 || trustedProxies) return [];
   return [
@@ -28,7 +28,7 @@ const alikeMax = 5;
 const letsEncrypt = /^https:\/\/acme-v02\.api\.letsencrypt\.org[:/]/i;
 
 /** Each edge orders its own, and one for both listeners if they want the same. */
-function tooManyAlike(drafts: Drafts): readonly Doubt[] {
+function tooManyAlike(drafts: Drafts): readonly DraftWarning[] {
   const orders = drafts.Edge.flatMap((draft) => {
     const wishes = (["tls", "tcpTls"] as const).flatMap((part) => {
       const acme = draft.spec[part]?.acme;
@@ -47,7 +47,7 @@ function tooManyAlike(drafts: Drafts): readonly Doubt[] {
     same.length <= alikeMax
       ? []
       : same.map(
-          ({ draft, path }): Doubt => ({
+          ({ draft, path }): DraftWarning => ({
             severity: "warning",
             cause: `alike ${names}`,
             draft,

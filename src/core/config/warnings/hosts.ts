@@ -1,14 +1,14 @@
 /** Finds invalid hosts, and addresses that the system reads differently than people. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 
-export interface HostTrouble {
+export interface HostNameProblem {
   readonly message: string;
   /** The probable intention, if known. */
   readonly instead: string | null;
 }
 
 /** null: no problem is known. `host`: without brackets. */
-export function troubleWith(host: string): HostTrouble | null {
+export function hostNameProblem(host: string): HostNameProblem | null {
   if (host.includes(":"))
     return parseNetwork(host) ? null : { message: `${host} is not a valid IPv6 address`, instead: null };
   if (!/^[0-9.]+$/.test(host)) {

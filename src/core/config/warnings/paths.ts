@@ -2,10 +2,10 @@
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
-import type { Doubt, Drafts } from "../draft.ts";
+import type { Drafts, DraftWarning } from "../draft.ts";
 
-export function doubtfulPaths(drafts: Drafts): readonly Doubt[] {
-  return pathsOf(drafts).flatMap(([draft, path, written]): readonly Doubt[] => {
+export function pathWarnings(drafts: Drafts): readonly DraftWarning[] {
+  return pathsOf(drafts).flatMap(([draft, path, written]): readonly DraftWarning[] => {
     const doubt = written === undefined ? null : (doubtOf(written) ?? volatile(draft, path, written));
     if (doubt === null) return [];
     const [cause, message, hint] = doubt;
@@ -46,7 +46,7 @@ function doubtOf(path: string): readonly [cause: string, message: string, hint: 
 const lasting = ["dataDir", "folder", "path", "stateDir"];
 
 function volatile(
-  draft: Doubt["draft"],
+  draft: DraftWarning["draft"],
   path: Path,
   written: string,
 ): readonly [cause: string, message: string, hint: string] | null {
@@ -59,7 +59,7 @@ function volatile(
   ];
 }
 
-type Written = readonly [draft: Doubt["draft"], path: Path, written: string | undefined];
+type Written = readonly [draft: DraftWarning["draft"], path: Path, written: string | undefined];
 
 function pathsOf(drafts: Drafts): readonly Written[] {
   return [

@@ -2,16 +2,16 @@
 import { inNetwork, parseIp, parseNetwork } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
 import { nearest } from "../decoding/similar-word.ts";
-import type { Doubt, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 import { settingNames } from "./setting-names.ts";
 
 const builtin = ["C", "C.UTF-8", "PG_UNICODE_FAST"];
 /** Words of GRANT. */
 const reserved = ["public", "none"];
 
-export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
+export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[] {
   return DataStore.flatMap((draft) => {
-    const found: Doubt[] = [
+    const found: DraftWarning[] = [
       ...unknownSettings(draft),
       ...wrongUnits(draft),
       ...notPreloaded(draft),
@@ -44,8 +44,8 @@ export function doubtfulPostgres({ DataStore }: Drafts): readonly Doubt[] {
 }
 
 /** A name that is no slip of a known one may belong to a server that is built on PostgreSQL, so it is only a warning. */
-function unknownSettings(draft: Draft<"DataStore">): readonly Doubt[] {
-  return Object.keys(draft.spec.settings ?? {}).flatMap((name): readonly Doubt[] => {
+function unknownSettings(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  return Object.keys(draft.spec.settings ?? {}).flatMap((name): readonly DraftWarning[] => {
     const plain = name.toLowerCase();
     if (plain.includes(".") || settingNames.includes(plain)) return [];
     const meant = nearest(plain, settingNames);
@@ -74,10 +74,10 @@ const preloaded = [
 ];
 
 /** Only a warning: an adopted cluster may load it by its own files. */
-function notPreloaded(draft: Draft<"DataStore">): readonly Doubt[] {
+function notPreloaded(draft: Draft<"DataStore">): readonly DraftWarning[] {
   const preload = draft.spec.preload ?? [];
   return (draft.spec.databases ?? []).flatMap((database, at) =>
-    (database?.extensions ?? []).flatMap((name, place): readonly Doubt[] =>
+    (database?.extensions ?? []).flatMap((name, place): readonly DraftWarning[] =>
       name === undefined || !preloaded.includes(name) || preload.includes(name)
         ? []
         : [
@@ -95,9 +95,9 @@ function notPreloaded(draft: Draft<"DataStore">): readonly Doubt[] {
 }
 
 /** Only a warning: the rule may be meant for a tool that connects to the members themselves. */
-function rulesForClients(draft: Draft<"DataStore">): readonly Doubt[] {
+function rulesForClients(draft: Draft<"DataStore">): readonly DraftWarning[] {
   const hosts = (draft.spec.members ?? []).flatMap((member) => member?.address?.host ?? []);
-  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly Doubt[] => {
+  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly DraftWarning[] => {
     const [, database, cidr = ""] = /^\s*host\w*\s+(\S+)\s+\S+\s+(\S+\/\d+)\s/.exec(line) ?? [];
     const network = parseNetwork(cidr);
     if (network === null || database === "replication") return [];
@@ -117,8 +117,8 @@ function rulesForClients(draft: Draft<"DataStore">): readonly Doubt[] {
 }
 
 /** A gate connects to its member in plain text. Only a warning, for the same reason. */
-function encryptedRules(draft: Draft<"DataStore">): readonly Doubt[] {
-  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly Doubt[] => {
+function encryptedRules(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  return (draft.spec.hba ?? []).flatMap((line = "", at): readonly DraftWarning[] => {
     const [type = "", database, ...rest] = line.replace(/#.*/, "").trim().split(/\s+/);
     const needsCertificate = rest.slice(2).some((field) => /^(cert$|clientcert=)/.test(field));
     if (
@@ -147,8 +147,8 @@ const sized = /(_mem|_buffers|_size)$/;
 const units = ["B", "kB", "MB", "GB", "TB"];
 
 /** PostgreSQL tells upper from lower case in units, and knows no short ones. */
-function wrongUnits(draft: Draft<"DataStore">): readonly Doubt[] {
-  return Object.entries(draft.spec.settings ?? {}).flatMap(([name, value = ""]): readonly Doubt[] => {
+function wrongUnits(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  return Object.entries(draft.spec.settings ?? {}).flatMap(([name, value = ""]): readonly DraftWarning[] => {
     const [, number = "", unit = ""] = /^([\d.]+)\s*([a-z]+)$/i.exec(value) ?? [];
     const meant = units.find((one) => one[0]?.toLowerCase() === unit[0]?.toLowerCase());
     if (!sized.test(name.toLowerCase()) || meant === undefined || units.includes(unit)) return [];

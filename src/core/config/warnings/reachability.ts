@@ -2,12 +2,12 @@
 
 import type { Path } from "../decoding/read.ts";
 import { isAnyAddress, isLocal, parseOrigin } from "../decoding/units.ts";
-import type { Doubt, Drafts } from "../draft.ts";
+import type { Drafts, DraftWarning } from "../draft.ts";
 import { draftHosts, lacksAgent } from "../draft.ts";
 import { writtenHost } from "../fields/hosts.ts";
 import { machinesOf } from "../validation/machines.ts";
 
-export function unreachable(drafts: Drafts): readonly Doubt[] {
+export function reachabilityWarnings(drafts: Drafts): readonly DraftWarning[] {
   const machines = machinesOf(drafts);
   const hosts = new Set(
     [...drafts.Region.filter(({ spec }) => lacksAgent(spec)), ...draftHosts(drafts.Region)].map(
@@ -18,7 +18,7 @@ export function unreachable(drafts: Drafts): readonly Doubt[] {
   const isSpread = hosts.size > 1 && drafts.Topology.some(({ spec }) => spec.store?.kind === "etcd");
   const edges = [...drafts.Edge, ...drafts.Router];
   return asked(drafts, (place) => edges.some(({ spec }) => writtenHost(spec) !== place)).flatMap(
-    ([draft, path, host, who]): readonly Doubt[] => {
+    ([draft, path, host, who]): readonly DraftWarning[] => {
       if (host === undefined || !isLocal(host) || !(isAnyAddress(host) || isSpread)) return [];
       const hint = isAnyAddress(host)
         ? "write the address of the host; only an edge's listeners for clients may keep this address"
@@ -41,7 +41,7 @@ export function unreachable(drafts: Drafts): readonly Doubt[] {
 const entering = "edges of other regions";
 const agents = "agents of other regions";
 
-type Asked = readonly [draft: Doubt["draft"], path: Path, host: string | undefined, who: string];
+type Asked = readonly [draft: DraftWarning["draft"], path: Path, host: string | undefined, who: string];
 
 /** `isEntered`: whether people and SQL clients connect from outside the region. */
 function asked(drafts: Drafts, isEntered: (region: string | undefined) => boolean): readonly Asked[] {

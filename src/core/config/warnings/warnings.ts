@@ -6,23 +6,23 @@
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import { formatAddress, parseOrigin } from "../decoding/units.ts";
-import type { Doubt, Draft, Drafts } from "../draft.ts";
+import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 import { lacksAgent } from "../draft.ts";
-import { addressesIn, takenTwice } from "../validation/listeners.ts";
-import { doubtfulCertificates } from "./certificates.ts";
-import { troubleWith } from "./hosts.ts";
-import { doubtfulPaths } from "./paths.ts";
-import { doubtfulPostgres } from "./postgres.ts";
-import { unreachable } from "./reachability.ts";
+import { addressesIn, findAddressCollisions } from "../validation/listeners.ts";
+import { certificateWarnings } from "./certificates.ts";
+import { hostNameProblem } from "./hosts.ts";
+import { pathWarnings } from "./paths.ts";
+import { postgresWarnings } from "./postgres.ts";
+import { reachabilityWarnings } from "./reachability.ts";
 
-export function doubts(drafts: Drafts): readonly Doubt[] {
+export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
   return once([
-    ...doubtfulPaths(drafts),
-    ...doubtfulPostgres(drafts),
-    ...unreachable(drafts),
+    ...pathWarnings(drafts),
+    ...postgresWarnings(drafts),
+    ...reachabilityWarnings(drafts),
     ...hostsThatAreNone(drafts),
-    ...takenTwice(drafts).likely.map(
-      (likely): Doubt => ({ ...likely, severity: "warning", cause: likely.message }),
+    ...findAddressCollisions(drafts).likely.map(
+      (likely): DraftWarning => ({ ...likely, severity: "warning", cause: likely.message }),
     ),
     ...endpointsOfEtcd(drafts),
     ...drafts.Service.flatMap((draft) => [
@@ -36,21 +36,21 @@ export function doubts(drafts: Drafts): readonly Doubt[] {
     ...gatesThatNobodyOpens(drafts),
     ...idleRegions(drafts),
     ...drafts.Edge.flatMap(trustInEverybody),
-    ...doubtfulCertificates(drafts),
+    ...certificateWarnings(drafts),
     ...withoutEffect(drafts),
   ]);
 }
 
 /** Keeps the first doubt of each cause, with the lines of the others. */
-function once(all: readonly Doubt[]): readonly Doubt[] {
-  const byCause = new Map<string, [Doubt, ...Doubt[]]>();
+function once(all: readonly DraftWarning[]): readonly DraftWarning[] {
+  const byCause = new Map<string, [DraftWarning, ...DraftWarning[]]>();
   for (const doubt of all) {
     const known = byCause.get(doubt.cause);
     if (known) known.push(doubt);
     else byCause.set(doubt.cause, [doubt]);
   }
   return [...byCause.values()].map(([first, ...others]) => {
-    const lineOf = ({ draft, path }: Doubt) => draft.at(path).line;
+    const lineOf = ({ draft, path }: DraftWarning) => draft.at(path).line;
     const lines = [...new Set(others.map(lineOf))].filter((line) => line !== lineOf(first));
     const shown = lines.slice(0, 10).join(", ") + (lines.length > 10 ? ` and ${lines.length - 10} more` : "");
     return lines.length === 0 ? first : { ...first, hint: `${first.hint}; also in line ${shown}` };
@@ -58,13 +58,13 @@ function once(all: readonly Doubt[]): readonly Doubt[] {
 }
 
 /** `www.shop.example` in `shop.example`: the domain would be there twice, as after a forgotten dot in a zone file. */
-function wholeNames(draft: Draft<"DnsZone">): readonly Doubt[] {
+function wholeNames(draft: Draft<"DnsZone">): readonly DraftWarning[] {
   const { domain, names, aliases } = draft.spec;
   if (domain === undefined) return [];
   return (["names", "aliases"] as const).flatMap((field) =>
     Object.keys((field === "names" ? names : aliases) ?? {})
       .filter((label) => label === domain || label.endsWith(`.${domain}`))
-      .map((label): Doubt => {
+      .map((label): DraftWarning => {
         const short = label === domain ? "@" : label.slice(0, -domain.length - 1);
         const message = `${quote(label)} means ${label}.${domain}: names are below the domain`;
         const path = ["spec", field, label];
@@ -74,8 +74,8 @@ function wholeNames(draft: Draft<"DnsZone">): readonly Doubt[] {
 }
 
 /** Edges compare whole segments of the decoded path, without the query. */
-function limitsOnPaths(draft: Draft<"Service">): readonly Doubt[] {
-  return (draft.spec.sovereignty?.requests?.limits ?? []).flatMap((limit, index): readonly Doubt[] => {
+function limitsOnPaths(draft: Draft<"Service">): readonly DraftWarning[] {
+  return (draft.spec.sovereignty?.requests?.limits ?? []).flatMap((limit, index): readonly DraftWarning[] => {
     if (limit?.when?.kind !== "path" || limit.when.prefix === undefined) return [];
     const { prefix } = limit.when;
     const sign = /[?#*;%\\]|\/\/|\/\.{1,2}(?=\/|$)/.exec(prefix)?.[0];
@@ -94,7 +94,7 @@ function limitsOnPaths(draft: Draft<"Service">): readonly Doubt[] {
 }
 
 /** Edges refuse every table in which a service has no target. */
-function weights(draft: Draft<"Service">): readonly Doubt[] {
+function weights(draft: Draft<"Service">): readonly DraftWarning[] {
   const endpoints = draft.spec.endpoints ?? [];
   if (endpoints.length === 0 || endpoints.some((endpoint) => endpoint?.weight !== 0)) return [];
   const message = `every endpoint of ${quote(draft.name ?? "this service")} has weight 0, so none would serve it`;
@@ -103,7 +103,7 @@ function weights(draft: Draft<"Service">): readonly Doubt[] {
   return [{ severity: "error", cause: `weights ${draft.name}`, draft, path, message, hint }];
 }
 
-function availability(draft: Draft<"Service">): readonly Doubt[] {
+function availability(draft: Draft<"Service">): readonly DraftWarning[] {
   const share = draft.spec.objectives?.availability;
   if (share === 1) {
     const message = "an availability of 100% leaves no budget for errors, so there are no alerts on it";
@@ -122,8 +122,8 @@ function availability(draft: Draft<"Service">): readonly Doubt[] {
   return [{ severity, cause: `availability ${draft.name}`, draft, path, message, hint }];
 }
 
-function journeys(drafts: Drafts, draft: Draft<"Service">): readonly Doubt[] {
-  const found: Doubt[] = [];
+function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarning[] {
+  const found: DraftWarning[] = [];
   for (const [index, journey] of (draft.spec.journeys ?? []).entries()) {
     for (const [at, step] of (journey?.steps ?? []).entries()) {
       const path = (field: string): Path => ["spec", "journeys", index, "steps", at, field];
@@ -152,8 +152,8 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly Doubt[] {
   return found;
 }
 
-function members(draft: Draft<"DataStore">): readonly Doubt[] {
-  const found: Doubt[] = [];
+function members(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  const found: DraftWarning[] = [];
   const all = draft.spec.members ?? [];
   if (all.length > 0 && all.every((member) => member?.promotable === false)) {
     const message = `no member of ${quote(draft.name ?? "this data store")} may become primary, so it can never start`;
@@ -180,7 +180,7 @@ function members(draft: Draft<"DataStore">): readonly Doubt[] {
   return found;
 }
 
-function hostsThatAreNone(drafts: Drafts): readonly Doubt[] {
+function hostsThatAreNone(drafts: Drafts): readonly DraftWarning[] {
   const endpoints = drafts.Topology.flatMap((draft) => {
     const { store } = draft.spec;
     return store?.kind !== "etcd"
@@ -200,8 +200,8 @@ function hostsThatAreNone(drafts: Drafts): readonly Doubt[] {
     ),
   );
   return [...addressesIn(drafts), ...endpoints, ...servers].flatMap(
-    ({ draft, path, address }): readonly Doubt[] => {
-      const trouble = troubleWith(address.host);
+    ({ draft, path, address }): readonly DraftWarning[] => {
+      const trouble = hostNameProblem(address.host);
       if (trouble === null) return [];
       const { message, instead } = trouble;
       const hint =
@@ -214,10 +214,10 @@ function hostsThatAreNone(drafts: Drafts): readonly Doubt[] {
 }
 
 /** The gate of a member is opened by the edge of its region. */
-function gatesThatNobodyOpens(drafts: Drafts): readonly Doubt[] {
+function gatesThatNobodyOpens(drafts: Drafts): readonly DraftWarning[] {
   const withEdge = new Set(drafts.Edge.map(({ spec }) => spec.region));
   return drafts.DataStore.flatMap((draft) =>
-    (draft.spec.members ?? []).flatMap((member, at): readonly Doubt[] => {
+    (draft.spec.members ?? []).flatMap((member, at): readonly DraftWarning[] => {
       if (member?.region === undefined || withEdge.has(member.region)) return [];
       const path = ["spec", "members", at, "gate"];
       const message = `region ${quote(member.region)} has no edge to run this gate, so SQL clients can connect only from the member's own host`;
@@ -228,8 +228,8 @@ function gatesThatNobodyOpens(drafts: Drafts): readonly Doubt[] {
   );
 }
 
-function endpointsOfEtcd(drafts: Drafts): readonly Doubt[] {
-  const found: Doubt[] = [];
+function endpointsOfEtcd(drafts: Drafts): readonly DraftWarning[] {
+  const found: DraftWarning[] = [];
   for (const draft of drafts.Topology) {
     const { store } = draft.spec;
     if (store?.kind !== "etcd") continue;
@@ -265,7 +265,7 @@ function endpointsOfEtcd(drafts: Drafts): readonly Doubt[] {
   return found;
 }
 
-function idleRegions(drafts: Drafts): readonly Doubt[] {
+function idleRegions(drafts: Drafts): readonly DraftWarning[] {
   const used = new Set([
     ...drafts.DataStore.flatMap(({ spec }) => (spec.members ?? []).map((member) => member?.region)),
     ...drafts.Service.flatMap(({ spec }) => (spec.endpoints ?? []).map((endpoint) => endpoint?.region)),
@@ -289,8 +289,8 @@ function idleRegions(drafts: Drafts): readonly Doubt[] {
 }
 
 /** Limits by network and logs follow the address that a trusted proxy names. */
-function trustInEverybody(draft: Draft<"Edge">): readonly Doubt[] {
-  return (draft.spec.trustedProxies ?? []).flatMap((network, at): readonly Doubt[] => {
+function trustInEverybody(draft: Draft<"Edge">): readonly DraftWarning[] {
+  return (draft.spec.trustedProxies ?? []).flatMap((network, at): readonly DraftWarning[] => {
     if (!network?.endsWith("/0")) return [];
     return [
       {
@@ -306,9 +306,9 @@ function trustInEverybody(draft: Draft<"Edge">): readonly Doubt[] {
 }
 
 /** Warns of fields without any effect yet, since their author relies on them. */
-function withoutEffect(drafts: Drafts): readonly Doubt[] {
-  const found: Doubt[] = [];
-  const add = (draft: Doubt["draft"], path: Path, hint: string, when = "yet") => {
+function withoutEffect(drafts: Drafts): readonly DraftWarning[] {
+  const found: DraftWarning[] = [];
+  const add = (draft: DraftWarning["draft"], path: Path, hint: string, when = "yet") => {
     const field = path
       .filter((step) => typeof step === "string")
       .slice(1)

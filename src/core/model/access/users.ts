@@ -70,7 +70,7 @@ export interface Proposal {
 }
 
 /** The record `people` of the control store, which each agent also keeps on disk. */
-export interface PeopleRecord {
+export interface UsersRecord {
   readonly schema: 1;
   /** Rises with each change. */
   readonly number: number;
@@ -83,7 +83,7 @@ export interface PeopleRecord {
   readonly proposals: readonly Proposal[];
 }
 
-export const noUsers: PeopleRecord = {
+export const noUsers: UsersRecord = {
   schema: 1,
   number: 0,
   accounts: [],
@@ -116,7 +116,7 @@ export interface Subject {
 }
 
 /** A requested change to users, tokens or the identity provider. */
-export type PeopleChange =
+export type UsersChange =
   /** A `tokenForMs` above 0 also creates a token with that lifetime. */
   | ({
       readonly act: "add";
@@ -129,12 +129,12 @@ export type PeopleChange =
   | { readonly act: "revoke-token"; readonly id: string }
   | ({ readonly act: "provider" } & IdentityProvider)
   | { readonly act: "no-provider" }
-  | { readonly act: "shared-token"; readonly for: PeopleRecord["sharedToken"] }
+  | { readonly act: "shared-token"; readonly for: UsersRecord["sharedToken"] }
   /** Revokes all sessions and break-glass access. Account tokens stay valid. */
   | { readonly act: "sign-out" };
 
 /** The record as the API returns it, without token hashes. */
-export interface PeopleView extends Omit<PeopleRecord, "accounts" | "proposals" | "schema"> {
+export interface UsersView extends Omit<UsersRecord, "accounts" | "proposals" | "schema"> {
   readonly accounts: readonly (Omit<Account, "tokens"> & {
     readonly tokens: readonly Omit<AccountToken, "hash">[];
   })[];

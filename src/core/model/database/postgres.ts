@@ -122,7 +122,7 @@ const owned: Readonly<Record<string, string>> = {
 };
 
 /** Returns why a user may not choose this setting, or an empty string. Names are case-insensitive. */
-export function whyOwned(name: string, value = ""): string {
+export function managedSettingReason(name: string, value = ""): string {
   const plain = name.toLowerCase();
   if (Object.hasOwn(owned, plain)) return `Holdfast sets it: ${owned[plain]}`;
   return plain === "wal_level" && value.toLowerCase() === "minimal"
@@ -188,7 +188,7 @@ export function whyNoHbaRule(line: string): string {
 }
 
 /** Commits that a user has configured to be acknowledged before a standby has them. */
-export interface EarlyCommits {
+export interface AsyncCommits {
   /** `role app`, `database orders`, `subscription stock in database orders` */
   readonly who: string;
   /** The statement or action that makes them synchronous again. */

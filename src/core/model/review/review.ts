@@ -1,6 +1,6 @@
 /** Post-incident reviews: the evidence from all regions, and the notes and action items that operators add. */
 import type { RegionName } from "../id.ts";
-import type { AlarmRecord } from "../notice.ts";
+import type { AlertRecord } from "../notification.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 import type { RecentView } from "./recent.ts";
 
@@ -8,7 +8,7 @@ import type { RecentView } from "./recent.ts";
 export interface EvidenceRecord {
   readonly schema: 1;
   readonly region: RegionName;
-  readonly alarm: AlarmRecord;
+  readonly alarm: AlertRecord;
   readonly changes: RecentView["changes"];
   /** Requests at the edges of the region meanwhile; null: not counted. */
   readonly requests: RequestCounts | null;

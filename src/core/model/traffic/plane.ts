@@ -1,7 +1,7 @@
 /** A data plane as its agent sees it: its capabilities, its current routing table, and any drift from that table. */
 import type { EdgeName, Epoch, Generation, RegionName, ServiceName } from "../id.ts";
 import type { SpanMs } from "../time.ts";
-import type { Speaks } from "../version.ts";
+import type { VersionInfo } from "../version.ts";
 
 export type PlaneKind = "edge" | "haproxy";
 
@@ -41,7 +41,7 @@ export interface TableMark {
 
 export interface PlaneInspection {
   /** For a Holdfast edge: its version and supported table formats (`formats.ts`). */
-  readonly speaks?: Speaks;
+  readonly speaks?: VersionInfo;
   /** The stored table, or null. */
   readonly table: TableMark | null;
   /** One sentence for each difference between the table and the plane's actual configuration. */

@@ -2,7 +2,7 @@
 
 import type { Severity } from "../../model/diagnostic.ts";
 import type { HostName, RegionName } from "../../model/id.ts";
-import { livenessOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/liveness.ts";
 import type { StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
 import { majorityOf } from "../../model/voters.ts";
@@ -14,7 +14,7 @@ export function unlessPlanned({ regions }: StatusView, region: RegionName, sever
 }
 
 /** A region that does not may be the one that is cut off, while the others go on. */
-export function hearsMajority({ regions }: StatusView): boolean {
+export function reachesMajority({ regions }: StatusView): boolean {
   const voters = regions.filter(({ hasAgent }) => hasAgent !== false);
   return voters.length === 0 || majorityOf(voters) <= voters.filter(({ agentAlive }) => agentAlive).length;
 }

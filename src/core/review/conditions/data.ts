@@ -5,11 +5,11 @@ import { howToSettle } from "../../model/database/loss.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
-import { livenessOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/liveness.ts";
+import { hasError, memberDiagnostics } from "../../model/member-diagnostic.ts";
 import { isInMaintenance, isUnserved } from "../../model/needed.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
-import { hasError, memberDiagnostics } from "../../model/remark.ts";
 import {
   copiesOf,
   type DataStoreView,
@@ -20,7 +20,7 @@ import {
   type StatusView,
 } from "../../model/status.ts";
 import type { SpanMs } from "../../model/time.ts";
-import { hearsMajority, isSilent, unlessPlanned } from "./condition.ts";
+import { isSilent, reachesMajority, unlessPlanned } from "./condition.ts";
 
 /** A person has confirmed that it goes on without a copy for that time. */
 function isPlannedAlone({ members }: DataStoreView, { regions }: StatusView): boolean {
@@ -43,7 +43,7 @@ function isPlannedLack(store: DataStoreView, view: StatusView): boolean {
   );
 }
 
-export function ofStore(store: DataStoreView, view: StatusView): readonly Diagnostic[] {
+export function storeConditions(store: DataStoreView, view: StatusView): readonly Diagnostic[] {
   const { isStoreLost, region } = view;
   const { name, primary, frozen, takeover, losses = [], early, passwords, phase, stalled } = store;
   const found: Diagnostic[] = [];
@@ -75,7 +75,7 @@ export function ofStore(store: DataStoreView, view: StatusView): readonly Diagno
         "error",
         isStoreLost
           ? `the agent of ${region} does not know whether writes to ${name} are served: it has lost the control store`
-          : `writes to ${name} are not served${hearsMajority(view) ? "" : `, as far as ${region} can tell`}${store.holding && `: ${store.holding}`}`,
+          : `writes to ${name} are not served${reachesMajority(view) ? "" : `, as far as ${region} can tell`}${store.holding && `: ${store.holding}`}`,
       ),
     );
   if (frozen && primary !== null)
@@ -148,7 +148,7 @@ export function isWhole(copy: MemberView, { primary }: DataStoreView): boolean {
   return copy.name === primary?.member || (copy.streaming && !hasError(copy));
 }
 
-export function ofMember(
+export function memberConditions(
   member: MemberView,
   { primary }: DataStoreView,
   view: StatusView,
@@ -206,7 +206,7 @@ function apart(name: string, { code, text, params }: Diagnostic): readonly [stri
 }
 
 /** While everything else runs, nothing shows that the next loss would leave one copy. */
-export function ofWalCopy(
+export function walCopyConditions(
   { name, walCopy, primary }: DataStoreView,
   view: StatusView,
 ): readonly Diagnostic[] {
@@ -258,7 +258,7 @@ const placeLateMs: SpanMs = 15_000;
 /** The most that users of an archive would accept to lose. */
 const archivePageMs: SpanMs = 900_000;
 
-export function ofArchives(view: StatusView): readonly Diagnostic[] {
+export function archiveConditions(view: StatusView): readonly Diagnostic[] {
   return (view.archives ?? []).flatMap((archive) => {
     const { dataStore, place, behindMs, problem, restoreMs, restoreWithinMs, proof, undone } = archive;
     const where = `the archive of ${dataStore} in ${place}`;

@@ -4,14 +4,14 @@ import { hostIn } from "../../model/address.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { RegionName } from "../../model/id.ts";
-import { livenessOf } from "../../model/life.ts";
+import { livenessOf } from "../../model/liveness.ts";
+import { lacksGate } from "../../model/member-diagnostic.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
-import { lacksGate } from "../../model/remark.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
 import { unlessPlanned } from "./condition.ts";
 
-export function ofRegions(view: StatusView): readonly Diagnostic[] {
+export function regionConditions(view: StatusView): readonly Diagnostic[] {
   const { regions, links = [], region: self } = view;
   const silent = regions.filter((one) => one.name !== self && livenessOf(one) === "silent");
   return [
@@ -38,7 +38,7 @@ export function ofRegions(view: StatusView): readonly Diagnostic[] {
       ),
     ...hostViews(view).flatMap(({ name, awaits = {} }) =>
       Object.entries(awaits).map(([process, fields]) =>
-        diagnostic("awaits-restart", process, "notice", tellAwaits(name, process, fields)),
+        diagnostic("awaits-restart", process, "notice", describeAwaited(name, process, fields)),
       ),
     ),
     ...hostViews(view).flatMap((host) => ofPlanes(host, view)),
@@ -107,11 +107,11 @@ export function adviceOnSilent(agent = ""): string {
   return `check that its host${host && `, ${host},`} runs and reaches the other regions; there: systemctl status holdfast-agent`;
 }
 
-export function tellAwaits(region: RegionName, process: string, fields: readonly string[]): string {
+export function describeAwaited(region: RegionName, process: string, fields: readonly string[]): string {
   return `${process} applies its changed ${fields.join(", ")} at a restart: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 
-export function ofControl(view: StatusView): readonly Diagnostic[] {
+export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] {
   const { isStoreLost, storeRefusal, unpublished, unsent = [], isMute, region } = view;
   const found: Diagnostic[] = isMute
     ? [

@@ -9,7 +9,7 @@ import { isSilent, unlessPlanned } from "./condition.ts";
 /** More regions are counted. */
 const namedMax = 3;
 
-export function ofServices(view: StatusView): readonly Diagnostic[] {
+export function serviceConditions(view: StatusView): readonly Diagnostic[] {
   return view.services.flatMap((service) => {
     const { name, isDown, down = [], level, levelName, order: ordered } = service;
     if (isDown && isPaused(view, name)) return [];
@@ -48,7 +48,7 @@ export function ofServices(view: StatusView): readonly Diagnostic[] {
         ),
       ];
     const found = down
-      .filter(({ region }) => !isOutOfSight(view, region))
+      .filter(({ region }) => !isUnobservable(view, region))
       .map(({ region, seenBy, problem }) =>
         diagnostic(
           "service-down",
@@ -82,7 +82,7 @@ function isPaused({ services, dataStores }: StatusView, service: string): boolea
 }
 
 /** Without the control store an agent cannot tell a region that has failed from its own link to it. */
-export function isOutOfSight(view: StatusView, region: RegionName): boolean {
+export function isUnobservable(view: StatusView, region: RegionName): boolean {
   return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
 }
 
@@ -90,7 +90,7 @@ export function isOutOfSight(view: StatusView, region: RegionName): boolean {
 export function isCovered(view: StatusView, key: string): boolean {
   const [kind, service, region] = key.split("/");
   if (kind !== "service-down" || region === undefined) return false;
-  return isOutOfSight(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
+  return isUnobservable(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
 }
 
 /** Of so many services. Requests may be answered all the same, which no health check shows. */
@@ -101,7 +101,7 @@ export function failsEverywhere(count: number): string {
 /** One failure may be a change of primary that is under way. */
 const failuresMin = 2;
 
-export function ofJourneys(view: StatusView): readonly Diagnostic[] {
+export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[] {
   const { journeys = [], region } = view;
   return journeys
     .filter(({ failed, service }) => failed >= failuresMin && !isPaused(view, service))
@@ -122,7 +122,7 @@ const certificateDays = 14;
 /** Certificates of six days are renewed two days before their end. */
 const renewedBeforeMs = dayMs;
 
-export function ofClientCertificates({
+export function clientCertificateConditions({
   clientCertificates = [],
   saidAt = 0,
   region,
@@ -143,7 +143,7 @@ export function ofClientCertificates({
   });
 }
 
-export function ofDependencies({ dependencies = [], region }: StatusView): readonly Diagnostic[] {
+export function dependencyConditions({ dependencies = [], region }: StatusView): readonly Diagnostic[] {
   return dependencies.flatMap(({ service, name, failed, problem, at, certificateEndsAt }) => {
     if (failed >= failuresMin)
       return [

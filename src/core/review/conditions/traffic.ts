@@ -8,7 +8,7 @@ import {
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 
-export function ofTraffic(view: StatusView): readonly Diagnostic[] {
+export function trafficConditions(view: StatusView): readonly Diagnostic[] {
   const { held = [], failing = [] } = view.traffic ?? {};
   const unexplained = failing.filter(
     (one) =>
@@ -21,7 +21,7 @@ export function ofTraffic(view: StatusView): readonly Diagnostic[] {
 }
 
 /** `4 of 200 requests failed in the last 10 s, mean 12 ms` */
-export function tellResults({ responses, failed, meanMs, overMs = totalsOverMs }: ClientResults): string {
+export function describeResults({ responses, failed, meanMs, overMs = totalsOverMs }: ClientResults): string {
   return `${failed} of ${responses} requests failed in the last ${describeSpan(overMs)}, mean ${describeSpan(meanMs)}`;
 }
 
@@ -53,7 +53,7 @@ function ofFailing(results: ClientResults): Diagnostic {
     "requests-failing",
     `${service}/${region}`,
     "warning",
-    `requests for ${service} fail at the edges of ${region}: ${tellResults(results)}. No other region is known to serve them better`,
+    `requests for ${service} fail at the edges of ${region}: ${describeResults(results)}. No other region is known to serve them better`,
     "look for a bad release, a shared dependency, or one failing route or client in the access log",
   );
 }

@@ -7,12 +7,12 @@
 import type { RegionName } from "../../model/id.ts";
 import type { Preference, RoutingTable, Target } from "../../model/routing.ts";
 import type { Service, Topology } from "../../model/topology.ts";
-import type { Place } from "../share.ts";
+import type { SharedCapacity } from "../share.ts";
 import type { RoundTripOf } from "./round-trips.ts";
 
 export interface PlacementFacts extends Pick<RoutingTable, "regions" | "stores"> {
   readonly topology: Topology;
-  readonly places: ReadonlyMap<RegionName, Place>;
+  readonly places: ReadonlyMap<RegionName, SharedCapacity>;
   readonly roundTripOf: RoundTripOf;
 }
 

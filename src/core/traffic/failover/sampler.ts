@@ -15,7 +15,7 @@ import {
   type TrafficFailoverRules,
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
-import { type Part, partOf } from "../part.ts";
+import { shareOfLimit, type WorkerShare } from "../worker-share.ts";
 import { compareRegion, isWorseElsewhere, samplesKeptMs, toLeave } from "./compare.ts";
 import { RecentResponses } from "./recent.ts";
 import { type RequestOrigin, Suspicion, type TriedEnd } from "./suspicion.ts";
@@ -48,9 +48,9 @@ export interface OpenSample extends RequestOrigin {
 }
 
 /** What the samplers of one process share. */
-export interface SamplingWorld {
+export interface SamplingContext {
   readonly ownRegion: RegionName;
-  readonly part: Part;
+  readonly part: WorkerShare;
   /** In [0, 1). */
   readonly chance: () => number;
   /** Samplers that have samples -> when they took the last. */
@@ -68,7 +68,7 @@ export interface Placement {
 
 export class TrafficSampler {
   rules: TrafficFailoverRules;
-  readonly #world: SamplingWorld;
+  readonly #world: SamplingContext;
   readonly #regions = new Map<RegionName, Suspicion>();
   readonly #clients = new RecentResponses();
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -84,7 +84,7 @@ export class TrafficSampler {
   /** Responses since the last sample. */
   #unsampled = 0;
 
-  constructor(rules: TrafficFailoverRules, world: SamplingWorld) {
+  constructor(rules: TrafficFailoverRules, world: SamplingContext) {
     this.rules = rules;
     this.#world = world;
   }
@@ -212,7 +212,7 @@ export class TrafficSampler {
     this.#taken.clear();
     if (
       now < this.#reviewed.at + review.ms / 8 ||
-      this.#reviewed.samples < partOf(review.samples / 10, this.#world.part)
+      this.#reviewed.samples < shareOfLimit(review.samples / 10, this.#world.part)
     )
       return;
     this.#reviewed = { at: now, samples: 0 };
@@ -248,7 +248,7 @@ export class TrafficSampler {
     const elsewhere = samples.filter((one) => one.region !== region);
     const failed = elsewhere.filter(({ outcome }) => outcome === "failed").length;
     return (
-      partOf(quietSamples, this.#world.part) <= samples.length &&
+      shareOfLimit(quietSamples, this.#world.part) <= samples.length &&
       this.rules.errorRate * elsewhere.length < failed
     );
   }
@@ -256,7 +256,7 @@ export class TrafficSampler {
   /** The part of a limit that this process has for this service. */
   #limitOf(most: number): number {
     const { sampling, part } = this.#world;
-    return partOf(Math.ceil(most / Math.max(1, sampling.size / servicesAtFullRate)), part);
+    return shareOfLimit(Math.ceil(most / Math.max(1, sampling.size / servicesAtFullRate)), part);
   }
 
   /** Takes one sample from each limit, or from none. */
@@ -296,7 +296,7 @@ export class TrafficSampler {
     }
     // Requests that were no longer sampled show that the comparison is over.
     const isOver = newest.at + quietKeptMs <= now || review.samples <= this.#unsampled;
-    const keptFrom = this.#samples.length - (isOver ? 0 : partOf(quietSamples, this.#world.part));
+    const keptFrom = this.#samples.length - (isOver ? 0 : shareOfLimit(quietSamples, this.#world.part));
     const first = this.#samples.findIndex(({ at }, index) => keptFrom <= index || now < at + samplesKeptMs);
     this.#samples.splice(0, first === -1 ? this.#samples.length : first);
     return this.#samples.map(({ at, tookMs, region, route, client, isRandomized, outcome }) => ({

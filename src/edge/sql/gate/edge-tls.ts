@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { TlsAcceptor } from "../../../host/trust/accept-tls.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
-import { peerOf, whyNot } from "../../../host/trust/peer.ts";
+import { identityMismatch, peerOf } from "../../../host/trust/peer.ts";
 import { reset } from "../../clients/reset.ts";
 import { handshakeIn, retiredForMs } from "../gate-dialer.ts";
 import { closeInOrder, fatal } from "../session-end.ts";
@@ -85,7 +85,7 @@ export class EdgeTls {
     const peer = peerOf(client);
     const topology = this.#trust.credentials?.identity.topology ?? "";
     const because =
-      peer.kind === "refused" ? peer.because : whyNot(peer.identity, { topology, roles: ["edge"] });
+      peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, { topology, roles: ["edge"] });
     if (because === "") return this.#onEdge(client, carrier);
     client.on("error", () => undefined);
     client.write(

@@ -6,14 +6,14 @@ import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import {
+  applyCommand,
   closedGate,
   type GateCommand,
   type GateOutcome,
   type GateState,
   type GateVerdict,
   mayLogIn,
-  obey,
-  seeEpoch,
+  observeEpoch,
   startDrain,
   verdictAt,
 } from "../../../core/sql/gate.ts";
@@ -125,7 +125,7 @@ export class GateSide implements SessionOwner<GateSession> {
   order(command: GateCommand): GateOutcome {
     const wasOpen = this.verdict() === "pass";
     const sendUntil = this.sendDeadline();
-    const outcome = obey(this.#state, command);
+    const outcome = applyCommand(this.#state, command);
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
     if (!wasOpen && this.verdict() === "pass") this.#entry.open(monotonicNow());
@@ -141,7 +141,7 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   seeEpoch(epoch: number): void {
-    const next = seeEpoch(this.#state, epoch);
+    const next = observeEpoch(this.#state, epoch);
     if (next === this.#state) return;
     this.#state = next;
     this.#cutAll();

@@ -5,7 +5,13 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
-import { backupDueAfter, isMarkDue, nextProof, oldestUsableBackup, restorableFrom } from "./schedule.ts";
+import {
+  backupDueAfter,
+  isMarkDue,
+  nextRestoreTest,
+  oldestUsableBackup,
+  restorableFrom,
+} from "./schedule.ts";
 
 export interface Shipment extends Shipped {
   readonly startedAt: WallMs;
@@ -62,7 +68,7 @@ interface UpkeepFacts {
 /** How long another agent's base backup is waited for. An agent that was downgraded meanwhile never reports its end. */
 const backupWaitMs: SpanMs = 12 * 3_600_000;
 
-export type Upkeep = NonNullable<ReturnType<typeof nextTask>>;
+export type DueTask = NonNullable<ReturnType<typeof nextTask>>;
 
 /** The most urgent task that is due; null: none. */
 export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: UpkeepFacts) {
@@ -89,7 +95,7 @@ function dueChecks(
   { now, chance, isLossCheckDue }: UpkeepFacts,
 ) {
   const { backups, upTo } = record;
-  const proof = nextProof(record, now, policy, chance);
+  const proof = nextRestoreTest(record, now, policy, chance);
   return [
     ...(backups && upTo && isLossCheckDue
       ? [{ kind: "find-loss", backup: backups.last.name, upTo } as const]

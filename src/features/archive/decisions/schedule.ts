@@ -1,6 +1,6 @@
 /** When an archive needs its next base backup, and its next trial restore. */
 
-import { restoreMs, usualRates } from "../../../core/archive/estimate.ts";
+import { defaultRates, restoreMs } from "../../../core/archive/estimate.ts";
 import type { ArchiveMark, ArchiveRecord, RestoreRange } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
@@ -54,8 +54,8 @@ export function restoreMsOf(record: ArchiveRecord | null, wal?: number): SpanMs 
   const last = record?.backups?.last;
   if (!last || !record.upTo) return null;
   const { copyRate: copy, replayRate: replay } = record.proof ?? {
-    copyRate: usualRates.copy,
-    replayRate: usualRates.replay,
+    copyRate: defaultRates.copy,
+    replayRate: defaultRates.replay,
   };
   return restoreMs(
     { bytes: last.bytes, walBytes: wal ?? Math.max(0, record.upTo.position - last.end) },
@@ -93,7 +93,7 @@ export function isMarkDue(record: ArchiveRecord, now: WallMs): boolean {
 const retryMinMs: SpanMs = 600_000;
 
 /** `chance`: 0 to 1. null: none is due, or there are no marks yet. */
-export function nextProof(
+export function nextRestoreTest(
   record: ArchiveRecord,
   now: WallMs,
   { proveEveryMs }: ArchivePolicy,

@@ -12,7 +12,7 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import type { ArchivePlace, DataStore } from "../../../core/model/topology.ts";
+import type { ArchiveDestination, DataStore } from "../../../core/model/topology.ts";
 
 export interface Source {
   readonly writer: NonNullable<LeaseRecord["primary"]>;
@@ -93,7 +93,7 @@ export function isOurTurn({ self, record, unchangedMs, isAlive, isPrimary, gaveM
 }
 
 /** Whether the agent that writes there should let another one try. `failingMs`: how long the place has refused it. */
-export function givesAway(failingMs: SpanMs, others: number): boolean {
+export function shouldYieldTurn(failingMs: SpanMs, others: number): boolean {
   return others > 0 && failsMs <= failingMs;
 }
 
@@ -127,7 +127,11 @@ export function isAlive({ agents }: AgentState, name: string | undefined, now: I
 }
 
 /** An agent that takes the turn writes that first, so that others need not try. Returns `record` itself if it has the turn. */
-export function claimOf(record: ArchiveRecord | null, by: RegionName, { to }: ArchivePlace): ArchiveRecord {
+export function claimOf(
+  record: ArchiveRecord | null,
+  by: RegionName,
+  { to }: ArchiveDestination,
+): ArchiveRecord {
   const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${hostOf(to)}:${to.path}`;
   if (record?.by === by && record.of === of) return record;
   // What was moved to a new address is found again, as after the loss of the control store.

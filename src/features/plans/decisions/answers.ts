@@ -1,6 +1,6 @@
 /** What a person may say to a run, and the run afterwards (RUN-3). */
 import type { GivenAnswer, Run, RunAnswer, StepProgress } from "../../../core/model/run.ts";
-import { takenBack, withProgress } from "./run.ts";
+import { rolledBack, withProgress } from "./run.ts";
 
 /** No agent is doing it, and it asks nothing. A person may skip it before its time is over: what it measures may be lost with a region. */
 export function isWaiting(progress: { readonly state: string } | undefined): boolean {
@@ -28,7 +28,7 @@ export function answered(run: Run, given: GivenAnswer): Run | string {
   const said = `${by}${why && `: ${why}`}`;
   if (answer === "stop") return { ...told, ended: { how: "stopped", at, because: `stopped by ${said}` } };
   if (answer === "undo")
-    return run.isBack ? "its steps are being rolled back already" : takenBack(told, said, at);
+    return run.isBack ? "its steps are being rolled back already" : rolledBack(told, said, at);
   const may = isWaiting(run.progress[id]) ? ["skip"] : answersTo(run, id);
   if (may.length === 0) return `the step ${id} is not waiting for an operator`;
   if (!may.includes(answer)) return `the step ${id} accepts ${may.join(", ")}`;

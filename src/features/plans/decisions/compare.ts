@@ -1,7 +1,7 @@
 /** Whether something new answers as well as what was there before, from what edges have counted of both in the same time. */
 import { evidenceOfWorse } from "../../../core/model/traffic/significance.ts";
 
-export interface Answers {
+export interface ResponseStats {
   readonly answered: number;
   /** Of them, with a status of 500 or more, or none. */
   readonly failed: number;
@@ -33,7 +33,12 @@ const otherStatusShare = 0.05;
 const unhealthyShare = 0.5;
 
 /** `here`: what is new. `least`: answers of it before it can be as good. `worseBy`: share of failures that does not matter. */
-export function compareAnswers(here: Answers, others: Answers, least: number, worseBy: number): Comparison {
+export function compareResponses(
+  here: ResponseStats,
+  others: ResponseStats,
+  least: number,
+  worseBy: number,
+): Comparison {
   const failures = `${here.failed} of ${here.answered} requests failed, elsewhere ${others.failed} of ${others.answered}`;
   const judged = [
     judge(here, others, worseBy, failures),
@@ -49,7 +54,7 @@ export function compareAnswers(here: Answers, others: Answers, least: number, wo
   return judged.find(({ kind }) => kind === "undecided") ?? { kind: "as-good" };
 }
 
-type Share = Pick<Answers, "answered" | "failed">;
+type Share = Pick<ResponseStats, "answered" | "failed">;
 
 function judge(here: Share, others: Share, worseBy: number, because: string): Comparison {
   const usual = others.answered === 0 ? 0 : others.failed / others.answered;
@@ -62,8 +67,8 @@ function judge(here: Share, others: Share, worseBy: number, because: string): Co
 }
 
 function judgeStatuses(
-  here: Answers,
-  others: Answers,
+  here: ResponseStats,
+  others: ResponseStats,
   kind: "rejected" | "redirected",
   worseBy: number,
 ): Comparison {
@@ -77,7 +82,7 @@ function judgeStatuses(
 }
 
 /** Nothing where no time is usual yet. */
-function judgeTimes(here: Answers, others: Answers): readonly Comparison[] {
+function judgeTimes(here: ResponseStats, others: ResponseStats): readonly Comparison[] {
   const usual = others.within?.find(([, count]) => others.answered * (1 - slowShare) <= count);
   if (usual === undefined || others.answered === 0) return [];
   const [seconds, count] = usual;

@@ -18,16 +18,16 @@ import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintena
 import {
   homeOf,
   inSequence,
-  judgingSteps,
   leaveEffects,
   leaveSteps,
-  ledIn,
   type PlanFacts,
+  primaryRegionOf,
   rehearseEffects,
   rehearseSteps,
   returnEffects,
   returnSteps,
   serves,
+  verificationSteps,
 } from "./region-plans.ts";
 
 export interface ExpandedPlan {
@@ -48,17 +48,17 @@ export interface ExpandedPlan {
 export type Expand = (name: string, maintenance?: MaintenanceOptions) => ExpandedPlan | null;
 
 /** The plan that Holdfast begins by itself (`Topology.rehearse`). */
-export const rehearsal = "rehearse";
+export const drillPlanName = "rehearse";
 /** The plan that only judges. It follows a failover, unless a plan of the topology does, which ends with the same steps. */
-export const verification = "verify";
+export const verificationPlanName = "verify";
 
 /** Of all plans: those of Holdfast first. */
 export function planNames(topology: Topology): readonly string[] {
   const regions = topology.regions.flatMap(({ name }) => (serves(topology, name) ? [name] : []));
   return [
     ...regions.flatMap((region) => [`leave ${region}`, `return ${region}`]),
-    ...(topology.rehearse ? [rehearsal] : []),
-    ...(topology.dataStores.some(({ checks }) => checks) ? [verification] : []),
+    ...(topology.rehearse ? [drillPlanName] : []),
+    ...(topology.dataStores.some(({ checks }) => checks) ? [verificationPlanName] : []),
     ...(topology.plans ?? []).flatMap((plan) =>
       takesRegion(topology, plan) ? regions.map((region) => `${plan.name} ${region}`) : [plan.name],
     ),
@@ -73,10 +73,10 @@ export function expandPlan(facts: PlanFacts, name: string): ExpandedPlan | null 
     return { name, region, effects: leaveEffects(facts, region), steps: leaveSteps(facts, region) };
   if (region !== null && first === "return")
     return { name, region, effects: returnEffects(facts, region), steps: returnSteps(facts, region) };
-  if (name === rehearsal)
+  if (name === drillPlanName)
     return { name, region, effects: rehearseEffects(facts), steps: rehearseSteps(facts) };
-  const judging = inSequence(judgingSteps(facts.topology));
-  if (name === verification) return { name, region, effects: ["it changes nothing"], steps: judging };
+  const judging = inSequence(verificationSteps(facts.topology));
+  if (name === verificationPlanName) return { name, region, effects: ["it changes nothing"], steps: judging };
   const written = writtenPlan(facts.topology, first);
   if (!written) return null;
   const { steps, ends } = open(facts, written, region, "", []);
@@ -263,7 +263,7 @@ function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | nul
       return {
         kind: "switchover",
         dataStore: act.dataStore,
-        from: act.to === null ? (region ?? ledIn(view, act.dataStore) ?? null) : null,
+        from: act.to === null ? (region ?? primaryRegionOf(view, act.dataStore) ?? null) : null,
         toRegion: act.to,
       };
     case "failback": {

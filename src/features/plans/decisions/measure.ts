@@ -32,7 +32,7 @@ export function whyNotDone(act: StepAct, view: StatusView): string | null {
       return level === act.level ? "" : `${act.service} is at level ${level ?? "unknown"}`;
     }
     case "wait":
-      return whyNot(act.for, view);
+      return unmetReason(act.for, view);
     case "command":
     case "request":
     case "person":
@@ -44,7 +44,7 @@ export function whyNotDone(act: StepAct, view: StatusView): string | null {
 }
 
 /** Empty: it is true. null: the status does not tell. */
-export function whyNot(condition: Condition, view: StatusView): string | null {
+export function unmetReason(condition: Condition, view: StatusView): string | null {
   switch (condition.kind) {
     case "led-elsewhere":
       return whyNotLed(view, condition.dataStore, null, condition.from);
@@ -65,7 +65,7 @@ export function whyNot(condition: Condition, view: StatusView): string | null {
       return late ? `${late.name} is ${late.lagBytes ?? "an unknown number of"} bytes behind` : "";
     }
     case "rows":
-      return leadersOf(view, condition.dataStore).length === 0
+      return primaryHostsOf(view, condition.dataStore).length === 0
         ? `${condition.dataStore} has no primary`
         : null;
     case "journey":
@@ -98,7 +98,7 @@ function whyNotLed(view: StatusView, dataStore: string, to: string | null, from:
 }
 
 /** Hosts with a primary: several for data that every region writes. */
-export function leadersOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
+export function primaryHostsOf({ dataStores }: StatusView, dataStore: string): readonly string[] {
   return dataStores.flatMap(({ name, partOf, primary }) =>
     primary && (name === dataStore || partOf === dataStore) ? [hostOf(primary)] : [],
   );

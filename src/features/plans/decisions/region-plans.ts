@@ -27,7 +27,7 @@ const servedStep: Bare = { id: "served", act: { kind: "wait", for: { kind: "serv
 const checkWithinMs: SpanMs = 20_000;
 
 /** What judges each plan, and each failover: the checks of the data, then the customers. */
-export function judgingSteps({ dataStores }: Topology): readonly Bare[] {
+export function verificationSteps({ dataStores }: Topology): readonly Bare[] {
   // The parts of data that every region writes have the same checks.
   const stores = new Map(dataStores.map(({ name, shared, checks = {} }) => [shared?.of ?? name, checks]));
   const checks = [...stores].flatMap(([dataStore, all]) =>
@@ -45,7 +45,7 @@ export function judgingSteps({ dataStores }: Topology): readonly Bare[] {
 export function leaveSteps({ topology, view }: PlanFacts, region: string): readonly PlanStep[] {
   // What belongs there stays in the plan once it has left: then the step is done.
   const led = byImportance(topology).filter(
-    (store) => ledIn(view, store.name) === region || homeOf(store) === region,
+    (store) => primaryRegionOf(view, store.name) === region || homeOf(store) === region,
   );
   return inSequence([
     ...(serves(topology, region) ? [{ id: "requests", act: { kind: "drain", region } } as const] : []),
@@ -61,7 +61,7 @@ export function leaveSteps({ topology, view }: PlanFacts, region: string): reado
         { id: `${dataStore}-taken-over`, act: taken, only: "unplanned" },
       ];
     }),
-    ...judgingSteps(topology),
+    ...verificationSteps(topology),
   ]);
 }
 
@@ -74,7 +74,7 @@ export function leaveEffects({ view, shortWithout }: PlanFacts, region: string):
     ...requestEffects(view, region),
     ...(short === null ? [] : [short]),
     ...view.dataStores.flatMap((store) => {
-      if (ledIn(view, store.name) !== region || store.partOf !== undefined) return [];
+      if (primaryRegionOf(view, store.name) !== region || store.partOf !== undefined) return [];
       const to = store.takeover?.text ?? "no other region is known to be able to take over";
       return [`writes to ${store.name} pause for a moment: ${to}`, ...lostByChange(store)];
     }),
@@ -90,7 +90,7 @@ export function returnSteps({ topology }: PlanFacts, region: string): readonly P
       id: dataStore,
       act: { kind: "failback", dataStore, toRegion: region } as const,
     })),
-    ...judgingSteps(topology),
+    ...verificationSteps(topology),
   ]);
 }
 
@@ -120,7 +120,7 @@ export function rehearseSteps(facts: PlanFacts): readonly PlanStep[] {
       id: `${dataStore}-back`,
       act: { kind: "failback", dataStore, toRegion: from } as const,
     })),
-    ...judgingSteps(facts.topology),
+    ...verificationSteps(facts.topology),
   ]);
 }
 
@@ -135,7 +135,7 @@ export function rehearseEffects(facts: PlanFacts): readonly string[] {
 
 function ledStores({ topology, view }: PlanFacts) {
   return byImportance(topology).flatMap(({ name: dataStore }) => {
-    const from = ledIn(view, dataStore);
+    const from = primaryRegionOf(view, dataStore);
     return from === undefined ? [] : [{ dataStore, from }];
   });
 }
@@ -152,7 +152,7 @@ export function serves({ regions }: Topology, region: string): boolean {
 }
 
 /** The last known place: a primary that is silent is still the one that has to be replaced. */
-export function ledIn({ dataStores }: StatusView, dataStore: string): string | undefined {
+export function primaryRegionOf({ dataStores }: StatusView, dataStore: string): string | undefined {
   return dataStores.find(({ name }) => name === dataStore)?.primary?.region;
 }
 

@@ -3,7 +3,7 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { Run, RunBrief, RunStepView, RunView } from "../../../core/model/run.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import { answersTo } from "./answers.ts";
-import { wordsOf } from "./step-words.ts";
+import { describeStep } from "./step-description.ts";
 
 export function viewRun(run: Run): RunView {
   const { schema: _schema, request: _request, writes: _writes, progress, steps, ...rest } = run;
@@ -12,7 +12,7 @@ export function viewRun(run: Run): RunView {
     ...rest,
     steps: steps.map((step): RunStepView => {
       const now = progress[step.id];
-      const { text, command, until } = wordsOf(step, run.plan);
+      const { text, command, until } = describeStep(step, run.plan);
       return {
         ...{ id: step.id, after: step.after, text, command, until },
         state: now?.state ?? "open",

@@ -169,7 +169,7 @@ function settling(run: Run, step: PlanStep, now: StepProgress, facts: RunFacts):
   const why = whyNotYet(step, facts);
   if (why === "")
     return write(run, step, { state: "done", because: "a check found the step complete" }, facts);
-  if (isRepeatable(step.act)) return performing(run, step, facts);
+  if (isIdempotent(step.act)) return performing(run, step, facts);
   if (step.until !== undefined && facts.seenForMs(step.id) < showsWithinMs) return null;
   const [region] = now.by.split("/");
   const because = `the agent of ${region} stopped during this step, so its outcome is unknown`;
@@ -186,7 +186,7 @@ function whyNotYet({ id, act, until }: PlanStep, facts: RunFacts): string | null
 }
 
 /** Orders of Holdfast are: each names what it changes, and is refused once that has changed. */
-export function isRepeatable(act: StepAct): boolean {
+export function isIdempotent(act: StepAct): boolean {
   if (act.kind === "command") return act.repeatable;
   if (act.kind === "request") return act.repeatable || ["GET", "HEAD", "PUT", "DELETE"].includes(act.method);
   return true;
@@ -227,7 +227,7 @@ function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts,
   if (step.otherwise === "stop" && !run.isBack)
     return { ...asks, ended: { how: "stopped", at: facts.wall, because } };
   return step.otherwise === "undo" && !run.isBack
-    ? takenBack(asks, `the plan's failure policy, since ${step.id} failed: ${because}`, facts.wall)
+    ? rolledBack(asks, `the plan's failure policy, since ${step.id} failed: ${because}`, facts.wall)
     : asks;
 }
 
@@ -270,7 +270,7 @@ export function withProgress(
 }
 
 /** What has begun is taken back, the last first, as steps of their own. */
-export function takenBack(run: Run, said: string, wall: WallMs): Run {
+export function rolledBack(run: Run, said: string, wall: WallMs): Run {
   const isDoing = ({ id }: PlanStep) => run.progress[id]?.state === "begun";
   const back: PlanStep[] = [];
   let before = run.steps.filter(isDoing).map(({ id }) => id);

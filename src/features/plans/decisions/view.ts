@@ -5,9 +5,9 @@ import type { PlanCase, PlanStep, PlanView, StepAct } from "../../../core/model/
 import type { StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
 import type { ExpandedPlan } from "./expand.ts";
-import { whyNot, whyNotDone } from "./measure.ts";
+import { unmetReason, whyNotDone } from "./measure.ts";
 import type { PlanFacts } from "./region-plans.ts";
-import { wordsOf } from "./step-words.ts";
+import { describeStep } from "./step-description.ts";
 
 export function viewPlan(facts: PlanFacts, { name, region, effects, steps }: ExpandedPlan): PlanView {
   const { view, past } = facts;
@@ -30,7 +30,7 @@ export function viewPlan(facts: PlanFacts, { name, region, effects, steps }: Exp
       const { id, after, only, act } = step;
       const isDone = isStepDone(step, view) && !isEarly(step);
       return {
-        ...{ id, after, ...(only && { only }), ...wordsOf(step, name) },
+        ...{ id, after, ...(only && { only }), ...describeStep(step, name) },
         took: past[pastKey(act)] ?? null,
         problem: isDone ? "" : whyImpossible(facts, act),
         isDone,
@@ -54,7 +54,7 @@ export function whyStuck(view: StatusView, majority: number): string {
 /** As far as the status tells. */
 function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
   const done = whyNotDone(act, view);
-  const isTrue = until === undefined || whyNot(until, view) === "";
+  const isTrue = until === undefined || unmetReason(until, view) === "";
   return isTrue && (done === "" || (done === null && until !== undefined));
 }
 

@@ -20,7 +20,7 @@ export function inOrder(
 }
 
 /** Members that hold a lease. A cluster that was released is led by nobody any more, and may go. */
-export function leadersOf({ dataStores }: Pick<AgentState, "dataStores">): readonly MemberName[] {
+export function leaseHoldersOf({ dataStores }: Pick<AgentState, "dataStores">): readonly MemberName[] {
   return Object.values(dataStores).flatMap(({ lease }) =>
     lease === null || lease.record.phase === "released" ? [] : lease.record.holder,
   );
@@ -31,7 +31,7 @@ export function leadersOf({ dataStores }: Pick<AgentState, "dataStores">): reado
  * failover may have come in between.
  */
 export function whyAbandoned(state: Pick<AgentState, "dataStores">, next: Topology): string {
-  const leaders = leadersOf(state);
+  const leaders = leaseHoldersOf(state);
   for (const { dataStore, member } of Object.values(state.dataStores)) {
     if (member === null || !leaders.includes(member)) continue;
     const members = next.dataStores.find(({ name }) => name === dataStore.name)?.members ?? [];

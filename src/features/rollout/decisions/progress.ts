@@ -68,10 +68,10 @@ export function wantedIn(
 }
 
 /** Trouble -> a sentence for people. */
-export type Troubles = Readonly<Record<string, string>>;
+export type Problems = Readonly<Record<string, string>>;
 
 /** An agent as another one last heard it. */
-export interface HeardAgent {
+export interface ObservedAgent {
   readonly record: AgentRecord;
   readonly silentForMs: SpanMs;
 }
@@ -88,12 +88,12 @@ export function watchedIn({ services, dataStores }: Topology): ReadonlySet<strin
  * What is wrong in `regions`. `watched`: what the topology before had. `next`: only agents that run it accuse endpoints, since the others
  * ask those of before. Null: all do.
  */
-export function troublesOf(
-  agents: Readonly<Record<RegionName, HeardAgent>>,
+export function problemsOf(
+  agents: Readonly<Record<RegionName, ObservedAgent>>,
   { regions, silentMs }: Pick<RolloutRecord, "regions" | "silentMs">,
   watched: ReadonlySet<string>,
   next: StoredTopology | null,
-): Troubles {
+): Problems {
   const found: Record<string, string> = {};
   for (const region of regions) {
     const heard = agents[region];
@@ -130,8 +130,8 @@ export interface RolloutWatch {
 export interface RolloutFacts {
   readonly now: InstantMs;
   readonly wall: WallMs;
-  readonly troubles: Troubles;
-  readonly agents: Readonly<Record<RegionName, HeardAgent>>;
+  readonly troubles: Problems;
+  readonly agents: Readonly<Record<RegionName, ObservedAgent>>;
   /** Why this agent has not taken the topology although it is its region's turn; empty: it has, or it is not. */
   readonly because: string;
 }
@@ -200,7 +200,7 @@ export function watchRollout(
 }
 
 /** The agent itself has not said why. */
-function whyLate(agent: HeardAgent | undefined): string {
+function whyLate(agent: ObservedAgent | undefined): string {
   if (agent === undefined) return "its agent has never reported";
   const { record, silentForMs } = agent;
   if (silentAfterMs <= silentForMs)

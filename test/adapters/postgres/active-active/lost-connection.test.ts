@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";
-import { absorb } from "../../../../src/adapters/postgres/active-active/absorb.ts";
 import type { SentRow } from "../../../../src/adapters/postgres/active-active/changes.ts";
+import { mergeRemoteRows } from "../../../../src/adapters/postgres/active-active/merge-rows.ts";
 import { tableOf } from "./replay.ts";
 
 test("a socket error whose code looks like a SQLSTATE is never taken for a refused row", async (context) => {
@@ -12,5 +12,5 @@ test("a socket error whose code looks like a SQLSTATE is never taken for a refus
   context.mock.method(client, "query", () => Promise.reject(broken));
   const table = tableOf("items", { row: "last-writer", columns: {} });
   const rows = [{ key: "[1]", row: { values: {} } }] as unknown as SentRow[];
-  await assert.rejects(absorb(client, table, 1, rows), { code: "EPIPE" });
+  await assert.rejects(mergeRemoteRows(client, table, 1, rows), { code: "EPIPE" });
 });

@@ -1,13 +1,6 @@
 /** Several regions as databases of one PostgreSQL, and clocks that a test sets. */
 import { Client } from "pg";
-import {
-  type Absorbed,
-  absorb,
-  absorbingOptions,
-  newPace,
-  textOptions,
-} from "../../../../src/adapters/postgres/active-active/absorb.ts";
-import { captureOf, foundation } from "../../../../src/adapters/postgres/active-active/capture.ts";
+import { captureOf, captureSetupSql } from "../../../../src/adapters/postgres/active-active/capture.ts";
 import {
   type ChangedRow,
   type Cursor,
@@ -17,7 +10,14 @@ import {
   readChanges,
   type SentRow,
 } from "../../../../src/adapters/postgres/active-active/changes.ts";
-import { makeRole } from "../../../../src/adapters/postgres/active-active/rights.ts";
+import {
+  type MergeResult,
+  mergeOptions,
+  mergeRemoteRows,
+  newMergeTuning,
+  textOptions,
+} from "../../../../src/adapters/postgres/active-active/merge-rows.ts";
+import { makeRole } from "../../../../src/adapters/postgres/active-active/privileges.ts";
 import { type SharedTable, schema } from "../../../../src/adapters/postgres/active-active/shared-table.ts";
 import { verifierOf } from "../../../../src/adapters/postgres/server/passwords.ts";
 import { sharingRole } from "../../../../src/core/model/database/postgres.ts";
@@ -33,7 +33,7 @@ export class Region {
   #joiner: Client;
   readonly #newJoiner: () => Promise<Client>;
   readonly #reader: Client;
-  readonly #pace = newPace();
+  readonly #pace = newMergeTuning();
   #cursor: Cursor | null = null;
 
   private constructor(
@@ -57,7 +57,7 @@ export class Region {
     await server.end();
     const database = `region_${number}`;
     const user = await lab.admin(member, database);
-    await user.query(`${makeRole(await verifierOf(secrets.replicator))} ${foundation}`);
+    await user.query(`${makeRole(await verifierOf(secrets.replicator))} ${captureSetupSql}`);
     if (setsClock) await user.query(clockOfTest);
     const open = async (options: string) => {
       const client = new Client({ ...lab.wayIn(member, database, sharingRole), options });
@@ -65,7 +65,7 @@ export class Region {
       await client.connect();
       return client;
     };
-    const newJoiner = () => open(absorbingOptions);
+    const newJoiner = () => open(mergeOptions);
     return new Region(number, user, await open(textOptions), await newJoiner(), newJoiner);
   }
 
@@ -89,10 +89,10 @@ export class Region {
   }
 
   /** As a stream does: PostgreSQL ends a session that a busy machine lets wait with a locked row, and all rows come again. */
-  async absorb(table: SharedTable, rows: readonly SentRow[]): Promise<Absorbed> {
+  async absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
     for (let tries = 10; ; tries--)
       try {
-        return await absorb(this.#joiner, table, this.number, rows, this.#pace);
+        return await mergeRemoteRows(this.#joiner, table, this.number, rows, this.#pace);
       } catch (error) {
         if (tries === 0) throw error;
         this.#joiner = await this.#newJoiner();

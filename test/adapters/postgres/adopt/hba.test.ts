@@ -1,7 +1,7 @@
 /** Rules of an old pg_hba.conf, as they hold behind a gate: nobody is let in who had to prove more before. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { behindGate, type HbaRule } from "../../../../src/adapters/postgres/adopt/hba.ts";
+import { convertRulesForGate, type HbaRule } from "../../../../src/adapters/postgres/adopt/hba.ts";
 
 const rule = (more: Partial<HbaRule>): HbaRule => ({
   line: 1,
@@ -16,10 +16,10 @@ const rule = (more: Partial<HbaRule>): HbaRule => ({
 });
 
 const forMd5 = (...rules: readonly Partial<HbaRule>[]) =>
-  behindGate(rules.map(rule), true).flatMap(({ becomes }) => (becomes === null ? [] : [becomes]));
+  convertRulesForGate(rules.map(rule), true).flatMap(({ becomes }) => (becomes === null ? [] : [becomes]));
 
 const kept = (...rules: readonly Partial<HbaRule>[]) =>
-  behindGate(rules.map(rule)).flatMap(({ becomes }) => (becomes === null ? [] : [becomes]));
+  convertRulesForGate(rules.map(rule)).flatMap(({ becomes }) => (becomes === null ? [] : [becomes]));
 
 test("who logged in with a password from an address does so through the gate", () => {
   assert.deepEqual(
@@ -68,7 +68,7 @@ test("an option keeps the quotes that it needs", () => {
 });
 
 test("a rule is shown as people write it", () => {
-  const shown = behindGate([rule({}), rule({ address: "fd00::", netmask: "ffff:ff00::" })]).map(
+  const shown = convertRulesForGate([rule({}), rule({ address: "fd00::", netmask: "ffff:ff00::" })]).map(
     ({ was }) => was,
   );
   assert.deepEqual(shown, [

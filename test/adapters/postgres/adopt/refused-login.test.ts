@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import { connectToFormer } from "../../../../src/adapters/postgres/adopt/former.ts";
+import { connectToFormer } from "../../../../src/adapters/postgres/adopt/original-service.ts";
 
 function message(type: string, body: string): Buffer {
   const bytes = Buffer.from(`${type}\0\0\0\0${body}`, "latin1");

@@ -2,10 +2,10 @@
 import { chownSync, mkdirSync, mkdtempSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { openPlace } from "../../../../src/adapters/objects/open.ts";
+import { openDestination } from "../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
-import { proveArchive } from "../../../../src/adapters/postgres/archive/prove.ts";
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
+import { testArchiveRestore } from "../../../../src/adapters/postgres/archive/restore-test.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import type { ArchivedUpTo } from "../../../../src/core/model/archive.ts";
 import type { Database } from "../../../../src/ports/database.ts";
@@ -29,7 +29,10 @@ export class ArchivedLab {
     this.primary = primary;
     const path = join(lab.root, "archive");
     mkdirSync(path);
-    this.place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
+    this.place = openDestination(
+      { name: "disk", to: { kind: "folder", region: "region-0", path } },
+      "orders-db",
+    );
     this.request = { place: this.place, binDir, runAs: undefined, clock, onProgress: () => undefined };
   }
 
@@ -61,7 +64,10 @@ export class ArchivedLab {
   }
 
   trial(mark: Awaited<ReturnType<ArchivedLab["mark"]>>) {
-    return proveArchive({ ...this.request, ...mark, folder: join(this.#lab.root, "trial") }, this.signal);
+    return testArchiveRestore(
+      { ...this.request, ...mark, folder: join(this.#lab.root, "trial") },
+      this.signal,
+    );
   }
 
   /** A new directory that PostgreSQL can write to. */

@@ -15,9 +15,9 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import {
   addHistories,
-  moveIn,
-  restoreBeside,
-  returnKept,
+  moveIntoDataDir,
+  returnRetainedData,
+  stageRestore,
 } from "../../../../src/adapters/postgres/archive/restored.ts";
 import { beforeRestoreMarker } from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -58,9 +58,9 @@ function interrupted(t: TestContext, phase: string, wal: boolean) {
 for (const wal of [false, true])
   test(`RESTORE-6: data that was to come back is set aside again as a whole${wal ? ", with WAL on a disk of its own" : ""}`, async (t) => {
     const { member, dataDir, stateDir, data } = interrupted(t, "in", wal);
-    await moveIn(data, dataDir);
+    await moveIntoDataDir(data, dataDir);
     assert.ok(existsSync(join(dataDir, "PG_VERSION")));
-    await returnKept(member, account);
+    await returnRetainedData(member, account);
     for (const path of ["PG_VERSION", "base/1/1259", "global/pg_control"])
       assert.equal(readFileSync(join(data, path), "utf8"), path);
     assert.equal(readFileSync(join(data, "pg_wal", segment), "utf8"), wal ? segment : `pg_wal/${segment}`);
@@ -71,7 +71,7 @@ for (const wal of [false, true])
 
 test("RESTORE-6: data is set aside also if the first attempt was interrupted", async (t) => {
   const { dataDir, data } = interrupted(t, "aside", true);
-  await moveIn(data, dataDir);
+  await moveIntoDataDir(data, dataDir);
   const folder = join(dirname(data), "20261223T090000000Z");
   await setAside(dataDir, folder, account);
   assert.equal(await setAside(dataDir, folder, account), folder);
@@ -88,7 +88,7 @@ test("what an earlier restore has set aside does not undo the last one, which an
   control.writeBigUInt64LE(7n, 0);
   writeFileSync(join(data, "global", "pg_control"), control);
   const back = (restoredAt: number) =>
-    restoreBeside(
+    stageRestore(
       {
         ...{ member, request: "back", from: null, restoredAt, binDir: "/no/programs", runAs: undefined },
         ...{ passwords: { admin: "", replicator: "" }, clock: { now: () => 0, wall: () => 0 } },

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { WalFolder } from "../../../../src/adapters/postgres/wal-copy/wal-folder.ts";
+import { WalDirectory } from "../../../../src/adapters/postgres/wal-copy/wal-directory.ts";
 
 const segmentBytes = 2 ** 20;
 
@@ -17,10 +17,10 @@ function scratch(t: TestContext): string {
 
 test("WALCOPY-1: WAL that did not fit on the disk counts as missing", (t) => {
   const path = scratch(t);
-  const source = import.meta.resolve("../../../../src/adapters/postgres/wal-copy/wal-folder.ts");
+  const source = import.meta.resolve("../../../../src/adapters/postgres/wal-copy/wal-directory.ts");
   const program = `
-    const { WalFolder } = await import(${JSON.stringify(source)});
-    const folder = await WalFolder.empty(${JSON.stringify(path)}, ${segmentBytes}, 0);
+    const { WalDirectory } = await import(${JSON.stringify(source)});
+    const folder = await WalDirectory.empty(${JSON.stringify(path)}, ${segmentBytes}, 0);
     const code = await folder.append(Buffer.alloc(500_000, 1)).then(() => "", (error) => error.code);
     console.log(JSON.stringify({ code, end: folder.end }));`;
   // A file size limit causes a partial write, as a full disk does.
@@ -34,7 +34,7 @@ test("WALCOPY-1: WAL that did not fit on the disk counts as missing", (t) => {
 });
 
 test("a WAL copy keeps the segment before a member's last one, where its last record may begin", async (t) => {
-  const folder = await WalFolder.empty(scratch(t), segmentBytes, 0);
+  const folder = await WalDirectory.empty(scratch(t), segmentBytes, 0);
   await folder.append(Buffer.alloc(4.5 * segmentBytes, 1));
   await folder.removeBefore(3 * segmentBytes + 100);
   assert.equal(folder.begins, 2 * segmentBytes);

@@ -12,7 +12,11 @@ import {
   writeMemberTls,
 } from "../../../../src/adapters/postgres/server/settings/member-tls.ts";
 import { conninfo, conninfoText } from "../../../../src/adapters/postgres/server/settings/settings.ts";
-import { issueLeaf, makeAuthority, revocationList } from "../../../../src/adapters/system/authority.ts";
+import {
+  issueLeaf,
+  makeAuthority,
+  revocationList,
+} from "../../../../src/adapters/system/certificate-authority.ts";
 import type { Member } from "../../../../src/core/model/topology.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";

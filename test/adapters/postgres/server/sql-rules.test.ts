@@ -52,7 +52,7 @@ const rules: Readonly<Record<string, Rule>> = {
     except: [
       "server/checks/user-query.ts",
       "server/initialize.ts",
-      "active-active/rights.ts",
+      "active-active/privileges.ts",
       "active-active/alterations.ts",
     ],
     examples: ['search_path: "public"', "set search_path = pg_catalog, public", "-c search_path=public"],

@@ -53,7 +53,7 @@ async function mutated(folder: string, file: string, text: string, replacement: 
   const rules = join(folder, "traffic/failover");
   cpSync(join(core, "traffic/failover"), rules, { recursive: true });
   symlinkSync(join(core, "model"), join(folder, "model"));
-  symlinkSync(join(core, "traffic/part.ts"), join(folder, "traffic/part.ts"));
+  symlinkSync(join(core, "traffic/worker-share.ts"), join(folder, "traffic/worker-share.ts"));
   const source = readFileSync(join(rules, `${file}.ts`), "utf8");
   assert.ok(source.includes(text), `${file}.ts no longer contains ${text}`);
   writeFileSync(join(rules, `${file}.ts`), source.replace(text, replacement));

@@ -10,7 +10,7 @@ import * as evacuation from "../../../../src/core/traffic/failover/evacuation.ts
 import * as sampler from "../../../../src/core/traffic/failover/sampler.ts";
 import * as shifts from "../../../../src/core/traffic/failover/service-shifts.ts";
 import * as surge from "../../../../src/core/traffic/failover/surge.ts";
-import { whole } from "../../../../src/core/traffic/part.ts";
+import { fullShare } from "../../../../src/core/traffic/worker-share.ts";
 
 export const production = { evacuation, sampler, shifts, surge };
 export type Modules = typeof production;
@@ -63,7 +63,7 @@ const noBrakes: Omit<evacuation.BrakeFacts, "isSurge"> = {
 export function play(scenario: Scenario, seed: number, modules: Modules = production): Outcome {
   const random = new Random(seed, "traffic");
   const rules = { ...rulesOf({}), ...scenario.rules };
-  const world = { ownRegion: "west", part: whole, chance: () => random.fraction(), sampling: new Map() };
+  const world = { ownRegion: "west", part: fullShare, chance: () => random.fraction(), sampling: new Map() };
   const edge = new modules.sampler.TrafficSampler(rules, world);
   const outcome = {
     orders: [] as Outcome["orders"][number][],

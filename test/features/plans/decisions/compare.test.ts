@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Random } from "../../../../src/core/model/primitives/random.ts";
-import { compareAnswers } from "../../../../src/features/plans/decisions/compare.ts";
+import { compareResponses } from "../../../../src/features/plans/decisions/compare.ts";
 
 const others = { answered: 900, failed: 0 };
 const kindOf = (answered: number, failed: number, elsewhere = others) =>
-  compareAnswers({ answered, failed }, elsewhere, 50, 0.01).kind;
+  compareResponses({ answered, failed }, elsewhere, 50, 0.01).kind;
 
 test("one that fails 5 % of its requests is worse after some ten failures, and 50 healthy answers are enough", () => {
   const first = Array.from({ length: 400 }, (_, n) => n + 1).find(
@@ -23,13 +23,13 @@ test("who fails as often as the others is as good, and one failure is bad luck",
   assert.equal(kindOf(60, 1), "undecided");
   assert.equal(kindOf(200, 1), "as-good");
   assert.equal(kindOf(10, 10), "worse");
-  assert.equal(compareAnswers({ answered: 3, failed: 1 }, others, 50, 0).kind, "undecided");
+  assert.equal(compareResponses({ answered: 3, failed: 1 }, others, 50, 0).kind, "undecided");
 });
 
 test("a version that rejects or redirects what the old one serves is worse, and one that mostly fails never passes", () => {
   const old = { answered: 900, failed: 0, rejected: 90, redirected: 180 };
   const kindWith = (more: object, before = old) =>
-    compareAnswers({ answered: 100, failed: 0, ...more }, before, 50, 0.01).kind;
+    compareResponses({ answered: 100, failed: 0, ...more }, before, 50, 0.01).kind;
   assert.equal(kindWith({ rejected: 100 }), "worse");
   assert.equal(kindWith({ redirected: 100 }), "worse");
   assert.equal(kindWith({ rejected: 12, redirected: 22 }), "as-good");
@@ -60,7 +60,7 @@ function tryVersion(random: Random, failing: { readonly old: number; readonly ne
     const isNew = random.fraction() < 0.1;
     const seconds = 0.02 * -Math.log(1 - random.fraction());
     (isNew ? here : others).add(random.fraction() < (isNew ? failing.new : failing.old), seconds);
-    if (isNew && compareAnswers(here, others, 50, 0.01).kind === "worse") return here;
+    if (isNew && compareResponses(here, others, 50, 0.01).kind === "worse") return here;
   }
   return null;
 }

@@ -5,7 +5,7 @@ import { compileTopology } from "../../../../src/core/config/spec.ts";
 import type { StepAct } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import { expandPlan, inCase, planNames } from "../../../../src/features/plans/decisions/expand.ts";
-import { whyNot } from "../../../../src/features/plans/decisions/measure.ts";
+import { unmetReason } from "../../../../src/features/plans/decisions/measure.ts";
 import { planText } from "../../../../src/features/plans/decisions/page.ts";
 import { viewPlan } from "../../../../src/features/plans/decisions/view.ts";
 import { composed, sha256 } from "../../../agent/three-regions.ts";
@@ -158,7 +158,7 @@ test("a wait for the copies ends when none is further behind than it allows", ()
   const behind = { ...view, dataStores: [{ ...store, members }] };
   assert.deepEqual(
     [null, 5000, 4999].map((lagBytesMax) =>
-      whyNot({ kind: "copies", dataStore: store.name, lagBytesMax }, behind),
+      unmetReason({ kind: "copies", dataStore: store.name, lagBytesMax }, behind),
     ),
     ["", "", "pg-east is 5000 bytes behind"],
   );

@@ -10,7 +10,7 @@ import {
   isOver,
   nextMove,
   type RunFacts,
-  takenBack,
+  rolledBack,
   undoOf,
   withEffect,
 } from "../../../../src/features/plans/decisions/run.ts";
@@ -353,7 +353,7 @@ test("a step that fails takes everything back if its author wants that", () => {
 test("a rollback skips a step that changed nothing, by its code or by the text that 0.3.0 stored", () => {
   const undone = (outcome: { because: string; code?: string }) => {
     const progress = { requests: { state: "done", by: "west/1", tries: 1, at: 1, ...outcome } } as const;
-    return takenBack({ ...runOf(), progress }, "lead", 2).steps.some(({ id }) => id === "undo/requests");
+    return rolledBack({ ...runOf(), progress }, "lead", 2).steps.some(({ id }) => id === "undo/requests");
   };
   assert.equal(undone({ because: "" }), true);
   assert.equal(undone({ because: "any other wording", code: "already-done" }), false);

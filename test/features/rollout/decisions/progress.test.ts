@@ -5,9 +5,9 @@ import type { AgentRecord, MemberReport } from "../../../../src/core/model/recor
 import type { RolloutRecord } from "../../../../src/core/model/rollout.ts";
 import { version } from "../../../../src/core/model/version.ts";
 import {
-  type HeardAgent,
+  type ObservedAgent,
+  problemsOf,
   type RolloutWatch,
-  troublesOf,
   wantedIn,
   watchRollout,
 } from "../../../../src/features/rollout/decisions/progress.ts";
@@ -114,7 +114,7 @@ test("ROLLOUT-2: the agent that cannot take it says why, before the others give 
 
 test("ROLLOUT-2: the reason says what the others know of an agent that did not take it", () => {
   const facts = { wall: 0, troubles: {}, because: "" };
-  const endWith = (east: HeardAgent, troubles = {}) => {
+  const endWith = (east: ObservedAgent, troubles = {}) => {
     const { watch } = watchRollout(null, rollout, { ...facts, troubles, now: 0, agents: { east } });
     const { write } = watchRollout(watch, rollout, { ...facts, troubles, now: 15_000, agents: { east } });
     return write?.ended?.because;
@@ -212,10 +212,10 @@ test("silent agents, lost endpoints and members are troubles; what is new is non
   const watched = new Set(["orders/east", "orders/west", "pg-east", "pg-north", "pg-west"]);
   const others = { "pg-east": "pg-east does not stream", "agent west": "the agent of west is silent" };
   const accused = { "orders/east": "east gets no answer from orders in east", ...others };
-  assert.deepEqual(troublesOf(agents, rollout, watched, null), accused);
-  assert.deepEqual(troublesOf(agents, rollout, watched, stored(2, "new")), accused);
+  assert.deepEqual(problemsOf(agents, rollout, watched, null), accused);
+  assert.deepEqual(problemsOf(agents, rollout, watched, stored(2, "new")), accused);
   assert.deepEqual(
-    troublesOf(agents, rollout, watched, stored(3, "other")),
+    problemsOf(agents, rollout, watched, stored(3, "other")),
     others,
     "east asks other endpoints",
   );

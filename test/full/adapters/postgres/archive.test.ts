@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { FolderObjects } from "../../../../src/adapters/objects/folder.ts";
+import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
+import { takeArchivedBase } from "../../../../src/adapters/postgres/archive/base-backup.ts";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
-import { proveArchive } from "../../../../src/adapters/postgres/archive/prove.ts";
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
-import { takeArchivedBase } from "../../../../src/adapters/postgres/archive/take-base.ts";
+import { testArchiveRestore } from "../../../../src/adapters/postgres/archive/restore-test.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
 import { plainName, readWalName, withoutGap } from "../../../../src/core/archive/layout.ts";
 import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../../src/core/model/archive.ts";
@@ -78,7 +78,7 @@ for (const { name, binDir } of places)
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [a, b] = (await lab.cluster(1)) as [Database, Database];
     const folder = mkdtempSync(join(root, "place-"));
-    const place = new PackedObjects(new FolderObjects(folder, "orders-db"));
+    const place = new PackedObjects(new DirectoryObjects(folder, "orders-db"));
     const client = await lab.client("pg-a");
     await client.query("create table filler (text text)");
     // 10 MB that PostgreSQL cannot compress.
@@ -148,7 +148,7 @@ for (const { name, binDir } of places)
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [a, b] = (await lab.cluster(1)) as [Database, Database];
-    const place = new PackedObjects(new FolderObjects(mkdtempSync(join(root, "place-")), "orders-db"));
+    const place = new PackedObjects(new DirectoryObjects(mkdtempSync(join(root, "place-")), "orders-db"));
     const first = writerOf("pg-a", await a.inspect(1000), 1);
     let upTo = await ship(a, place, null, first);
     const clock = { now: () => performance.now(), wall: () => Date.now() };
@@ -224,7 +224,7 @@ test("a trial restore finds what must be there and what must not, and each alter
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [a] = (await lab.cluster(0)) as [Database];
   const folder = mkdtempSync(join(root, "place-"));
-  const place = new PackedObjects(new FolderObjects(folder, "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(folder, "orders-db"));
   const writer = writerOf("pg-a", await a.inspect(1000), 1);
   let upTo = await ship(a, place, null, writer);
   const clock = { now: () => performance.now(), wall: () => Date.now() };
@@ -249,10 +249,13 @@ test("a trial restore finds what must be there and what must not, and each alter
   await client.end();
   upTo = await ship(a, place, upTo, writer);
   const request = { place, to, folder: join(root, "trial"), binDir, runAs: undefined, clock };
-  const proof = await proveArchive({ ...request, xids: { before, after } }, within(60_000));
+  const proof = await testArchiveRestore({ ...request, xids: { before, after } }, within(60_000));
   assert.deepEqual(proof.damages, []);
   assert.ok(4000 < proof.rows);
-  const swapped = await proveArchive({ ...request, xids: { before: after, after: before } }, within(60_000));
+  const swapped = await testArchiveRestore(
+    { ...request, xids: { before: after, after: before } },
+    within(60_000),
+  );
   assert.equal(swapped.damages.length, 2);
   const verify = () => verifyArchive(place, () => undefined, within(60_000));
   assert.deepEqual((await verify()).damages, []);
@@ -287,7 +290,7 @@ test("a trial restore finds what must be there and what must not, and each alter
     else writeFileSync(path, next);
     assert.notDeepEqual((await verify()).damages, [], `harm ${index}`);
     await assert.rejects(
-      proveArchive({ ...request, xids: { before, after } }, within(60_000)),
+      testArchiveRestore({ ...request, xids: { before, after } }, within(60_000)),
       { code: "HOLDFAST_ARCHIVE_DAMAGED" },
       `harm ${index}`,
     );
@@ -305,7 +308,7 @@ test("a new member beside the archive begins from there, and streams the rest fr
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(10_000)));
   const folder = mkdtempSync(join(root, "place-"));
-  const place = new PackedObjects(new FolderObjects(folder, "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(folder, "orders-db"));
   const writer = writerOf("pg-a", await a.inspect(1000), 1);
   const upTo = await ship(a, place, null, writer);
   const clock = { now: () => performance.now(), wall: () => Date.now() };
@@ -339,7 +342,7 @@ test("beside the archive of another cluster that lives, nothing is written, and 
   timeout: 120_000,
 }, async () => {
   const [{ binDir } = { binDir: "" }] = places;
-  const place = new PackedObjects(new FolderObjects(mkdtempSync(join(root, "place-")), "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(mkdtempSync(join(root, "place-")), "orders-db"));
   const begin = async (lab: Lab) => {
     const member = await lab.open("pg-a");
     ok(await member.initialize({ epoch: 1 }, within(30_000)));

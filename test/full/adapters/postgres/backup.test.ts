@@ -25,9 +25,13 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import {
+  clearUnfinished,
+  findBackup,
+  listBackups,
+} from "../../../../src/adapters/postgres/backup/backup-directory.ts";
 import { testBackup } from "../../../../src/adapters/postgres/backup/restore-test.ts";
-import { clearUnfinished, findBackup, listBackups } from "../../../../src/adapters/postgres/backup/shelf.ts";
-import { takeBackup } from "../../../../src/adapters/postgres/backup/take.ts";
+import { takeBackup } from "../../../../src/adapters/postgres/backup/take-backup.ts";
 import { findTree, killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import type { BackupTest, StoredBackup } from "../../../../src/core/model/database/backup.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";

@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { keptDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
+import { retainedDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
 import { hasSandbox } from "../../../../src/adapters/postgres/major-upgrade/sandbox.ts";
 import { toolOptions } from "../../../../src/adapters/postgres/server/client.ts";
 import type { Database } from "../../../../src/ports/database.ts";
@@ -163,8 +163,8 @@ test(
       's/"unfinished": ""/"unfinished": "seed"/',
       `${standbyDir}.holdfast/member.json`,
     ]);
-    mkdirSync(keptDataOf(standbyDir, from ?? ""));
-    renameSync(join(standbyDir, "PG_VERSION"), join(keptDataOf(standbyDir, from ?? ""), "PG_VERSION"));
+    mkdirSync(retainedDataOf(standbyDir, from ?? ""));
+    renameSync(join(standbyDir, "PG_VERSION"), join(retainedDataOf(standbyDir, from ?? ""), "PG_VERSION"));
     const b = await lab.open("pg-b", { settings });
 
     assert.equal(await promote(b, 3), converted.position);
@@ -187,7 +187,10 @@ test(
       rollback.findings?.map(({ code }) => code),
       ["subscriptions"],
     );
-    assert.equal(String(execFileSync("find", [keptDataOf(dataDir, old), "-type", "f", "-links", "+1"])), "");
+    assert.equal(
+      String(execFileSync("find", [retainedDataOf(dataDir, old), "-type", "f", "-links", "+1"])),
+      "",
+    );
     await stepsOf(a).clean([]);
 
     ok(await a.switchData({ to: old }, signal));

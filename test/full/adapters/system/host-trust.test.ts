@@ -5,9 +5,9 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../../src/adapters/system/host-trust.ts";
-import { makeTrust } from "../../../../src/adapters/system/trust-folder.ts";
+import { makeTrust } from "../../../../src/adapters/system/trust-directory.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-host-trust-"));

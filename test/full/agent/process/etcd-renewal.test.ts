@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { askEtcd } from "../../../../src/adapters/adapters.ts";
+import { queryEtcdEndpoints } from "../../../../src/adapters/adapters.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
 import { renewEtcdCertificates } from "../../../../src/agent/process/etcd-renewal.ts";
 import { checkExpiry } from "../../../../src/agent/process/host-checks/expiry.ts";
@@ -58,7 +58,7 @@ test("etcd's certificates are renewed after five years, and work with the old on
     try {
       await eventually(
         "etcd responds",
-        async () => (await askEtcd([url], client, 2000))[0] instanceof Object,
+        async () => (await queryEtcdEndpoints([url], client, 2000))[0] instanceof Object,
       );
     } finally {
       etcd.kill("SIGKILL");

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { EtcdCluster, openMarkedStore } from "../../../../src/adapters/adapters.ts";
-import { releaseMembers, whyNoStore } from "../../../../src/agent/process/store-change.ts";
+import { releaseMembers, unusableStoreReason } from "../../../../src/agent/process/store-change.ts";
 import { recordKeys } from "../../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../../src/core/model/rollout.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
@@ -23,7 +23,8 @@ test("endpoints of one cluster that answers can be applied, and nothing else", a
   await Promise.all([ours.ready(), other.ready()]);
   const [one = "", stranger = ""] = [...ours.endpoints, ...other.endpoints];
   const nobody = "http://127.0.77.1:9";
-  const why = (from: readonly string[], to: readonly string[]) => whyNoStore(at(from), at(to), tmpdir());
+  const why = (from: readonly string[], to: readonly string[]) =>
+    unusableStoreReason(at(from), at(to), tmpdir());
   assert.equal(await why([one], [one, nobody]), "", "its host has yet to join");
   assert.match(await why([one], [one, stranger]), /is a member of another etcd cluster/);
   assert.match(await why([one, nobody], [nobody, "http://127.0.77.2:9"]), /no endpoint .* answers/);

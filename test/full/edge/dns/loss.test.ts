@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { types } from "../../../../src/core/dns/record.ts";
-import { NameClient } from "../../../../src/lab/name-client.ts";
+import { DnsClient } from "../../../../src/lab/dns-client.ts";
 import { ask, read } from "../../../core/dns/parts/ask.ts";
 import { exchange } from "../../../edge/dns/parts/client.ts";
 import { freePort, missing, startUnbound } from "../../../edge/dns/parts/peers.ts";
@@ -44,7 +44,7 @@ test("a client that knows only a name finds the living region within the TTL and
     );
   await until(async () => (await addresses()) === 2, "both regions are named");
   const place = { name: "here", edges: [`http://${name}:${port}`], resolver: `127.0.0.1:${resolver.port}` };
-  await using client = new NameClient(place);
+  await using client = new DnsClient(place);
   await until(() => 10 < client.answers, "the client gets answers");
 
   central.child.kill("SIGKILL");

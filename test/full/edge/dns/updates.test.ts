@@ -10,7 +10,7 @@ import { signMessage } from "../../../../src/core/dns/tsig.ts";
 import { writeUpdate, writeUpdates } from "../../../../src/core/dns/update.ts";
 import { DynamicUpdates } from "../../../../src/edge/dns/dynamic-updates.ts";
 import { hmac } from "../../../../src/edge/dns/keys.ts";
-import { askOverStream } from "../../../../src/host/network/dns-stream.ts";
+import { queryOverTcp } from "../../../../src/host/network/dns-stream.ts";
 import { ask, read, show } from "../../../core/dns/parts/ask.ts";
 import { exchange } from "../../../edge/dns/parts/client.ts";
 import { missing, type Peer, startBind, startKnot } from "../../../edge/dns/parts/peers.ts";
@@ -129,7 +129,7 @@ for (const [name, program, start] of [
     const [first] = writeUpdates({ id: 7, zone, names: serviceNamesOf(plan), from, mark, before });
     assert.ok(first);
     const { message } = signMessage(writeUpdate(first), key, Math.floor(Date.now() / 1000), hmac);
-    await askOverStream({ host: "127.0.0.1", port: server.port }, message, 3000);
+    await queryOverTcp({ host: "127.0.0.1", port: server.port }, message, 3000);
     assert.equal((await lead()).size, 2);
     await writer().sync(...wanted(1, "west"));
     assert.equal((await lead()).size, 2);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { HttpProber } from "../../../../src/adapters/http/prober.ts";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import { RelayClient, relayPathOf } from "../../../../src/host/instances/relay-client.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";

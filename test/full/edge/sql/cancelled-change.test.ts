@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";

@@ -8,7 +8,11 @@ import { connect as connectByTls } from "node:tls";
 import { AdminClient } from "../../../../src/adapters/edge/admin-client.ts";
 import { EdgeGate } from "../../../../src/adapters/edge/edge-gate.ts";
 import { EdgeRouter } from "../../../../src/adapters/edge/edge-router.ts";
-import { type Authority, issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import {
+  type Authority,
+  issueLeaf,
+  makeAuthority,
+} from "../../../../src/adapters/system/certificate-authority.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
 import { connectorTo } from "../../../../src/host/trust/connector.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { ask } from "../../../../src/lab/scenarios/ask.ts";
+import { submitRequest } from "../../../../src/lab/scenarios/operator-request.ts";
 
 type Answers = (request: IncomingMessage, response: ServerResponse) => unknown;
 
@@ -43,7 +43,7 @@ for (const status of ["succeeded", "refused"] as const)
       response.writeHead(202, { "content-type": "application/json" }).end(JSON.stringify(record));
     };
     await withAgent(answer, async (stateFile) => {
-      const told = await ask(stateFile, "failback", "eu-west", 30_000);
+      const told = await submitRequest(stateFile, "failback", "eu-west", 30_000);
       assert.deepEqual(told, { status, detail: "as it is" });
     });
     const { url, kind, dataStore, toRegion } = asked as Record<string, unknown>;
@@ -57,7 +57,7 @@ test("a switchover that nothing comes of is unanswered when its time is over", a
   await withAgent(
     () => undefined,
     async (stateFile) => {
-      const { status } = await ask(stateFile, "switchover", null, 1500);
+      const { status } = await submitRequest(stateFile, "switchover", null, 1500);
       assert.equal(status, "unanswered");
     },
   );
@@ -68,7 +68,7 @@ test("a switchover that no agent takes is no answer, and says whom it was asked 
     (_, response) => response.writeHead(500).end(),
     async (stateFile) => {
       await assert.rejects(
-        ask(stateFile, "switchover", null, 30_000),
+        submitRequest(stateFile, "switchover", null, 30_000),
         /switchover could not be requested.*127\.0\.0\.1/s,
       );
     },

@@ -19,13 +19,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import {
   breakDisk,
-  bringBack,
   type DiskFault,
   endDiskFaultsBelow,
   isDisk,
   loseUnsynced,
   makeDisk,
   removeDisksBelow,
+  restoreDisk,
 } from "../../../../src/lab/net/disk.ts";
 import { findTool, runTool, tryTool } from "../../../../src/lab/net/tool.ts";
 import { eventually } from "../../../lab/demo-process.ts";
@@ -68,7 +68,7 @@ withDisk("what was synced is there after a power cut, and what was not is gone",
   await writeSynced(join(disk, "data", "kept"), "kept");
   await writeFile(join(disk, "data", "lost"), "lost");
   loseUnsynced(disk);
-  await bringBack(disk, patience);
+  await restoreDisk(disk, patience);
   assert.equal(readFileSync(join(disk, "data", "kept"), "utf8"), "kept");
   assert.equal(existsSync(join(disk, "data", "lost")), false);
   assert.ok((await writeSynced(join(disk, "data", "new"), "new")) < 30_000);

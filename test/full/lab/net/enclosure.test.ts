@@ -4,7 +4,12 @@ import { once } from "node:events";
 import { chmodSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { type TestContext, test } from "node:test";
-import { adviceOn, endEnclosure, isEnclosedIn, processesOf } from "../../../../src/lab/net/enclosure.ts";
+import {
+  adviceOn,
+  closeUserNamespace,
+  isInUserNamespace,
+  processesOf,
+} from "../../../../src/lab/net/user-namespace.ts";
 import { eventually } from "../../../lab/demo-process.ts";
 import { isAlive, reaperOf, running } from "../../../lab/net/lab-process.ts";
 import { Person } from "../../../lab/net/person.ts";
@@ -13,8 +18,8 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 /** Whether this machine keeps its users from namespaces of their own, or lacks something else. */
 function isLeftOutFor(person: Person, context: TestContext): boolean {
   if (isLeftOut(context, person.missing)) return true;
-  const missing = person.ask("scenarios/requirements.ts", "tell(part.whatLabsMiss())") as string[];
-  const why = person.ask("net/enclosure.ts", "tell(part.whyNoEnclosure())");
+  const missing = person.ask("scenarios/requirements.ts", "tell(part.missingForLabs())") as string[];
+  const why = person.ask("net/user-namespace.ts", "tell(part.userNamespaceProblem())");
   return isLeftOut(context, [...missing, ...(why === null ? [] : [why as string])]);
 }
 
@@ -39,12 +44,12 @@ test("a folder of labs that others may write to is not believed, and a slot is c
 }, (context) => {
   using person = new Person();
   if (isLeftOut(context, person.missing)) return;
-  const claims = "part.makeLabsFolder(); tell([part.claim(0), part.claim(0), part.claim(1)])";
+  const claims = "part.makeLabsDirectory(); tell([part.claim(0), part.claim(0), part.claim(1)])";
   assert.deepEqual(person.ask("scenarios/labs.ts", claims), [true, false, true]);
   assert.equal((person.ask("scenarios/labs.ts", "tell(part.findLabs())") as unknown[]).length, 2);
   chmodSync(person.labsFolder, 0o777);
   assert.deepEqual(person.ask("scenarios/labs.ts", "tell(part.findLabs())"), []);
-  const refused = "try { part.makeLabsFolder(); tell(null); } catch (error) { tell(error.message); }";
+  const refused = "try { part.makeLabsDirectory(); tell(null); } catch (error) { tell(error.message); }";
   assert.match(person.ask("scenarios/labs.ts", refused) as string, /writable by others.*TMPDIR/);
 });
 
@@ -84,7 +89,7 @@ for (const [who, isReaperKilled] of [
     try {
       const { file, state } = await running(lab, person.labsFolder);
       enclosure = state.enclosure ?? "";
-      assert.ok(isEnclosedIn(enclosure, state.pid));
+      assert.ok(isInUserNamespace(enclosure, state.pid));
       assert.equal(existsSync("/run/holdfast-enclosure.json"), false, "this process is in no enclosure");
       await eventually("everything in regions runs as the person, without any power", 60_000, () =>
         state.processes.every(({ pid }) => mayNothing(pid, person.uid)),
@@ -114,7 +119,7 @@ for (const [who, isReaperKilled] of [
       assert.deepEqual(readdirSync(person.labsFolder), []);
     } finally {
       lab.kill("SIGKILL");
-      await endEnclosure(enclosure);
+      await closeUserNamespace(enclosure);
     }
   });
 

@@ -6,7 +6,7 @@ import type { Readable } from "node:stream";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { swallow } from "../../../../src/lab/net/filter.ts";
+import { dropPackets } from "../../../../src/lab/net/filter.ts";
 import { describeNetwork, makeNetwork, removeNetwork, takeSlot } from "../../../../src/lab/net/network.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
@@ -38,7 +38,7 @@ test("every region names a cut and a lossy link, and one that was cut off accuse
     const all = (line: string) => () => told.every((lines) => lines.at(-1) === line);
     await until(all("12"), "every region knows all links");
 
-    swallow(
+    dropPackets(
       [a, b, c].map((from) => ({ from, to: d })),
       everything,
       4000,
@@ -51,8 +51,8 @@ test("every region names a cut and a lossy link, and one that was cut off accuse
     );
 
     const cutAt = performance.now();
-    swallow([{ from: a, to: b }], everything, 60_000);
-    swallow([{ from: c, to: d }], { kind: "loss", percent: 50 }, 60_000);
+    dropPackets([{ from: a, to: b }], everything, 60_000);
+    dropPackets([{ from: c, to: d }], { kind: "loss", percent: 50 }, 60_000);
     // How many links b knows depends on when it forgets what a has heard.
     const areNamed = () => told.every((lines) => lines.at(-1)?.endsWith(" a -> b, c -> d"));
     await until(areNamed, "both links are named").catch((error: Error) => {

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
-import { hostsFileOf, knowNames, nameThem } from "../../../../src/lab/net/names.ts";
+import { assignHostNames, hostsFileOf, writeHostsFile } from "../../../../src/lab/net/host-names.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
 const teller = `
@@ -26,7 +26,7 @@ test("a process loses the names of regions and finds them again, and the machine
   const root = mkdtempSync(join(tmpdir(), "holdfast-names-"));
   const west = { name: "eu-west", namespace: "", address: "127.0.0.77", prefix: [] };
   // Nobody listens there: a lookup fails at once, and not after seconds.
-  const [place] = nameThem([west], "127.0.0.1", root);
+  const [place] = assignHostNames([west], "127.0.0.1", root);
   assert.ok(place);
   const [command, ...args] = [...place.prefix, process.execPath, "-e", teller, place.hostName];
   const child = spawn(command as string, args, { stdio: ["ignore", "pipe", "inherit"] });
@@ -34,8 +34,8 @@ test("a process loses the names of regions and finds them again, and the machine
   try {
     const file = hostsFileOf({ root }, west.name);
     const steps = [
-      { word: west.address, next: () => knowNames(file, []) },
-      { word: "lost", next: () => knowNames(file, [west]) },
+      { word: west.address, next: () => writeHostsFile(file, []) },
+      { word: "lost", next: () => writeHostsFile(file, [west]) },
       { word: west.address, next: () => undefined },
     ];
     for await (const word of createInterface(child.stdout)) {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { countSwallowing, heal, swallow } from "../../../../src/lab/net/filter.ts";
+import { countDropRules, dropPackets, heal } from "../../../../src/lab/net/filter.ts";
 import { makeDistantNetwork } from "../../../../src/lab/net/hub.ts";
 import {
   describeNetwork,
@@ -55,7 +55,7 @@ test("a cut swallows one direction between two places and nothing else", {
   if (isLeftOut(context)) return;
   await inNetwork(async ({ a, b, c }) => {
     assert.equal(await arriving(a, b), 50);
-    swallow([{ from: a.place, to: b.place }], everything, longMs);
+    dropPackets([{ from: a.place, to: b.place }], everything, longMs);
     assert.equal(await arriving(a, b), 0);
     assert.equal(await arriving(b, a), 50);
     assert.equal(await arriving(c, b), 50);
@@ -71,11 +71,11 @@ test("a cut ends by itself, and one that is renewed lasts as long as the newer o
   if (isLeftOut(context)) return;
   await inNetwork(async ({ a, b }) => {
     const way = [{ from: a.place, to: b.place }];
-    swallow(way, everything, longMs);
-    swallow(way, everything, 1500);
+    dropPackets(way, everything, longMs);
+    dropPackets(way, everything, 1500);
     const until = performance.now() + 30_000;
-    assert.equal(countSwallowing(b.place), 1);
-    while (countSwallowing(b.place) > 0) {
+    assert.equal(countDropRules(b.place), 1);
+    while (countDropRules(b.place) > 0) {
       assert.ok(performance.now() < until, "it still swallows");
       await sleep(50);
     }
@@ -86,7 +86,7 @@ test("a cut ends by itself, and one that is renewed lasts as long as the newer o
 test("of many packets as many get lost as was asked for", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
   await inNetwork(async ({ a, b }) => {
-    swallow([{ from: a.place, to: b.place }], { kind: "loss", percent: 20 }, longMs);
+    dropPackets([{ from: a.place, to: b.place }], { kind: "loss", percent: 20 }, longMs);
     await a.send(b.place, 2000);
     const arrived = await b.take(a.place);
     // 1600 expected, standard deviation 18: six of them.
@@ -100,15 +100,15 @@ test("losses of several shares on one way add up, each with its own end", {
   if (isLeftOut(context)) return;
   await inNetwork(async ({ a, b }) => {
     const way = [{ from: a.place, to: b.place }];
-    swallow(way, { kind: "loss", percent: 50 }, longMs);
-    swallow(way, { kind: "loss", percent: 50 }, longMs);
-    swallow(way, { kind: "loss", percent: 20 }, 5000);
+    dropPackets(way, { kind: "loss", percent: 50 }, longMs);
+    dropPackets(way, { kind: "loss", percent: 50 }, longMs);
+    dropPackets(way, { kind: "loss", percent: 20 }, 5000);
     await a.send(b.place, 2000);
     const arrived = await b.take(a.place);
     // 800 expected, standard deviation 22: six of them.
     assert.ok(665 < arrived && arrived < 935, `${arrived} of 2000 arrived`);
-    while (countSwallowing(b.place) > 1) await sleep(50);
-    assert.equal(countSwallowing(b.place), 1);
+    while (countDropRules(b.place) > 1) await sleep(50);
+    assert.equal(countDropRules(b.place), 1);
     heal([a.place, b.place]);
     assert.equal(await arriving(a, b), 50);
   });
@@ -162,7 +162,7 @@ test("over the hub packets arrive, late by what was asked for, and a cut cuts th
       assert.ok(performance.now() - sentAt < 60_000, `${arrived} of 50 arrived`);
     }
     assert.ok(2000 <= firstAfterMs, `the first was heard after ${firstAfterMs} ms`);
-    swallow([{ from: a.place, to: b.place }], everything, longMs);
+    dropPackets([{ from: a.place, to: b.place }], everything, longMs);
     await a.send(b.place, 50);
     await sleep(2500);
     assert.equal(await b.take(a.place), 0);

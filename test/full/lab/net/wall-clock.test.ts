@@ -10,8 +10,8 @@ import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts"
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 import {
   clockPrefix,
-  dropClocksOfTheDead,
   findFaketime,
+  removeOrphanedClocks,
   setClock,
   wrapPostgres,
 } from "../../../../src/lab/net/wall-clock.ts";
@@ -68,7 +68,7 @@ for (const [way, byMs] of [
       [`faketime_shm_${child.pid}`, `sem.faketime_sem_${child.pid}`].filter((name) =>
         existsSync(join("/dev/shm", name)),
       );
-    dropClocksOfTheDead();
+    removeOrphanedClocks();
     assert.deepEqual(left(), []);
   });
 
@@ -99,6 +99,6 @@ test("a wrapped PostgreSQL is found as it is, and its server goes by the clock t
     assert.ok(Math.abs(told - Date.now() - hour) < 5000, `${told - Date.now()} ms off`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
-    dropClocksOfTheDead();
+    removeOrphanedClocks();
   }
 });

@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { lookAtDependency } from "../../../../src/adapters/http/dependency.ts";
+import { probeDependency } from "../../../../src/adapters/http/dependency.ts";
 import { HttpProber } from "../../../../src/adapters/http/prober.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 
@@ -23,7 +23,7 @@ test("any status below 500 is a sign of life, and silence has a reason", async (
   });
   const port = await portOf(server);
   t.after(() => server.closeAllConnections());
-  const look = (path: string) => lookAtDependency(`http://127.0.0.1:${port}${path}`, 2000);
+  const look = (path: string) => probeDependency(`http://127.0.0.1:${port}${path}`, 2000);
   const found = await Promise.all(["/204", "/302", "/401", "/503"].map(look));
   assert.deepEqual(
     found.map(({ ok }) => ok),
@@ -31,7 +31,7 @@ test("any status below 500 is a sign of life, and silence has a reason", async (
   );
   assert.match(found[3]?.problem ?? "", /: status 503$/);
   assert.match(
-    (await lookAtDependency(`http://127.0.0.1:${port}/silent`, 50)).problem,
+    (await probeDependency(`http://127.0.0.1:${port}/silent`, 50)).problem,
     /no answer within 50 ms/,
   );
   server.closeAllConnections();
@@ -46,7 +46,7 @@ test("the end of a certificate is known, and one that nobody vouches for is a fa
   const server = createTlsServer({ cert: pem, key: readFileSync(keyFile) }, (_, response) => response.end());
   const port = await portOf(server);
   t.after(() => server.close());
-  const look = () => lookAtDependency(`https://localhost:${port}/`, 2000);
+  const look = () => probeDependency(`https://localhost:${port}/`, 2000);
   const prober = new HttpProber();
   t.after(() => prober.close());
   const step = { method: "GET", path: "/", headers: {}, body: null, expectStatus: 200 } as const;

@@ -1,7 +1,7 @@
 /** A move between two control stores: whole, or gone on with; never on both; refused where it could hurt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { refuseIfMoved } from "../../../../src/adapters/migration/mark.ts";
+import { refuseIfMoved } from "../../../../src/adapters/migration/marker.ts";
 import { type MoveOptions, migrate, undo } from "../../../../src/adapters/migration/migrate.ts";
 import type { Store } from "../../../../src/ports/store.ts";
 import {

@@ -16,14 +16,14 @@ import { SMTPServer } from "smtp-server";
 import { openChannel } from "../../../../src/adapters/notify/open.ts";
 import { messageOf } from "../../../../src/adapters/notify/slack.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
-import type { Channel, Notice } from "../../../../src/core/model/notice.ts";
+import type { Channel, NotificationMessage } from "../../../../src/core/model/notification.ts";
 import type { SendOutcome } from "../../../../src/ports/messenger.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-notify-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 const never = new AbortController().signal;
 
-const notice: Notice = {
+const notice: NotificationMessage = {
   id: "alarm-1-on-call-1",
   alarm: "alarm-1",
   about: "opened",

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../../src/adapters/objects/age.ts";
-import { FolderObjects } from "../../../../src/adapters/objects/folder.ts";
-import { openPlace } from "../../../../src/adapters/objects/open.ts";
+import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
+import { openDestination } from "../../../../src/adapters/objects/open.ts";
 import * as released from "../../../adapters/objects/released/age-0.3.0.ts";
 
 const age = ["/opt/holdfast-parts/bin/age", "/usr/bin/age"].find((path) => existsSync(path));
@@ -25,8 +25,8 @@ function encryptedFolder() {
   const path = mkdtempSync(join(root, "place-"));
   const keyFile = join(path, "key");
   return {
-    place: openPlace({ name: "near", to: { kind: "folder", region: "west", path } }, "db", keyFile),
-    raw: new FolderObjects(path, "db"),
+    place: openDestination({ name: "near", to: { kind: "folder", region: "west", path } }, "db", keyFile),
+    raw: new DirectoryObjects(path, "db"),
     list: (...lines: string[]) => writeFileSync(keyFile, lines.join("\n")),
   };
 }

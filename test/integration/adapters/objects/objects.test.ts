@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { BucketObjects } from "../../../../src/adapters/objects/bucket.ts";
-import { FolderObjects } from "../../../../src/adapters/objects/folder.ts";
+import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
 import { keepsItsPromises } from "../../../adapters/objects/contract.ts";
 import { startS3, whyNoS3 } from "../../../adapters/objects/s3-server.ts";
@@ -17,18 +17,18 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const within = () => AbortSignal.timeout(60_000);
 
 test("a folder keeps each object under one name with one content, and leaves nothing half written", async () => {
-  const place = new PackedObjects(new FolderObjects(root, "orders-db"));
+  const place = new PackedObjects(new DirectoryObjects(root, "orders-db"));
   await keepsItsPromises(place);
   assert.deepEqual(readdirSync(join(root, "orders-db", "a")), ["timeline.json"], "nor an empty folder");
   const unfinished = join(root, "orders-db", ".unfinished");
   for (const name of ["abandoned", "being-written"]) writeFileSync(join(unfinished, name), "half");
   utimesSync(join(unfinished, "abandoned"), 0, 0);
-  await new FolderObjects(root, "orders-db").put("b", Buffer.from("b"));
+  await new DirectoryObjects(root, "orders-db").put("b", Buffer.from("b"));
   assert.deepEqual(readdirSync(unfinished), ["being-written"]);
 });
 
 test("a folder whose disk is not mounted is an error and no empty archive", async () => {
-  const place = new FolderObjects(join(root, "unmounted"), "orders-db");
+  const place = new DirectoryObjects(join(root, "unmounted"), "orders-db");
   for (const act of [
     () => place.get("a"),
     () => place.list("", within()),
@@ -44,7 +44,7 @@ test("a mount that never answers costs a process one thread, and its callers no 
   const pipe = join(base, "orders-db", "a");
   // Whoever opens it to read waits for a writer.
   execFileSync("mkfifo", [pipe]);
-  const place = new FolderObjects(base, "orders-db");
+  const place = new DirectoryObjects(base, "orders-db");
   try {
     for (let left = 6; left > 0; left--)
       await assert.rejects(place.get("a", AbortSignal.timeout(20)), /does not answer/);

@@ -6,14 +6,18 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { SecretsFolder } from "../../../../src/adapters/adapters.ts";
-import { issueLeaf, makeAuthority, revocationList } from "../../../../src/adapters/system/authority.ts";
+import { SecretsDirectory } from "../../../../src/adapters/adapters.ts";
+import {
+  issueLeaf,
+  makeAuthority,
+  revocationList,
+} from "../../../../src/adapters/system/certificate-authority.ts";
 import {
   makeTrust,
   openCredentials,
   readAuthority,
   readTrust,
-} from "../../../../src/adapters/system/trust-folder.ts";
+} from "../../../../src/adapters/system/trust-directory.ts";
 import type { SecretsBody } from "../../../../src/core/model/secrets.ts";
 import { changeSecrets } from "../../../../src/features/secrets/decisions.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
@@ -23,12 +27,12 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
 
 test("every authority that counts has a list, and a process makes another certificate for itself", async () => {
-  const west = new SecretsFolder(join(root, "west"));
+  const west = new SecretsDirectory(join(root, "west"));
   await makeTrust(join(west.folder, "trust"), "orders");
   cpSync(west.folder, join(root, "north"), { recursive: true });
-  const north = new SecretsFolder(join(root, "north"));
+  const north = new SecretsDirectory(join(root, "north"));
   cpSync(west.folder, join(root, "late"), { recursive: true });
-  const late = new SecretsFolder(join(root, "late"));
+  const late = new SecretsDirectory(join(root, "late"));
   const trust = join(north.folder, "trust");
   const order = async (ask: Pick<SecretsBody, "act" | "certificates">) => {
     const number = west.number + 1;

@@ -10,7 +10,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { promisify } from "node:util";
-import { askNameServer } from "../../../../src/adapters/adapters.ts";
+import { queryDnsServer } from "../../../../src/adapters/adapters.ts";
 import { types, u16 } from "../../../../src/core/dns/record.ts";
 import { ask, read } from "../../../core/dns/parts/ask.ts";
 import { exchange, exchangeStream } from "../../../edge/dns/parts/client.ts";
@@ -167,7 +167,7 @@ test("an edge answers at all its addresses, so that resolvers with IPv6 alone re
   assert.ok(server && both.dns);
   for (const at of [server, both.dns])
     for (const overTcp of [false, true]) {
-      const told = await askNameServer({ server: at, name: `www.${zone}`, type: "A", overTcp });
+      const told = await queryDnsServer({ server: at, name: `www.${zone}`, type: "A", overTcp });
       assert.deepEqual(told.kind === "answer" && told.answers.map(({ text }) => text), ["192.0.2.1"]);
     }
 });

@@ -5,7 +5,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { askZoneKeys } from "../../../../src/adapters/survey/names.ts";
+import { queryZoneKeys } from "../../../../src/adapters/survey/dns-queries.ts";
 import { parseName } from "../../../../src/core/dns/name.ts";
 import { types } from "../../../../src/core/dns/record.ts";
 import { keyTagOf } from "../../../../src/core/dns/sign.ts";
@@ -143,7 +143,7 @@ test("a zone with an RSA key is accepted too, for parents that take no other", {
   await signing.apply(signed(tableOf(1, "west")));
   const server = signing.dns ?? { host: "", port: 0 };
   await until(async () => (await addresses(server.port)) !== "", "it answers");
-  const [key] = await askZoneKeys(server, zone);
+  const [key] = await queryZoneKeys(server, zone);
   const stub = { zone, ports: [server.port], anchor: `${zone}. DS ${key?.ds}` };
   await using resolver = await startUnbound(join(dir.path, "unbound-rsa"), stub);
   for (const [name, code] of [

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { describe, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { PathsView } from "../../../../src/core/traffic/distance/link-health.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";

@@ -8,7 +8,7 @@ import {
   issueLeaf,
   makeAuthority,
   revocationList,
-} from "../../../../src/adapters/system/authority.ts";
+} from "../../../../src/adapters/system/certificate-authority.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";

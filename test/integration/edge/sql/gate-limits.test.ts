@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { before, test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import { EarlyEntry } from "../../../../src/edge/sql/gate/early-entry.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
 import type { RoutingTable } from "../../../../src/core/model/routing.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { type MoveOffer, offerMessage } from "../../../../src/edge/sql/move-offer.ts";

@@ -6,7 +6,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { issueLeaf, makeAuthority, revocationList } from "../../../../src/adapters/system/authority.ts";
+import {
+  issueLeaf,
+  makeAuthority,
+  revocationList,
+} from "../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
 import { isRevoked, readLists, revocationsIn } from "../../../../src/host/trust/revocations.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Verdict } from "../../../../src/lab/dev/verdict.ts";
-import { whyNoEnclosure } from "../../../../src/lab/net/enclosure.ts";
+import { userNamespaceProblem } from "../../../../src/lab/net/user-namespace.ts";
 import { holdfast } from "../../../cli/run.ts";
 
 /**
@@ -74,7 +74,7 @@ test("the loss of a region is judged by route, and nothing of it is left", {
     "create table orders (item text);\ncopy orders (item) from stdin;\ntea\n\\.\n",
   );
   const driver = fileURLToPath(new URL("../../../../node_modules/pg", import.meta.url));
-  const folders = whyNoEnclosure() === null ? "own" : "shared";
+  const folders = userNamespaceProblem() === null ? "own" : "shared";
   const run = await holdfast(
     ["dev", "--once", "--json", "v.json", "--", process.execPath, "server.js", driver, folders],
     {

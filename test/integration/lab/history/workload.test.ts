@@ -8,12 +8,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { openStore } from "../../../../src/adapters/adapters.ts";
 import { killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { loadTopology } from "../../../../src/cli/topology/topology-file.ts";
+import { untilRedundant } from "../../../../src/lab/drill.ts";
 import { checkHistory } from "../../../../src/lab/history/history.ts";
 import { readHistoryFile } from "../../../../src/lab/history/history-file.ts";
 import type { History, Operation } from "../../../../src/lab/history/operation.ts";
 import { runWorkload } from "../../../../src/lab/history/workload.ts";
 import { Observer } from "../../../../src/lab/observer.ts";
-import { untilRedundant } from "../../../../src/lab/rehearsal.ts";
 import { DemoProcess } from "../../../lab/demo-process.ts";
 
 let demo: DemoProcess;

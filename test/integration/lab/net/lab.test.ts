@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { regionNames } from "../../../../src/lab/layout.ts";
 import { processesIn } from "../../../../src/lab/net/network.ts";
-import { labsFolder } from "../../../../src/lab/scenarios/labs.ts";
+import { labsDirectory } from "../../../../src/lab/scenarios/labs.ts";
 import type { Played } from "../../../../src/lab/scenarios/verdict-text.ts";
 import { holdfast } from "../../../cli/run.ts";
 import { eventually } from "../../../lab/demo-process.ts";
@@ -108,7 +108,7 @@ for (const [who, isReaperKilled] of [
     const lab = spawn(process.execPath, [cli, "lab", "up"], { stdio: ["ignore", "ignore", "inherit"] });
     const exited = once(lab, "exit");
     try {
-      const { file, state } = await running(lab, labsFolder);
+      const { file, state } = await running(lab, labsDirectory);
       assert.ok(state.network);
       const root = dirname(state.topologyFile);
       if (isReaperKilled) process.kill(reaperOf(lab), "SIGKILL");

@@ -8,7 +8,7 @@
  *   commits in its place.
  */
 
-import type { EarlyCommits } from "../../../../core/model/database/postgres.ts";
+import type { AsyncCommits } from "../../../../core/model/database/postgres.ts";
 import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
@@ -78,7 +78,7 @@ export class AsyncCommitWatch {
   }
 
   /** Call this on a primary. Reports nothing with asynchronous replication, where no commit waits and the RPO reflects that. */
-  async check(timeoutMs: number): Promise<readonly EarlyCommits[]> {
+  async check(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     if (this.#server.context.conf.store.replication !== "synchronous") return [];
     const found = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
     const isSame = (a: AsyncCommitRow) => (b: AsyncCommitRow) =>
@@ -115,7 +115,7 @@ export class AsyncCommitWatch {
   }
 
   /** Reports only duplicates seen in two consecutive checks: a standby that reconnects is listed twice until `wal_sender_timeout`. */
-  async #findDuplicateStandbys(timeoutMs: number): Promise<readonly EarlyCommits[]> {
+  async #findDuplicateStandbys(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     const before = this.#duplicates;
     this.#duplicates = await this.#server.watch<DuplicateStandby>(duplicateStandbysQuery, timeoutMs);
     return this.#duplicates

@@ -2,8 +2,8 @@
 import { readFile, stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { messageOf } from "../../../../core/model/error-code.ts";
+import type { MemberDiagnostic } from "../../../../core/model/member-diagnostic.ts";
 import { replacedProgramsKey, type UpdateState } from "../../../../core/model/package-update.ts";
-import type { Remark } from "../../../../core/model/remark.ts";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import { majorOf } from "../process/binaries.ts";
@@ -19,7 +19,7 @@ export class ReplacedPrograms {
   readonly #server: Server;
   readonly #now: () => InstantMs;
   readonly #task: BackgroundTask;
-  #found: { readonly pid: number; readonly diagnostic: Remark } | null = null;
+  #found: { readonly pid: number; readonly diagnostic: MemberDiagnostic } | null = null;
   #change = { files: "", at: 0 };
   #test = { problem: "", dueAt: 0 };
 
@@ -30,7 +30,7 @@ export class ReplacedPrograms {
   }
 
   /** The latest result for this postmaster. The check runs in the background. */
-  diagnosticFor(pid: number): Remark | null {
+  diagnosticFor(pid: number): MemberDiagnostic | null {
     this.#task.run(checkEveryMs, async () => {
       const diagnostic = await this.#check(pid);
       this.#found = diagnostic && { pid, diagnostic };
@@ -38,7 +38,7 @@ export class ReplacedPrograms {
     return this.#found?.pid === pid ? this.#found.diagnostic : null;
   }
 
-  async #check(pid: number): Promise<Remark | null> {
+  async #check(pid: number): Promise<MemberDiagnostic | null> {
     const replaced = await replacedFiles(pid);
     if (replaced.size === 0) return null;
     const [files, now] = [JSON.stringify([...replaced]), this.#now()];
@@ -48,7 +48,7 @@ export class ReplacedPrograms {
       this.#test = { problem: await this.#whyUnusable(), dueAt: now + settledAfterMs };
     const names = [...replaced.keys()].map((path) => basename(path));
     const listed = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
-    const diagnostic = (code: UpdateState, advice: string): Remark => ({
+    const diagnostic = (code: UpdateState, advice: string): MemberDiagnostic => ({
       key: replacedProgramsKey,
       code,
       urgency: "look",

@@ -1,9 +1,9 @@
 /** Checks from time to time, and soon after a change, whether a running server has all the settings that it should have. */
 import {
+  type AsyncCommits,
   type CoupledReport,
-  type EarlyCommits,
+  managedSettingReason,
   type PendingSetting,
-  whyOwned,
 } from "../../../../core/model/database/postgres.ts";
 import type { SpanMs } from "../../../../core/model/time.ts";
 import { quoteIdentifier } from "../quote.ts";
@@ -34,7 +34,7 @@ export class SettingsWatch {
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
   coupled: CoupledReport | undefined;
-  asyncCommits: readonly EarlyCommits[] = [];
+  asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
   /** What differs, each with the reason; empty: no difference is known. */
   warnings = "";
@@ -185,7 +185,7 @@ export interface ChangedSettings {
 export async function changedSettings(server: Server, timeoutMs: number): Promise<ChangedSettings> {
   const rows = await server.watch<FileRow>(fileSettingsQuery, timeoutMs);
   const changed = rows.filter(({ name, value, altered }) =>
-    altered ? whyOwned(name, value ?? "") !== "" : (enforcedSettings[name] ?? value) !== value,
+    altered ? managedSettingReason(name, value ?? "") !== "" : (enforcedSettings[name] ?? value) !== value,
   );
   return {
     names: changed.map(({ name }) => name),

@@ -1,5 +1,5 @@
 /** Finds the roles for which the gate cannot detect every cancelled commit (PROOFSQL-3). */
-import { type Remark, unfencedRolesKey } from "../../../../core/model/remark.ts";
+import { type MemberDiagnostic, unfencedRolesKey } from "../../../../core/model/member-diagnostic.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
 
@@ -33,7 +33,7 @@ interface Role {
 }
 
 export class UnfencedRoles {
-  diagnostics: readonly Remark[] = [];
+  diagnostics: readonly MemberDiagnostic[] = [];
   readonly #server: Server;
   readonly #task = new BackgroundTask();
   #searchedVersion: string | null = null;
@@ -59,7 +59,7 @@ export class UnfencedRoles {
   }
 }
 
-async function findUnfencedRoles(server: Server): Promise<readonly Remark[]> {
+async function findUnfencedRoles(server: Server): Promise<readonly MemberDiagnostic[]> {
   // A limit of -2 marks a database whose DROP was interrupted.
   const databases = await server.query<{ name: string }>(
     "select datname as name from pg_database where datallowconn and not datistemplate and datconnlimit <> -2",
@@ -76,7 +76,7 @@ async function findUnfencedRoles(server: Server): Promise<readonly Remark[]> {
   return diagnosticsFor(roles.flat());
 }
 
-function diagnosticsFor(roles: readonly Role[]): readonly Remark[] {
+function diagnosticsFor(roles: readonly Role[]): readonly MemberDiagnostic[] {
   const hiding = roles.filter(({ hidesWarnings }) => hidesWarnings);
   const lacking = roles.filter(({ lacksFunctions }) => lacksFunctions);
   const fixes: string[] = [];

@@ -7,8 +7,8 @@
 
 import { opendir, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { type MemberDiagnostic, unloggedKey } from "../../../../core/model/member-diagnostic.ts";
 import { describeNames } from "../../../../core/model/primitives/describe.ts";
-import { type Remark, unloggedKey } from "../../../../core/model/remark.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
 
@@ -108,7 +108,7 @@ export class UnloggedTables {
   }
 }
 
-export function unloggedDiagnostic(tables: readonly string[]): Remark {
+export function unloggedDiagnostic(tables: readonly string[]): MemberDiagnostic {
   const [noun, pronoun] = tables.length === 1 ? ["table", "it"] : ["tables", "them"];
   const text = `unlogged ${noun} ${describeNames(tables)}: no standby has the rows, and each change of primary empties ${pronoun}, also a planned one; "alter table ... set logged" keeps the rows`;
   return { key: unloggedKey, urgency: "note", text, isLostByChange: true };

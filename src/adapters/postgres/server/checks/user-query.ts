@@ -3,7 +3,7 @@
  * regain the superuser's privileges.
  */
 import { readerRole } from "../../../../core/model/database/postgres.ts";
-import type { Question } from "../../../../ports/database.ts";
+import type { ScalarQuery } from "../../../../ports/database.ts";
 import { isRefusedLogin } from "../passwords.ts";
 import { quoteBody, quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
@@ -12,7 +12,7 @@ import { Session } from "../session.ts";
 /** The maximum length of the value, in characters. */
 const lengthMax = 10_000;
 
-export async function queryScalar(server: Server, request: Question, timeoutMs: number): Promise<string> {
+export async function queryScalar(server: Server, request: ScalarQuery, timeoutMs: number): Promise<string> {
   const database = request.database ?? server.context.conf.database;
   const run = () => queryAsReader(server, database, request.query, timeoutMs);
   return await run().catch(async (error: unknown) => {

@@ -12,7 +12,7 @@ import { basename, delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { supportedMajors } from "../../../../core/model/database/postgres.ts";
 import { textIn } from "../../../../host/files/best-effort.ts";
-import { homeFolder } from "../../../../host/files/home-directory.ts";
+import { homeDirectory } from "../../../../host/files/home-directory.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { findInaccessibleParent, type OsUser } from "../os-user.ts";
 
@@ -334,7 +334,7 @@ async function unpackEmbedded(
 
 function cacheDirectories(environment: NodeJS.ProcessEnv): readonly string[] {
   if (environment.HOLDFAST_CACHE) return [environment.HOLDFAST_CACHE];
-  const own = environment.XDG_CACHE_HOME ?? join(homeFolder(), ".cache");
+  const own = environment.XDG_CACHE_HOME ?? join(homeDirectory(), ".cache");
   const shared = process.getuid?.() === 0 ? ["/var/cache/holdfast"] : [];
   return [...shared, join(own, "holdfast"), join(tmpdir(), `holdfast-cache-${process.getuid?.() ?? 0}`)];
 }

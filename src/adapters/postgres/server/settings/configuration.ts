@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { isIP } from "node:net";
 import { userInfo } from "node:os";
 import { join } from "node:path";
-import { whyOwned } from "../../../../core/model/database/postgres.ts";
+import { managedSettingReason } from "../../../../core/model/database/postgres.ts";
 import { jsonIfAny } from "../../../../host/files/json.ts";
 import { findLowSettings, maxSettings, readRequiredSettings } from "../coupled-settings.ts";
 import type { OsUser } from "../os-user.ts";
@@ -108,7 +108,7 @@ export async function autoConfWithoutManaged(dataDir: string): Promise<string | 
   const lines = text.split("\n");
   const remaining = lines.filter((line) => {
     const [, name = "", value = ""] = /^\s*([\w.]+)\s*=?\s*'?([^']*)/.exec(line) ?? [];
-    return whyOwned(name, value) === "";
+    return managedSettingReason(name, value) === "";
   });
   return remaining.length === lines.length ? null : remaining.join("\n");
 }

@@ -5,7 +5,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { nearest } from "../../../../core/config/decoding/similar-word.ts";
-import { type PostgresConfig, whyOwned, whyUnwritable } from "../../../../core/model/database/postgres.ts";
+import {
+  managedSettingReason,
+  type PostgresConfig,
+  whyUnwritable,
+} from "../../../../core/model/database/postgres.ts";
 import type { DataStore, Member } from "../../../../core/model/topology.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
@@ -46,7 +50,7 @@ export async function validateSettings(
   installed: Installed,
 ): Promise<{ readonly overrides: Settings; readonly refused: string }> {
   const { invalid, messages } = found ?? (await findRefused({ member, settings, store }, installed));
-  const setsManaged = invalid.some(({ name }) => whyOwned(name, settings[name]) !== "");
+  const setsManaged = invalid.some(({ name }) => managedSettingReason(name, settings[name]) !== "");
   if (setsManaged || (invalid.length > 0 && !existsSync(join(member.dataDir, "PG_VERSION"))))
     throw new DatabaseError("HOLDFAST_PG_SETTING", messages.join("\n"));
   for (const text of messages) note?.(`${text}; ${member.name} runs without it`);
@@ -110,7 +114,7 @@ async function refusedSettings(
   const entries = Object.entries(settings);
   const plain = entries.map(([name, value]) => ({
     name,
-    because: whyUnwritable(name, value) || whyOwned(name, value),
+    because: whyUnwritable(name, value) || managedSettingReason(name, value),
   }));
   const invalid = plain.filter(({ because }) => because !== "");
   const others = entries.filter(([name]) => !invalid.some((one) => one.name === name));

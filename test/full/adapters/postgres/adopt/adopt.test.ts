@@ -4,9 +4,9 @@ import { chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client } from "pg";
-import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { testBackup } from "../../../../../src/adapters/postgres/backup/restore-test.ts";
-import { takeBackup } from "../../../../../src/adapters/postgres/backup/take.ts";
+import { takeBackup } from "../../../../../src/adapters/postgres/backup/take-backup.ts";
 import { runTool } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
 import { Lab, secrets } from "../../../../adapters/postgres/lab.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
@@ -92,7 +92,7 @@ test("a cluster that others have made is adopted where it stands, copied with it
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
 
   await assert.rejects(lab.open("pg-a", { member }), /holdfast adopt/);
-  const found = await lookAtCluster({ member, dataDir: old.dataDir });
+  const found = await inspectCluster({ member, dataDir: old.dataDir });
   assert.deepEqual(found.survey.obstacles, []);
   await markForAdoption(member, found);
   const a = await lab.open("pg-a", { member });

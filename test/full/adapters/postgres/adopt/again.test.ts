@@ -1,8 +1,8 @@
 /** A cluster that was given back is adopted again, beside an agent that ran all the time, and its old copy goes on. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
-import { connectToFormer } from "../../../../../src/adapters/postgres/adopt/former.ts";
+import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { connectToFormer } from "../../../../../src/adapters/postgres/adopt/original-service.ts";
 import { releaseCluster } from "../../../../../src/adapters/postgres/adopt/release.ts";
 import { parseLsn } from "../../../../../src/core/model/database/lsn.ts";
 import { Lab } from "../../../../adapters/postgres/lab.ts";
@@ -22,7 +22,7 @@ test("a cluster is adopted, released and adopted again, with what was written in
     await admin.end();
   };
   await write("create table kept (n int)");
-  const adopt = async () => markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+  const adopt = async () => markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   await adopt();
   const a = await lab.open("pg-a", { member });
   const b = await lab.open("pg-b");
@@ -60,7 +60,7 @@ test("a copy can still be sealed when Holdfast's role was made anew, as by a rel
   await using old = await OldCluster.make();
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a", "pg-b"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
-  await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+  await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   const a = await lab.open("pg-a", { member });
   const b = await lab.open("pg-b");
   ok(await a.initialize({ epoch: 1 }, within(30_000)));

@@ -15,9 +15,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { findClusterObstacles } from "../../../../../src/adapters/postgres/adopt/cluster-obstacles.ts";
-import { connectToFormer } from "../../../../../src/adapters/postgres/adopt/former.ts";
+import { connectToFormer } from "../../../../../src/adapters/postgres/adopt/original-service.ts";
 import { releaseCluster } from "../../../../../src/adapters/postgres/adopt/release.ts";
 import { runAsPrefix } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { allInstallations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -27,7 +27,7 @@ import { until } from "../../../../edge/parts/edges.ts";
 
 async function look(old: OldCluster, dataDir = old.dataDir) {
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  return await lookAtCluster({ member: { ...lab.member("pg-a"), dataDir: old.dataDir }, dataDir });
+  return await inspectCluster({ member: { ...lab.member("pg-a"), dataDir: old.dataDir }, dataDir });
 }
 
 async function run(old: OldCluster, ...statements: readonly string[]): Promise<void> {
@@ -170,7 +170,7 @@ test("a cluster whose configuration names a link to its data is still one of its
   await old.crash();
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: link };
-  const found = await lookAtCluster({ member, dataDir: link });
+  const found = await inspectCluster({ member, dataDir: link });
   const { former } = found.adoption;
   assert.deepEqual([former.kind, former.name, former.dataDir], ["debian", name, old.dataDir]);
   await markForAdoption(member, found);
@@ -238,7 +238,7 @@ test("a cluster that could have no standby is adopted, and what it had left over
   symlinkSync(old.dataDir, link);
   const member = { ...lab.member("pg-a"), dataDir: link };
   await run(old, "create table kept (n int)", "insert into kept values (1)");
-  const found = await lookAtCluster({ member, dataDir: link });
+  const found = await inspectCluster({ member, dataDir: link });
   assert.deepEqual(found.survey.obstacles, []);
   await markForAdoption(member, found);
   const a = await lab.open("pg-a", { member });
@@ -271,7 +271,7 @@ test("a cluster that is read-only by default and refuses DDL is adopted, and giv
   );
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
-  await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+  await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   const a = await lab.open("pg-a", { member });
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   const asHoldfast = `${old.dataDir}.holdfast/socket`;

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { stateFolderOf } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
-import { withWriter } from "../../../../../src/adapters/postgres/adopt/copy-of-old.ts";
+import { stateDirectoryOf } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { withWriter } from "../../../../../src/adapters/postgres/adopt/external-standby.ts";
 import {
   beginCopy,
   cancelCopy,
   handoverOf,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import { findPostmaster } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
 import {
   type Handover,
@@ -27,18 +27,18 @@ test("a copy that was cancelled and removed leaves nothing that applies to the m
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const a = await lab.open("pg-a");
   await untilCopied(a);
   assert.equal(await cancelCopy(member), "");
   assert.equal(handoverOf(member)?.from.password, "");
-  assert.equal(existsSync(join(stateFolderOf(member), "handover.pgpass")), false);
+  assert.equal(existsSync(join(stateDirectoryOf(member), "handover.pgpass")), false);
 
   // A person has put another cluster there.
   rmSync(member.dataDir, { recursive: true });
   mkdirSync(member.dataDir);
   writeFileSync(join(member.dataDir, "PG_VERSION"), `${old.binaries.major}\n`);
-  const { survey } = await lookFrom({ member, from });
+  const { survey } = await inspectRemotePrimary({ member, from });
   assert.match(survey.obstacles.map(({ what }) => what).join(), /that Holdfast did not make \(PG_VERSION\)/);
 
   rmSync(member.dataDir, { recursive: true });
@@ -55,7 +55,7 @@ test("a copy that is cancelled again says what is left on the old primary, and n
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const leftThere = async () => {
     let roles = -1;
     await withWriter(from, async (client) => {
@@ -67,7 +67,7 @@ test("a copy that is cancelled again says what is left on the old primary, and n
   assert.equal(await leftThere(), 2);
   const handover = handoverOf(member) as Handover;
   const write = (change: Partial<Handover>) =>
-    writeHandover(stateFolderOf(member), { ...handover, ...change }, old.account);
+    writeHandover(stateDirectoryOf(member), { ...handover, ...change }, old.account);
 
   await write({ from: { ...from, password: "changed since" } });
   assert.match(await cancelCopy(member), /may still be there \(.*password.*\): repeat the command/);
@@ -86,13 +86,13 @@ test("after a cancelled copy of one cluster, the member copies another, and the 
   await using _second = second.old;
   await using lab = await Lab.make(first.old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from: first.from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from: first.from }));
   const a = await lab.open("pg-a");
   await untilCopied(a);
-  const early = await lookFrom({ member, from: second.from });
+  const early = await inspectRemotePrimary({ member, from: second.from });
   assert.match(early.survey.obstacles.map(({ what }) => what).join(), /pg-a replicates from another cluster/);
   await cancelCopy(member);
-  const looked = await lookFrom({ member, from: second.from });
+  const looked = await inspectRemotePrimary({ member, from: second.from });
   assert.deepEqual(looked.survey.obstacles, []);
   // As a disk that is mounted there, it cannot be renamed.
   const stuck = { ...looked, keepsIn: join(member.dataDir, "within") };

@@ -3,15 +3,15 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { lookAtCluster } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { inspectCluster } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import {
   beginCopy,
   findHandoverObstacles,
   handoverOf,
   orderHandover,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
-import { lookAtOld } from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
+import { inspectOldPrimary } from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import type { Handover } from "../../../../../src/adapters/postgres/server/storage/handover.ts";
@@ -31,9 +31,9 @@ test("a paused Patroni hands its writes over, and neither starts its leader agai
   const member = lab.member("pg-a");
   const addresses = patroni.ports.map((port) => ({ host: "127.0.0.1", port }));
   const from = { addresses, user: "postgres", password: patroni.password, tls: {} };
-  const inPlace = await lookAtCluster({ member, dataDir: join(patroni.root, "pg-0", "data") });
+  const inPlace = await inspectCluster({ member, dataDir: join(patroni.root, "pg-0", "data") });
   assert.match(inPlace.survey.obstacles.map(({ what }) => what).join("\n"), /^Patroni runs it/m);
-  const looked = await lookFrom({ member, from });
+  const looked = await inspectRemotePrimary({ member, from });
   assert.deepEqual(looked.survey.obstacles, []);
   assert.deepEqual(
     looked.later.map(({ command }) => command),
@@ -51,7 +51,7 @@ test("a paused Patroni hands its writes over, and neither starts its leader agai
   t.diagnostic("handed over");
   // Some loops of Patroni.
   for (let look = 0; look < 10; look++) {
-    assert.notEqual((await lookAtOld(from)).kind, "writes");
+    assert.notEqual((await inspectOldPrimary(from)).kind, "writes");
     await sleep(300);
   }
   t.diagnostic(await patroni.ctl("list"));

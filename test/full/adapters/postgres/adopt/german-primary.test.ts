@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { beginCopy } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { slotOf } from "../../../../../src/adapters/postgres/server/settings/slot-settings.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
@@ -26,7 +26,7 @@ test("a copy that lacks WAL which the primary has removed is made anew (COPY-2)"
   await using _old = old;
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const copy = await lab.open("pg-a");
   await untilCopied(copy);
   const { incarnation } = await copy.inspect(500);
@@ -60,7 +60,7 @@ test("the line that its pg_hba.conf lacks names the address of this host", {
   await admin.query("select pg_reload_conf()");
   await admin.end();
   await using lab = await Lab.make(binDir, ["pg-a"]);
-  const { survey } = await lookFrom({ member: lab.member("pg-a"), from });
+  const { survey } = await inspectRemotePrimary({ member: lab.member("pg-a"), from });
   assert.deepEqual(
     survey.obstacles.map(({ what }) => what),
     [`its pg_hba.conf does not let ${from.user} replicate from 127.0.0.1`],

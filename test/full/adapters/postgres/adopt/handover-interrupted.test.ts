@@ -8,7 +8,7 @@ import {
   handoverOf,
   orderHandover,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import { findPostmaster } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
 import type { Member } from "../../../../../src/core/model/topology.ts";
 import { killedWhen } from "../../../../adapters/postgres/adopt/killed-when.ts";
@@ -51,7 +51,7 @@ test("a handover that is interrupted at any step leaves at most one primary, and
   for (const step of [fenced, "the old primary has ended", "the copy is promoted", crashed]) {
     await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
     const member = lab.member("pg-a");
-    await beginCopy(member, await lookFrom({ member, from }));
+    await beginCopy(member, await inspectRemotePrimary({ member, from }));
     const before = await lab.open("pg-a");
     await untilCopied(before);
     const last = await write();

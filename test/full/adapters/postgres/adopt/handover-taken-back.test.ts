@@ -3,17 +3,20 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { stateFolderOf } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
-import { withWriter } from "../../../../../src/adapters/postgres/adopt/copy-of-old.ts";
+import { stateDirectoryOf } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { withWriter } from "../../../../../src/adapters/postgres/adopt/external-standby.ts";
 import {
   beginCopy,
+  cancelHandoverOrder,
   handoverOf,
   orderHandover,
   reportStopFailure,
-  takeOrderBack,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
-import { lookAtOld, runThere } from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
+import {
+  inspectOldPrimary,
+  runOnOldPrimary,
+} from "../../../../../src/adapters/postgres/adopt/old-primary.ts";
 import {
   findPostmaster,
   treePathsOf,
@@ -56,7 +59,10 @@ test("an old primary is stopped only by an order that stands, and only for a cop
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from: { ...from, tls: { sslmode: "prefer" } } }));
+  await beginCopy(
+    member,
+    await inspectRemotePrimary({ member, from: { ...from, tls: { sslmode: "prefer" } } }),
+  );
   const a = await lab.open("pg-a");
   await untilCopied(a);
 
@@ -68,19 +74,19 @@ test("an old primary is stopped only by an order that stands, and only for a cop
   assert.notEqual((await a.initialize({ epoch: 1 }, within(3000))).kind, "succeeded");
   await write(old, from);
 
-  assert.equal(await takeOrderBack(member), true);
+  assert.equal(await cancelHandoverOrder(member), true);
   assert.equal((await a.initialize({ epoch: 1 }, within(20_000))).kind, "failed");
   await write(old, from);
 
   // A server that refuses a login is not gone.
-  assert.equal((await lookAtOld({ ...from, password: "wrong" })).kind, "refuses");
+  assert.equal((await inspectOldPrimary({ ...from, password: "wrong" })).kind, "refuses");
 
   // It was lost while it was being stopped, a person gave it up, and its service has started it again.
   await run(old, from, "alter system reset max_wal_senders");
-  await withWriter(from, (client) => runThere(client, "refuse"));
+  await withWriter(from, (client) => runOnOldPrimary(client, "refuse"));
   await restart(old);
   const handover = { ...(handoverOf(member) as Handover), fencedAt: from.addresses[0] ?? null };
-  await writeHandover(stateFolderOf(member), { ...handover, phase: "fenced" }, old.account);
+  await writeHandover(stateDirectoryOf(member), { ...handover, phase: "fenced" }, old.account);
   await orderHandover(member, "gone");
   ok(await a.initialize({ epoch: 1 }, within(60_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
@@ -97,7 +103,7 @@ test("a copy whose agent ended before its first start is not taken for one that 
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const before = await lab.open("pg-a");
   await untilCopied(before);
   await before.close();
@@ -118,8 +124,8 @@ test("an order that comes late changes nothing: an earlier one is carried out, o
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  const stateDir = stateFolderOf(member);
-  const looked = await lookFrom({ member, from });
+  const stateDir = stateDirectoryOf(member);
+  const looked = await inspectRemotePrimary({ member, from });
   await beginCopy(member, looked);
   const before = handoverOf(member) as Handover;
   const pid = findPostmaster(old.dataDir)?.pid as number;
@@ -147,7 +153,7 @@ test("an old primary that goes on as before is never marked as one that cannot w
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  await beginCopy(member, await lookFrom({ member, from }));
+  await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const a = await lab.open("pg-a");
   await untilCopied(a);
   const signal = join(old.dataDir, "standby.signal");

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import {
   adoptionOf,
-  lookAtCluster,
+  inspectCluster,
   markForAdoption,
-  unmark,
+  removeAdoptionMarker,
 } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { releaseCluster } from "../../../../../src/adapters/postgres/adopt/release.ts";
 import {
@@ -71,7 +71,7 @@ test("an adoption that is killed at any step leaves one server or none, and goes
   const { adopt, release } = stepsOf(old, member);
   let cuts = 0;
   for (const [step, isThere] of Object.entries(adopt)) {
-    await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+    await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
     const isCut = await killedWhen(isThere, "adopt", request);
     cuts += Number(isCut);
     t.diagnostic(`${isCut ? "killed when" : "was through before"} ${step}`);
@@ -114,7 +114,7 @@ test("a cluster that does not start under Holdfast runs again as before, and wai
   await admin.end();
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
-  await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+  await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   const huge = { shared_buffers: "4TB" };
   const a = await lab.open("pg-a", { member, settings: huge });
   assert.equal((await a.initialize({ epoch: 1 }, within(30_000))).kind, "failed");
@@ -123,7 +123,7 @@ test("a cluster that does not start under Holdfast runs again as before, and wai
   assert.deepEqual([seen.state, seen.adoptable], ["stopped", true]);
   assert.match(seen.problem, /runs as before: .*shared memory/);
   assert.equal((await a.initialize({ epoch: 1 }, within(1000))).kind, "failed");
-  assert.equal(await unmark(member), true);
+  assert.equal(await removeAdoptionMarker(member), true);
   const after = await a.inspect(500);
   assert.deepEqual([after.state, after.adoptable], ["stopped", undefined]);
   ok(await a.end(within(1000)));

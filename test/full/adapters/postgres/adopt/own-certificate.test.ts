@@ -4,9 +4,13 @@ import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
-import { type Authority, issueLeaf, makeAuthority } from "../../../../../src/adapters/system/authority.ts";
+import {
+  type Authority,
+  issueLeaf,
+  makeAuthority,
+} from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { Lab } from "../../../../adapters/postgres/lab.ts";
@@ -34,7 +38,7 @@ test("the copies of an adopted cluster with TLS are made before and after plain 
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
   const authority = await makeAuthority("lab");
   const trusts = [new LiveTrust(null), new LiveTrust(null), new LiveTrust(null)] as const;
-  await markForAdoption(member, await lookAtCluster({ member, dataDir: old.dataDir }));
+  await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   const a = await lab.open("pg-a", { member, trust: trusts[0] });
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));

@@ -3,7 +3,10 @@ import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { findFormer, startFormer } from "../../../../../src/adapters/postgres/adopt/former.ts";
+import {
+  findFormerCluster,
+  startFormer,
+} from "../../../../../src/adapters/postgres/adopt/original-service.ts";
 import { treePathsOf } from "../../../../../src/adapters/postgres/server/process/postmaster.ts";
 import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
@@ -11,7 +14,7 @@ import { within } from "../../../../contract/database.ts";
 
 test("the error quotes what PostgreSQL says", { timeout: 60_000 }, async () => {
   await using old = await OldCluster.make();
-  const former = await findFormer(old.dataDir, old.account.name);
+  const former = await findFormerCluster(old.dataDir, old.account.name);
   await killTree(treePathsOf(old.dataDir), within(5000));
   appendFileSync(join(old.dataDir, "postgresql.auto.conf"), "shared_preload_libraries = 'no_such_library'\n");
   await assert.rejects(startFormer(former, old.account), {

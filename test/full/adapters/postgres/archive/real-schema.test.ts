@@ -4,11 +4,11 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client } from "pg";
-import { lookAtCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
-import { beginWithRestored } from "../../../../../src/adapters/postgres/archive/as-first.ts";
-import { prepareFolder, restoreBeside } from "../../../../../src/adapters/postgres/archive/restored.ts";
+import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
+import { bootstrapFromRestored } from "../../../../../src/adapters/postgres/archive/bootstrap.ts";
+import { prepareDirectory, stageRestore } from "../../../../../src/adapters/postgres/archive/restored.ts";
 import { testBackup } from "../../../../../src/adapters/postgres/backup/restore-test.ts";
-import { takeBackup } from "../../../../../src/adapters/postgres/backup/take.ts";
+import { takeBackup } from "../../../../../src/adapters/postgres/backup/take-backup.ts";
 import { quoteIdentifier } from "../../../../../src/adapters/postgres/server/quote.ts";
 import { copyScope } from "../../../../../src/adapters/postgres/table-copy/dump-copy.ts";
 import {
@@ -73,7 +73,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   const assertEqual = async (login: Login) => assert.deepEqual(await dumpOf(login), expected);
   const live = loginTo(member);
 
-  const found = await lookAtCluster({ member, dataDir: old.dataDir });
+  const found = await inspectCluster({ member, dataDir: old.dataDir });
   assert.deepEqual(found.survey.obstacles, []);
   await markForAdoption(member, found);
   const a = await lab.open("pg-a", { member });
@@ -207,8 +207,8 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
 
   await t.test("on the first member of a new installation and its standby it is equal", async () => {
     await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
-    const restored = await archive.restore(mark.to, await prepareFolder(next.member("pg-a"), undefined));
-    await beginWithRestored({ ...restored, member: next.member("pg-a"), runAs: undefined }, signal);
+    const restored = await archive.restore(mark.to, await prepareDirectory(next.member("pg-a"), undefined));
+    await bootstrapFromRestored({ ...restored, member: next.member("pg-a"), runAs: undefined }, signal);
     const primary = await next.open("pg-a");
     ok(await primary.initialize({ epoch: 1 }, signal));
     ok(await primary.promote({ epoch: 1, ...alone }, signal));
@@ -220,10 +220,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
     await dropSchemas(["shop"]);
     ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress }, signal));
     const from = await archive.plan(mark.to);
-    await restoreBeside(
-      { ...archive.request, member, passwords: secrets, request: "in place", from },
-      signal,
-    );
+    await stageRestore({ ...archive.request, member, passwords: secrets, request: "in place", from }, signal);
     ok(await a.initialize({ epoch: 2, restores: true }, signal));
     ok(await a.promote({ epoch: 2, ...alone }, signal));
     ok(await b.rejoin({ upstream: lab.upstream("pg-a", 2), onProgress }, signal));

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { beginWithRestored } from "../../../../../src/adapters/postgres/archive/as-first.ts";
+import { bootstrapFromRestored } from "../../../../../src/adapters/postgres/archive/bootstrap.ts";
 import { findArchivedCopy } from "../../../../../src/adapters/postgres/archive/copy-archived.ts";
 import {
   dropRestored,
-  prepareFolder,
-  restoreBeside,
+  prepareDirectory,
+  stageRestore,
 } from "../../../../../src/adapters/postgres/archive/restored.ts";
 import { ScratchServer } from "../../../../../src/adapters/postgres/backup/scratch-server.ts";
 import { takeBaseBackup } from "../../../../../src/adapters/postgres/replication/base-backup.ts";
@@ -94,8 +94,8 @@ for (const { name, binDir } of await installations())
     await t.test("after a restore as the first member, a standby starts", async () => {
       await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
       const member = next.member("pg-a");
-      const restored = await archive.restore(mark.to, await prepareFolder(member, undefined));
-      await beginWithRestored({ ...restored, member, runAs: undefined }, signal);
+      const restored = await archive.restore(mark.to, await prepareDirectory(member, undefined));
+      await bootstrapFromRestored({ ...restored, member, runAs: undefined }, signal);
       const first = await next.open("pg-a");
       ok(await first.initialize({ epoch: 1 }, signal));
       ok(await first.promote({ epoch: 1, ...alone }, signal));
@@ -144,7 +144,7 @@ for (const { name, binDir } of await installations())
     const order = { ...archive.request, member, passwords: secrets };
 
     await t.test("an abandoned restore in place leaves no tablespace behind", async () => {
-      await restoreBeside({ ...order, request: "abandoned", from: await archive.plan(mark.to) }, signal);
+      await stageRestore({ ...order, request: "abandoned", from: await archive.plan(mark.to) }, signal);
       assert.equal(readdirSync(own).length, 1);
       await dropRestored(member);
       assert.deepEqual(readdirSync(own), []);
@@ -159,7 +159,7 @@ for (const { name, binDir } of await installations())
         const b = await lab.open("pg-b");
         await follow(lab, b, 1, signal);
         await archive.ship();
-        await restoreBeside({ ...order, request: "in place", from: await archive.plan(mark.to) }, signal);
+        await stageRestore({ ...order, request: "in place", from: await archive.plan(mark.to) }, signal);
         await admin.query("checkpoint");
         ok(await a.initialize({ epoch: 2, restores: true }, signal));
         ok(await a.promote({ epoch: 2, ...alone }, signal));
@@ -182,7 +182,7 @@ for (const { name, binDir } of await installations())
         assert.notDeepEqual(walEdits, [], "the new timeline was archived with the original path");
         assert.deepEqual(fingerprintOf(live), setAside);
 
-        await restoreBeside({ ...order, request: "back", from: null }, signal);
+        await stageRestore({ ...order, request: "back", from: null }, signal);
         ok(await a.initialize({ epoch: 3, restores: true }, signal));
         ok(await a.promote({ epoch: 3, ...alone }, signal));
         await follow(lab, b, 3, signal);

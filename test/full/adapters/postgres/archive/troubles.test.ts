@@ -4,11 +4,11 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { openPlace } from "../../../../../src/adapters/objects/open.ts";
+import { openDestination } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../../../src/adapters/postgres/archive/prune.ts";
 import { verifyArchive } from "../../../../../src/adapters/postgres/archive/verify.ts";
-import type { ArchivePlace } from "../../../../../src/core/model/topology.ts";
+import type { ArchiveDestination } from "../../../../../src/core/model/topology.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import type { Objects } from "../../../../../src/ports/objects.ts";
 import { type Fault, startS3, whyNoS3 } from "../../../../adapters/objects/s3-server.ts";
@@ -20,7 +20,7 @@ const [{ binDir } = { binDir: "" }] = await installations();
 const s3 = whyNoS3 === "" ? await startS3() : null;
 after(() => s3?.[Symbol.asyncDispose]());
 const options = { skip: whyNoS3 || false, timeout: 300_000 };
-const open = (to: ArchivePlace["to"]) => openPlace({ name: "far", to }, "orders-db");
+const open = (to: ArchiveDestination["to"]) => openDestination({ name: "far", to }, "orders-db");
 const refused = { code: "HOLDFAST_ARCHIVE_PLACE" };
 
 async function requireWhole(lab: Lab, place: Objects, rows: number, signal: AbortSignal): Promise<void> {

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { takeBackup } from "../../../../../src/adapters/postgres/backup/take.ts";
+import { takeBackup } from "../../../../../src/adapters/postgres/backup/take-backup.ts";
 import {
   type Authority,
   issueLeaf,
   makeAuthority,
   revocationList,
-} from "../../../../../src/adapters/system/authority.ts";
+} from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { revocationsText } from "../../../../../src/host/trust/revocations.ts";

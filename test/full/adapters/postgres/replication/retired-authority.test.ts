@@ -1,7 +1,11 @@
 /** An authority is retired under load: PostgreSQL itself would go on with connections that it let in by certificates of that. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Authority, issueLeaf, makeAuthority } from "../../../../../src/adapters/system/authority.ts";
+import {
+  type Authority,
+  issueLeaf,
+  makeAuthority,
+} from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";

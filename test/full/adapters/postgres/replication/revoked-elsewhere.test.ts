@@ -2,7 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";
-import { issueLeaf, makeAuthority, revocationList } from "../../../../../src/adapters/system/authority.ts";
+import {
+  issueLeaf,
+  makeAuthority,
+  revocationList,
+} from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { issueLeaf, makeAuthority } from "../../../../../src/adapters/system/authority.ts";
+import { issueLeaf, makeAuthority } from "../../../../../src/adapters/system/certificate-authority.ts";
 import { Credentials } from "../../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { allInstallations, Lab } from "../../../../adapters/postgres/lab.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { unfencedRolesKey } from "../../../../../src/core/model/remark.ts";
+import { unfencedRolesKey } from "../../../../../src/core/model/member-diagnostic.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";

@@ -7,7 +7,7 @@ import {
   handoverOf,
   orderHandover,
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
-import { lookFrom } from "../../../../../src/adapters/postgres/adopt/look-from.ts";
+import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import {
   makeOldPrimary,
   missingOf,
@@ -24,7 +24,7 @@ test("a copy of a primary that others run takes over with every acknowledged wri
   await using _old = old;
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  const looked = await lookFrom({ member, from });
+  const looked = await inspectRemotePrimary({ member, from });
   assert.deepEqual([looked.survey.obstacles, looked.later], [[], []]);
   assert.doesNotMatch(looked.survey.notes.join(), /logical/);
   await beginCopy(member, looked);
@@ -58,7 +58,7 @@ test("what prevents a copy is found before anything is changed, each with the co
   await admin.end();
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
-  const { survey } = await lookFrom({ member, from });
+  const { survey } = await inspectRemotePrimary({ member, from });
   const commands = survey.obstacles.map(({ command }) => command.replace(/^psql \S+ -c /, ""));
   assert.deepEqual(commands, [
     '"alter system set wal_level = replica", and restart it',
@@ -68,7 +68,7 @@ test("what prevents a copy is found before anything is changed, each with the co
   ]);
   assert.equal(handoverOf(member), null);
   await assert.rejects(
-    lookFrom({ member, from: { ...from, password: "wrong" } }),
+    inspectRemotePrimary({ member, from: { ...from, password: "wrong" } }),
     /give the password in the URL/,
   );
 });
@@ -80,7 +80,7 @@ test("logical replication slots do not go along, and the report says so", { time
   await admin.query("select pg_create_logical_replication_slot('warehouse', 'pgoutput')");
   await admin.end();
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const { survey, handover } = await lookFrom({ member: lab.member("pg-a"), from });
+  const { survey, handover } = await inspectRemotePrimary({ member: lab.member("pg-a"), from });
   const notes = survey.notes.join("\n");
   const again = await findHandoverNotes(handover);
   assert.deepEqual(

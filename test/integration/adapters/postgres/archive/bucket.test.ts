@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
-import { longJob, openPlace } from "../../../../../src/adapters/objects/open.ts";
+import { longJobOutagePolicy, openDestination } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { verifyArchive } from "../../../../../src/adapters/postgres/archive/verify.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
@@ -27,8 +27,8 @@ test("an encrypted archive in a bucket with Object Lock", {
   const secret = await generateX25519Identity();
   writeFileSync(secretFile, secret);
   writeFileSync(publicFile, await identityToRecipient(secret));
-  const open = (keyFile: string, options?: Parameters<typeof openPlace>[3]) =>
-    openPlace({ name: "far", to: locked.place }, "orders-db", keyFile, options);
+  const open = (keyFile: string, options?: Parameters<typeof openDestination>[3]) =>
+    openDestination({ name: "far", to: locked.place }, "orders-db", keyFile, options);
   const [member, operator] = [open(publicFile), open(secretFile)];
   const verify = (place = operator, objects?: number) =>
     verifyArchive(place, () => undefined, signal, 0, objects ? { objects, random: () => 0 } : undefined);
@@ -36,7 +36,7 @@ test("an encrypted archive in a bucket with Object Lock", {
 
   await t.test("a base backup survives ten minutes of 503, with only the public key", async () => {
     let pausedMs = 0;
-    const outage = { ...longJob, pause: async (ms: number) => (pausedMs += ms) };
+    const outage = { ...longJobOutagePolicy, pause: async (ms: number) => (pausedMs += ms) };
     s3.disturb((_, path) => (path.includes("base.tar.000001") && pausedMs < 600_000 ? 503 : "pass"));
     await backUp(lab, open(publicFile, { outage }), signal);
     assert.ok(600_000 <= pausedMs);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { openPlace } from "../../../../../src/adapters/adapters.ts";
+import { openDestination } from "../../../../../src/adapters/adapters.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { fill, shipAll } from "../../../../adapters/postgres/archive/archived.ts";
@@ -48,7 +48,7 @@ async function withArchive(lab: Lab) {
   const path = join(lab.root, "archive");
   mkdirSync(path);
   const destination = { name: "disk", to: { kind: "folder", region: "region-1", path } } as const;
-  const place = openPlace(destination, "orders-db", undefined);
+  const place = openDestination(destination, "orders-db", undefined);
   const archive = { places: [destination], backupHour: 2, keepMs: 1, proveEveryMs: 1 };
   const a = await lab.open("pg-a", { settings: { ...settings, max_slot_wal_keep_size: "16MB" } });
   const store = { ...lab.store, archive, seedMegabytesPerSecondMax: 3 };

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Client } from "pg";
-import { openPlace } from "../../../../../src/adapters/objects/open.ts";
+import { openDestination } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive/restore.ts";
 import { verifyArchive } from "../../../../../src/adapters/postgres/archive/verify.ts";
@@ -34,7 +34,10 @@ after(() => lab[Symbol.asyncDispose]());
 const [a, b] = (await lab.cluster(1)) as [Database, Database];
 const path = join(lab.root, "archive");
 mkdirSync(path);
-const place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
+const place = openDestination(
+  { name: "disk", to: { kind: "folder", region: "region-0", path } },
+  "orders-db",
+);
 
 /** The place, which does something else before each call of one kind. */
 function watched(kind: "put" | "get", first: (name: string) => unknown): Objects {

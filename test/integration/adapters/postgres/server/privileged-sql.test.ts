@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import type { Client } from "pg";
-import { foundation } from "../../../../../src/adapters/postgres/active-active/capture.ts";
+import { captureSetupSql } from "../../../../../src/adapters/postgres/active-active/capture.ts";
 import { saveLostRows } from "../../../../../src/adapters/postgres/changes/lost-rows.ts";
 import { writeCanary } from "../../../../../src/adapters/postgres/server/canary.ts";
 import { agentOptions, privilegedClient } from "../../../../../src/adapters/postgres/server/client.ts";
@@ -186,5 +186,5 @@ test("a schema named holdfast that a user created is neither written nor granted
 
 test("a schema named holdfast_shared that a user created is not taken for that of replicated tables", async () => {
   await app.query("create schema holdfast_shared");
-  await assert.rejects(ask(foundation), { code: "3F000" });
+  await assert.rejects(ask(captureSetupSql), { code: "3F000" });
 });

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Client } from "pg";
-import { openPlace } from "../../../../../src/adapters/objects/open.ts";
+import { openDestination } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive/restore.ts";
 import { copyScope } from "../../../../../src/adapters/postgres/table-copy/dump-copy.ts";
@@ -23,7 +23,10 @@ const lab = await Lab.make(binDir, ["pg-a"]);
 const [a] = (await lab.cluster(0)) as [Database];
 const path = join(lab.root, "archive");
 mkdirSync(path);
-const place = openPlace({ name: "disk", to: { kind: "folder", region: "region-0", path } }, "orders-db");
+const place = openDestination(
+  { name: "disk", to: { kind: "folder", region: "region-0", path } },
+  "orders-db",
+);
 const upTo = await shipAll(a, place, null, signal);
 await backUp(lab, place, signal);
 await fill(lab, "pg-a", 1);

@@ -1,0 +1,72 @@
+/** The mark in a control store whose records are moving to another store, or have moved. */
+
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { Revision } from "../../core/model/id.ts";
+import type { WallMs } from "../../core/model/time.ts";
+import { jsonIfAny } from "../../host/files/json.ts";
+import type { Store, StoredRecord } from "../../ports/store.ts";
+
+/**
+ * - `leaving`: the records are being copied to the other store, and leases are taken out one by one.
+ * - `left`: this store has no leases any more, and will get none. They are in `other`.
+ * - `arriving`: the records come from `other`, and are still incomplete.
+ */
+export interface MigrationMarker {
+  readonly schema: 1;
+  /** The id of the move, the same in both stores. */
+  readonly id: string;
+  /**
+   * The id of the command that wrote the mark last. A second command takes over by rewriting the mark, and the first can then
+   * complete nothing.
+   */
+  readonly run: string;
+  readonly state: "leaving" | "left" | "arriving";
+  /** The other store, for people and for a repeated command: `etcd at http://a:2379`. */
+  readonly other: string;
+  readonly at: WallMs;
+}
+
+/** A parcel: a lease on its way, as it was in its old store. Agents do not know this key, and leave it alone. */
+export interface MigratingLease {
+  readonly schema: 1;
+  readonly revision: Revision;
+  /** The text of the record. */
+  readonly value: string;
+}
+
+export const markerKey = "migration";
+export const migratingLeasePrefix = "migration/lease/";
+
+/** null: the store takes part in no move. Throws on a mark of another version, whose meaning is unknown. */
+export function readMigrationMarker(record: StoredRecord | null | undefined): MigrationMarker | null {
+  if (!record) return null;
+  const mark = jsonIfAny(record.value) as MigrationMarker | null;
+  if (mark?.schema === 1 && ["leaving", "left", "arriving"].includes(mark.state)) return mark;
+  throw new HoldfastError(
+    "HOLDFAST_STORE_MOVED",
+    `the control store has a migration marker that this version cannot read (${record.value.slice(0, 80)}): run the version that wrote it`,
+  );
+}
+
+/** null: not a parcel of this version. */
+export function readMigratingLease(text: string): MigratingLease | null {
+  const parcel = jsonIfAny(text) as MigratingLease | null;
+  return parcel?.schema === 1 && typeof parcel.value === "string" ? parcel : null;
+}
+
+/**
+ * Rejects with HOLDFAST_STORE_MOVED if the store's records have moved away or are incomplete. An agent must not act on such a
+ * store.
+ */
+export async function refuseIfMoved(store: Store, place: string, signal: AbortSignal): Promise<void> {
+  const mark = readMigrationMarker(await store.get(markerKey, signal));
+  if (mark === null) return;
+  const when = new Date(mark.at).toISOString();
+  const because =
+    mark.state === "left"
+      ? `its records were moved to ${mark.other} on ${when}: name that store in the topology`
+      : mark.state === "leaving"
+        ? `a migration of its records to ${mark.other} started at ${when} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
+        : `a migration of the records of ${mark.other} to this store started at ${when} and is incomplete: rerun "holdfast server store migrate"`;
+  throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
+}

@@ -1,0 +1,196 @@
+/** Objects as files below a folder. A file appears whole and synced, or not at all. */
+
+import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import { userName } from "../../host/accounts.ts";
+import { makeId } from "../../host/random.ts";
+import type { ObjectInfo, Objects } from "../../ports/objects.ts";
+
+const codeOf = (error: unknown) => String((error as NodeJS.ErrnoException).code);
+
+/** Files are written here before they get their name. Those of a process that was killed are removed after `abandonedMs`. */
+const unfinished = ".unfinished";
+const abandonedMs = 3_600_000;
+
+export class DirectoryObjects implements Objects {
+  readonly title: string;
+  readonly #base: string;
+  readonly #root: string;
+  /** The disk that `base` was on, and the call that is under way. */
+  #disk = "";
+  #last: Promise<unknown> = Promise.resolve();
+  #sweptAt = 0;
+
+  /** `base` must exist, so that a disk that is not mounted is no empty archive. `below`: made in it. */
+  constructor(base: string, below: string) {
+    this.#base = base;
+    this.#root = join(base, below);
+    this.title = `folder ${this.#root}`;
+  }
+
+  put(name: string, content: Buffer, signal?: AbortSignal): Promise<"stored" | "there" | "differs"> {
+    return this.#inTurn(() => this.#put(name, content), signal);
+  }
+
+  get(name: string, signal?: AbortSignal): Promise<Buffer | null> {
+    return this.#inTurn(() => this.#get(name), signal);
+  }
+
+  list(prefix: string, signal?: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
+    return this.#inTurn(() => this.#list(prefix, after), signal);
+  }
+
+  remove(name: string, signal?: AbortSignal): Promise<boolean> {
+    const path = join(this.#root, name);
+    const removed = async () => {
+      const isGone = await rm(path, { force: true }).then(
+        () => true,
+        () => false,
+      );
+      // The folder of a base backup or a timeline goes with its last file: empty, it would look like one that is there.
+      if (name.split("/").length > 2) await rmdir(dirname(path)).catch(() => undefined);
+      return isGone;
+    };
+    return this.#inTurn(removed, signal);
+  }
+
+  /**
+   * One call at a time. A mount whose server is gone keeps each call for ever, and with it one of the four threads that do everything with
+   * files in a process: also in that of an agent, which holds a lease.
+   */
+  async #inTurn<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    signal?.throwIfAborted();
+    const done = this.#last.then(() => {
+      signal?.throwIfAborted();
+      return work();
+    });
+    this.#last = done.catch(() => undefined);
+    if (signal === undefined) return done;
+    return new Promise<T>((resolve, reject) => {
+      const stop = () =>
+        reject(
+          (signal.reason as Error | undefined)?.name === "TimeoutError"
+            ? new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title} does not answer`, signal.reason)
+            : signal.reason,
+        );
+      signal.addEventListener("abort", stop, { once: true });
+      done.then(resolve, reject).finally(() => signal.removeEventListener("abort", stop));
+    });
+  }
+
+  async #put(name: string, content: Buffer): Promise<"stored" | "there" | "differs"> {
+    const path = join(this.#root, name);
+    const temporary = join(this.#root, unfinished, makeId());
+    try {
+      await this.#makeFolder(dirname(path));
+      await this.#sweep();
+      const file = await open(temporary, "wx", 0o600);
+      try {
+        await file.writeFile(content);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      // Unlike a rename, a link replaces nothing.
+      await link(temporary, path);
+      await sync(dirname(path));
+      await this.#requireBase();
+      return "stored";
+    } catch (error) {
+      if (codeOf(error) === "EEXIST") return (await readFile(path)).equals(content) ? "there" : "differs";
+      throw this.#failure(error);
+    } finally {
+      await rm(temporary, { force: true }).catch(() => undefined);
+    }
+  }
+
+  async #sweep(): Promise<void> {
+    const [folder, now] = [join(this.#root, unfinished), Date.now()];
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    if (now < this.#sweptAt + abandonedMs) return;
+    this.#sweptAt = now;
+    for (const name of await readdir(folder)) {
+      const seen = await stat(join(folder, name)).catch(() => null);
+      if (seen && seen.mtimeMs + abandonedMs < now) await rm(join(folder, name), { force: true });
+    }
+  }
+
+  async #get(name: string): Promise<Buffer | null> {
+    try {
+      return await readFile(join(this.#root, name));
+    } catch (error) {
+      if (codeOf(error) !== "ENOENT") throw this.#failure(error);
+      await this.#requireBase();
+      return null;
+    }
+  }
+
+  async #list(prefix: string, after: string): Promise<readonly ObjectInfo[]> {
+    await this.#requireBase();
+    const found: ObjectInfo[] = [];
+    const slash = prefix.lastIndexOf("/");
+    const folders = [slash < 0 ? "" : prefix.slice(0, slash)];
+    for (const folder of folders) {
+      const entries = await readdir(join(this.#root, folder), { withFileTypes: true }).catch((error) => {
+        if (codeOf(error) === "ENOENT") return [];
+        throw this.#failure(error);
+      });
+      for (const entry of entries) {
+        const name = folder === "" ? entry.name : `${folder}/${entry.name}`;
+        const isWanted = name.startsWith(prefix) || (entry.isDirectory() && prefix.startsWith(`${name}/`));
+        if (!isWanted || entry.name.startsWith(".")) continue;
+        if (entry.isDirectory()) folders.push(name);
+        else if (after < name) {
+          const seen = await stat(join(this.#root, name)).catch(() => null);
+          if (seen) found.push({ name, bytes: seen.size, storedAt: seen.mtimeMs });
+        }
+      }
+    }
+    return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  async #makeFolder(path: string): Promise<void> {
+    await this.#requireBase();
+    const made = await mkdir(path, { recursive: true, mode: 0o700 });
+    if (made === undefined) return;
+    for (let at = path; at.length >= dirname(made).length; at = dirname(at)) await sync(at);
+  }
+
+  async #requireBase(): Promise<void> {
+    const found = await stat(this.#base).catch((error: unknown) => error as NodeJS.ErrnoException);
+    if (found instanceof Error) throw this.#failure(found);
+    const [before, disk] = [this.#disk, `${found.dev} ${found.ino}`];
+    this.#disk = disk;
+    // A writer has to look first whether it still has what it had.
+    if (before !== "" && before !== disk)
+      throw new HoldfastError(
+        "HOLDFAST_ARCHIVE_PLACE",
+        `${this.title}: the disk of ${this.#base} was mounted or unmounted meanwhile`,
+      );
+  }
+
+  #failure(error: unknown): HoldfastError {
+    if (error instanceof HoldfastError) return error;
+    const because = withAdvice(error, this.#base);
+    return new HoldfastError("HOLDFAST_ARCHIVE_PLACE", `${this.title}: ${because}`, error);
+  }
+}
+
+function withAdvice(error: unknown, base: string): string {
+  const advice = {
+    ENOENT: `; make the directory ${base} for the user ${userName()}, or mount its disk`,
+    ENOSPC: "; free space on its disk",
+    EACCES: `; let the user ${userName()} write there`,
+  }[codeOf(error)];
+  return `${error instanceof Error ? error.message : String(error)}${advice ?? ""}`;
+}
+
+async function sync(path: string): Promise<void> {
+  const folder = await open(path, "r");
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Lets a function of the user decide about the versions that lost in a `keep-both` table. What it returns is written as a user would write it.
+ *
+ * Each region that saw a version lose asks it. If two write its answer at the same time, their rows are equal, and it is not asked about those.
+ */
+import type { ClientConfig } from "pg";
+import type { SpanMs } from "../../../core/model/time.ts";
+import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import { Session } from "../server/session.ts";
+import { textOptions } from "./merge-rows.ts";
+import { asOwner } from "./privileges.ts";
+import {
+  displayNameOf,
+  hasKey,
+  type Query,
+  registersOf,
+  type SharedTable,
+  schema,
+  valueFrom,
+} from "./shared-table.ts";
+
+const atOnce = 500;
+const answerMaxMs: SpanMs = 5000;
+/** It has the row meanwhile, and waits for no user. */
+const limits = "-c lock_timeout=10 -c statement_timeout=1000";
+/** SQLSTATE: a user has the row. */
+const locked = "55P03";
+
+interface Open {
+  readonly key: string;
+  readonly version: string;
+  readonly row: object;
+  readonly at: string;
+}
+
+export class ConflictResolver {
+  readonly #session: Session;
+  readonly #admin: Query;
+  /** Table -> when the last version lost that the function was asked about. */
+  readonly #since = new Map<string, string>();
+  /** Why versions wait; empty: they do not. */
+  because = "";
+
+  constructor(way: () => ClientConfig, admin: Query) {
+    const options = `${textOptions} ${limits}`;
+    this.#session = new Session(() => [{ ...way(), options, application_name: "holdfast-decides" }]);
+    this.#admin = admin;
+  }
+
+  /** Never rejects. */
+  async step(tables: readonly SharedTable[]): Promise<void> {
+    const problems: string[] = [];
+    for (const table of tables)
+      await this.#decide(table).catch((error: Error & { readonly code?: string }) => {
+        if (error.code !== locked) problems.push(`${table.name}: ${error.message}`);
+      });
+    this.because = problems.join("; ");
+  }
+
+  close(): void {
+    this.#session.close();
+  }
+
+  async #decide(table: SharedTable): Promise<void> {
+    const { name, rule } = table;
+    if (rule.decide === undefined) return;
+    const open = await this.#session.query<Open & Record<string, unknown>>(
+      `select key, version::text, row, at::text from ${schema}.lost
+        where tab = $1 and settled = '' and row is not null and at > $2 order by lost.at limit ${atOnce}`,
+      [name, this.#since.get(name) ?? "-infinity"],
+      answerMaxMs,
+    );
+    if (open.length === 0) return;
+    await asOwner(this.#admin, table, decision(table, rule.decide), async (decide) => {
+      for (const { key, version, row } of open) {
+        const lost = `tab = ${quoteText(name)} and key = ${quoteText(key)} and version = ${version} and settled = ''`;
+        const block = `begin
+          if not exists (select from ${schema}.lost where ${lost}) then return; end if;
+          perform ${decide}(${quoteText(key)}, ${quoteText(JSON.stringify(row))});
+          update ${schema}.lost set settled = ${quoteText(`decided by ${rule.decide}`)}, decided = clock_timestamp() where ${lost};
+        exception when sqlstate '${undecided}' then null; end`;
+        await this.#session.query(`do ${quoteText(block)}`, [], answerMaxMs);
+      }
+    });
+    this.#since.set(name, (open.at(-1) as Open).at);
+  }
+}
+
+/** SQLSTATE of our own: the version is left to a person. */
+const undecided = "HF001";
+
+/** Of the key `$1` and the values that lost, `$2`. Columns with a rule of their own are joined already. */
+function decision(table: SharedTable, decide: string): string {
+  const columns = [...registersOf(table).values()].flat();
+  const of = (row: string) => columns.map(({ name }) => `${row}.${quoteIdentifier(name)}`).join(", ");
+  const lost = columns.map(
+    (column) =>
+      `if $2::jsonb ? ${quoteText(column.name)}::text then holdfast_lost.${quoteIdentifier(column.name)} := ${valueFrom(table, column, "$2")}; end if;`,
+  );
+  const written = columns.map(
+    ({ name }) => `${quoteIdentifier(name)} = holdfast_made.${quoteIdentifier(name)}`,
+  );
+  return `declare holdfast_counts ${table.sql}; holdfast_lost ${table.sql}; holdfast_made ${table.sql}; begin
+    select * into holdfast_counts from ${table.sql} r where ${hasKey(table, "r", "$1")} for update;
+    if not found then raise sqlstate '${undecided}'; end if;
+    holdfast_lost := holdfast_counts;
+    ${lost.join("\n    ")}
+    if holdfast_lost::text = holdfast_counts::text then return; end if;
+    holdfast_made := ${displayNameOf(decide).map(quoteIdentifier).join(".")}(holdfast_counts, holdfast_lost);
+    if holdfast_made is null then raise sqlstate '${undecided}'; end if;
+    if row(${of("holdfast_made")})::text = row(${of("holdfast_counts")})::text then return; end if;
+    ${written.length === 0 ? "" : `update ${table.sql} r set ${written.join(", ")} where ${hasKey(table, "r", "$1")};`}
+  end`;
+}

@@ -1,0 +1,102 @@
+/** What status and alerts say about active-active replication in one region. A table whose rows do not travel is urgent: its regions diverge. */
+
+import { noRowsKey } from "../../../core/model/database/active-active.ts";
+import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
+import type { Urgency } from "../../../core/model/notification.ts";
+import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+import type { SharingView } from "./sharing.ts";
+import type { StreamView } from "./stream.ts";
+
+/** A restart, or a schema change on its way, takes less. */
+const stalledMs: SpanMs = 15_000;
+/** Rejected rows are retried every 10 seconds. */
+const rejectedMs: SpanMs = 30_000;
+const namedMax = 5;
+
+const when = (stands: boolean, key: string, urgency: Urgency, text: string): readonly MemberDiagnostic[] =>
+  stands ? [{ key, urgency, text }] : [];
+
+export function sharingDiagnostics({
+  tables,
+  from,
+  events,
+  decisions,
+}: SharingView): readonly MemberDiagnostic[] {
+  return [
+    ...when(
+      events !== "",
+      "events",
+      "look",
+      `change events are queued until the receiver accepts them: ${events}`,
+    ),
+    ...when(
+      decisions !== "",
+      "decisions",
+      "look",
+      `conflicting row versions are waiting for their conflict resolution function: ${decisions}`,
+    ),
+    ...tables.flatMap((table) =>
+      when(
+        table.because !== "",
+        `shared ${table.name}`,
+        stalledMs < table.stalledMs ? "page" : "look",
+        `${table.name} is not replicated to other regions: ${table.because}`,
+      ),
+    ),
+    ...from.flatMap(ofStream),
+  ];
+}
+
+function ofStream({
+  region,
+  because,
+  behindMs,
+  refused,
+  mended,
+  apart,
+  differing,
+}: StreamView): readonly MemberDiagnostic[] {
+  return [
+    ...apart.flatMap(({ name, because }) =>
+      when(
+        true,
+        `apart ${region} ${name}`,
+        "page",
+        `no rows of ${name} are replicated from ${region}: ${because}`,
+      ),
+    ),
+    ...differing.flatMap(({ name, differences, because }) => {
+      const named = differences.slice(0, namedMax).map(({ part, found }) => `${part} is ${found}`);
+      const more = differences.length > namedMax ? ` and ${differences.length - namedMax} more` : "";
+      const fix =
+        because === ""
+          ? "repeat the intended DDL in one region, with a drop first"
+          : `it cannot be added here: ${because}`;
+      return when(
+        !apart.some((table) => table.name === name),
+        `definition ${region} ${name}`,
+        because !== "" || differences.some(({ isAccess }) => isAccess) ? "page" : "look",
+        `the definition of ${name} differs from that in ${region}: ${named.join(", ")}${more}; ${fix}`,
+      );
+    }),
+    ...when(
+      mended > 0,
+      `differed ${region}`,
+      "note",
+      `rows differed from those of ${region} unexpectedly, and were repaired (${mended} since it started): "holdfast conflicts" shows them; check for writes while the triggers were off, and check the disks`,
+    ),
+    ...when(
+      because !== "" && stalledMs < behindMs,
+      noRowsKey(region),
+      "page",
+      `no rows have come from ${region} for ${describeSpan(behindMs)}: ${because}`,
+    ),
+    ...when(
+      refused.count > 0,
+      `refused ${region}`,
+      rejectedMs < refused.forMs ? "page" : "look",
+      `${refused.count} rows of ${region} cannot be written here: ${refused.because}`,
+    ),
+  ];
+}

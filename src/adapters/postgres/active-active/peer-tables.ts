@@ -1,0 +1,248 @@
+/**
+ * Compares the tables that are shared here with those of another region, and brings what is missing here.
+ *
+ * While a table has other columns there than here, or only one region has applied a change that affects rows, it waits, and is read as a whole afterwards. The others go on.
+ */
+import {
+  type Definition,
+  type Difference,
+  differences,
+  repairs,
+} from "../../../core/active-active/definition.ts";
+import type { TableRule } from "../../../core/model/database/active-active.ts";
+import { alterationsIn } from "./alterations.ts";
+import { definitionOf } from "./definition.ts";
+import type { SchemaApplier } from "./schema-applier.ts";
+import { type Query, type SharedTable, schema } from "./shared-table.ts";
+import { surveyTable, type TableSurvey } from "./survey.ts";
+
+/** Up to where a table was read as a whole; removals come after the rows. */
+export interface ScanPosition {
+  readonly isGone: boolean;
+  readonly after: string | null;
+}
+
+export interface LocalTables {
+  /** Those that are shared here. */
+  tables(): readonly SharedTable[];
+  /** Those that are to be shared, and are not there. */
+  missing(): ReadonlyMap<string, TableRule>;
+  /** Those whose changes are captured, also if they cannot be shared at the moment. */
+  captured(): readonly TableSurvey[];
+  /** Surveys them again soon. */
+  changed(): void;
+  /** As the superuser. */
+  admin: Query;
+  readonly maker: SchemaApplier;
+  query: Query;
+}
+
+/** The other region gets a new column sooner. */
+const apartMaxMs = 15_000;
+/** A constraint is checked against all rows, while users wait. */
+const repairEveryMs = 10_000;
+
+interface Stored {
+  readonly name: string;
+  readonly digest: string;
+  /** Identifies all schema changes of the table. */
+  readonly changes: string;
+  readonly owes_constraints: boolean;
+}
+
+interface Differing {
+  readonly name: string;
+  readonly differences: readonly Difference[];
+  /** Why this region could not repair it; empty: it has not tried. */
+  readonly because: string;
+}
+
+export class PeerTables {
+  readonly #own: LocalTables;
+  /** Tables whose changes are read, as they are there. */
+  #alike: readonly SharedTable[] = [];
+  #followed: ReadonlySet<string> = new Set();
+  /** Table -> its shape when it was looked at last: rows of another shape were not read. */
+  readonly #shapes = new Map<string, string>();
+  readonly #differing = new Map<string, Differing & { readonly since: number; readonly triedAt: number }>();
+  #isSettled = true;
+  readonly #apart = new Map<string, { readonly since: number; readonly because: string }>();
+  /** Tables that are being read as a whole. */
+  readonly copies = new Map<string, ScanPosition>();
+
+  constructor(own: LocalTables) {
+    this.#own = own;
+  }
+
+  get alike(): readonly SharedTable[] {
+    return this.#alike;
+  }
+
+  get followed(): readonly string[] {
+    return [...this.#followed];
+  }
+
+  get shapes(): readonly (readonly [string, string])[] {
+    return [...this.#shapes];
+  }
+
+  /** No table has just begun to wait for a schema change. */
+  get isSettled(): boolean {
+    return this.#isSettled;
+  }
+
+  get differing(): readonly Differing[] {
+    return [...this.#differing.values()]
+      .filter(({ since }) => since + apartMaxMs < performance.now())
+      .map(({ name, differences, because }) => ({ name, differences, because }));
+  }
+
+  /** All rows of all shared tables are read, or on their way. */
+  get isWhole(): boolean {
+    return this.copies.size === 0 && this.#own.tables().every(({ name }) => this.#followed.has(name));
+  }
+
+  get apart(): readonly { readonly name: string; readonly because: string }[] {
+    return [...this.#apart]
+      .filter(([, { since }]) => since + apartMaxMs < performance.now())
+      .map(([name, { because }]) => ({ name, because }));
+  }
+
+  begin(
+    followed: readonly string[],
+    shapes: PeerTables["shapes"],
+    copies: readonly (readonly [string, ScanPosition])[],
+  ): void {
+    this.#alike = [];
+    this.#followed = new Set(followed);
+    this.#shapes.clear();
+    for (const [name, shape] of shapes) this.#shapes.set(name, shape);
+    this.copies.clear();
+    for (const [name, mark] of copies) this.copies.set(name, mark);
+  }
+
+  /** `there`: a session that never runs a statement on a user's table. */
+  async look(there: Query): Promise<void> {
+    for (const [name, rule] of this.#own.missing()) await this.#create(there, name, rule);
+    await this.#applyChanges(there);
+    const alike: SharedTable[] = [];
+    const own = this.#own.tables();
+    for (const table of own) {
+      const found = await surveyTable(there, table.name, table.rule);
+      if (found?.isCaptured && columnsOf(found.table) === columnsOf(table)) {
+        alike.push(found.table);
+        this.#apart.delete(table.name);
+      } else {
+        const { since } = this.#apart.get(table.name) ?? { since: performance.now() };
+        this.#apart.set(table.name, { since, because: whyApart(table, found) });
+      }
+    }
+    for (const name of this.#apart.keys())
+      if (!own.some((table) => table.name === name)) this.#apart.delete(name);
+    for (const table of alike) {
+      const [name, shape] = [table.name, `${table.shape} ${table.history}`];
+      const isAsBefore = this.#followed.has(name) && (this.#shapes.get(name) ?? shape) === shape;
+      if (!isAsBefore) this.copies.set(name, { isGone: false, after: null });
+      this.#shapes.set(name, shape);
+    }
+    this.#followed = new Set(alike.map(({ name }) => name));
+    if (JSON.stringify(alike) !== JSON.stringify(this.#alike)) this.#alike = alike;
+    this.#isSettled = this.#apart.size === this.apart.length;
+    await this.#compareDefinitions(there);
+  }
+
+  async #create(there: Query, name: string, rule: TableRule): Promise<void> {
+    if (!(await surveyTable(there, name, rule))?.isCaptured) return;
+    const applied = async () => (await alterationsIn(there)).filter(({ tab }) => tab === name);
+    const before = await applied();
+    const found = await surveyTable(there, name, rule);
+    if (!found?.isCaptured) return;
+    const [row] = await there<{ readonly definition: Definition }>(
+      `select ${definitionOf("$1::regclass")} as definition`,
+      [found.table.sql],
+    );
+    if (!row || before.length !== (await applied()).length) return;
+    if (await this.#own.maker.makeTable(found, row.definition, before)) this.#own.changed();
+  }
+
+  /** In their order across all tables, which may have types in common. A change that fails holds up only its own table. */
+  async #applyChanges(there: Query): Promise<void> {
+    const known = await this.#own.admin<{ readonly id: string }>(
+      `select id from ${schema}.alterations where is_made`,
+      [],
+    );
+    const held = new Set<string>();
+    for (const alteration of await alterationsIn(
+      there,
+      known.map(({ id }) => id),
+    )) {
+      const found = this.#own.captured().find(({ table }) => table.name === alteration.tab);
+      if (!found || held.has(alteration.tab)) continue;
+      if (await this.#own.maker.alter(found.table, alteration)) this.#own.changed();
+      else held.add(alteration.tab);
+    }
+  }
+
+  /** Definitions differ after conflicting changes in two regions, and after changes that no guard saw. */
+  async #compareDefinitions(there: Query): Promise<void> {
+    const [theirs, ours] = [await storedIn(there), await storedIn(this.#own.admin)];
+    const differing = ours.filter(({ name, digest }) =>
+      theirs.some((one) => one.name === name && one.digest !== digest),
+    );
+    for (const name of this.#differing.keys())
+      if (!differing.some((one) => one.name === name)) this.#differing.delete(name);
+    for (const { name } of differing) {
+      const [[other], [own]] = [await storedIn(there, name), await storedIn(this.#own.admin, name)];
+      if (!other || !own) continue;
+      const known = this.#differing.get(name) ?? {
+        since: performance.now(),
+        triedAt: Number.NEGATIVE_INFINITY,
+        because: "",
+      };
+      const now = { ...known, name, differences: differences(own.definition, other.definition) };
+      const parts =
+        own.changes === other.changes ? repairs(own.definition, other.definition, own.owes_constraints) : [];
+      // Rows that are on their way may still replace those that violate a constraint.
+      const isDue =
+        parts.some(({ kind }) => kind === "row security") ||
+        (this.#followed.has(name) && !this.copies.has(name));
+      if (parts.length > 0 && isDue && known.triedAt + repairEveryMs < performance.now()) {
+        now.because = await this.#own.maker.repair(name, own.digest, parts);
+        now.triedAt = performance.now();
+      }
+      if (now.differences.length === 0) this.#differing.delete(name);
+      else this.#differing.set(name, now);
+    }
+  }
+}
+
+/** `only`: that table, with its definition. A region with an agent of 0.3.0 stores none. */
+async function storedIn(ask: Query, only: string | null = null) {
+  return ask<Stored & { readonly definition: Definition }>(
+    `select name, digest, owes_constraints, case when name = $1 then definition end as definition,
+      (select string_agg(id, '' order by id collate "C") from ${schema}.alterations where tab = $1 and is_made) as changes
+      from ${schema}.definitions where name = coalesce($1, name)`,
+    [only],
+  ).catch((error) => {
+    if ((error as { code?: unknown }).code === "42P01") return [];
+    throw error;
+  });
+}
+
+const columnsOf = ({ key, columns, history }: SharedTable) =>
+  JSON.stringify([history, key, columns.toSorted((a, b) => (a.name < b.name ? -1 : 1))]);
+
+function whyApart(here: SharedTable, there: TableSurvey | null): string {
+  if (!there?.isCaptured) return "the table is not replicated in that region";
+  const [own, others] = [here, there.table].map(({ key, columns }) =>
+    [...key, ...columns].map(({ name, type }) => `${name} ${type}`),
+  ) as [string[], string[]];
+  const differing = [
+    ...own.filter((one) => !others.includes(one)).map((one) => `${one} exists only in this region`),
+    ...others.filter((one) => !own.includes(one)).map((one) => `${one} exists only in the other region`),
+  ];
+  if (differing.length > 0) return `its columns differ: ${differing.join(", ")}`;
+  return here.history === there.table.history
+    ? "its keys differ"
+    : "one of the two regions has not applied a schema change yet";
+}

@@ -1,0 +1,121 @@
+/** Creates tables and applies schema changes of other regions, one at a time, and remembers what failed. */
+import { type Definition, type Part, stepsOf } from "../../../core/active-active/definition.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+import { quoteIdentifier, quoteText } from "../server/quote.ts";
+import type { Session } from "../server/session.ts";
+import { type Alteration, changeFor, recordAlteration } from "./alterations.ts";
+import { grantTypes } from "./privileges.ts";
+import { type Change, runSteps } from "./run-steps.ts";
+import { type Query, type SharedTable, schema } from "./shared-table.ts";
+import type { TableSurvey } from "./survey.ts";
+
+const makeIt = "create the table in this region too, with a sequence whose values no other region generates";
+/** What could not be made is tried every few seconds, for as long as it is missing. */
+const unmadeMs: SpanMs = 15_000;
+
+export class SchemaApplier {
+  readonly #admin: Query;
+  readonly #session: Session;
+  readonly #captureOf: (table: TableSurvey) => string;
+  readonly #unmade = new Map<string, { readonly because: string; readonly at: number }>();
+  #turn: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  /** `session`: of the sharing role, for this alone. `captureOf`: the statements that share a table. */
+  constructor(admin: Query, session: Session, captureOf: (table: TableSurvey) => string) {
+    this.#admin = admin;
+    this.#session = session;
+    this.#captureOf = captureOf;
+  }
+
+  /** Why the table, or a part of it, could not be made; absent: nothing failed. */
+  whyUnmade(table: string): string | undefined {
+    const tried = this.#unmade.get(table);
+    return tried && performance.now() < tried.at + unmadeMs ? tried.because : undefined;
+  }
+
+  /** The table is there now. */
+  forget(table: string): void {
+    this.#unmade.delete(table);
+  }
+
+  /** As it is there, after the changes `made`, and shared from its first row on. Resolves with whether it exists. Never rejects. */
+  async makeTable(
+    there: TableSurvey,
+    { parts, owner }: Definition,
+    made: readonly Alteration[],
+  ): Promise<boolean> {
+    const { name, sql } = there.table;
+    const counted = there.facts.columns.find(({ sequence }) => sequence !== null);
+    if (counted) return this.#note(name, `a sequence generates ${counted.name}: ${makeIt}`);
+    const schemas = parts.filter(({ kind }) => kind === "schema");
+    const because = await this.#run(() => ({
+      table: name,
+      before: `if to_regclass(${quoteText(sql)}) is not null then return; end if;`,
+      steps: [
+        ...stepsOf(schemas),
+        { sql: `create table ${sql} (); alter table ${sql} owner to ${quoteIdentifier(owner)}` },
+        ...stepsOf(parts.filter((part) => !schemas.includes(part))),
+        { sql: this.#captureOf(there) },
+      ],
+      after: made.map(recordAlteration).join(""),
+    }));
+    return this.#note(
+      name,
+      because && `the table could not be created from another region's definition: ${because}`,
+    );
+  }
+
+  /** Resolves with whether it is applied. Never rejects. */
+  async alter(table: SharedTable, alteration: Alteration): Promise<boolean> {
+    const because = await this.#run(async () => {
+      const [row] = await this.#admin<{ readonly owner: string }>(
+        "select pg_get_userbyid(relowner) as owner from pg_class where oid = $1::regclass",
+        [table.sql],
+      );
+      const change = changeFor(table, row?.owner ?? "", alteration);
+      return { ...change, after: `${change.after} execute ${quoteText(grantTypes(table))};` };
+    });
+    return this.#note(
+      table.name,
+      because && `a schema change of another region could not be applied: ${because}`,
+    );
+  }
+
+  /** Adds `parts`, unless the definition no longer has this digest. Resolves with the error, or empty. */
+  repair(table: string, digest: string, parts: readonly Part[]): Promise<string> {
+    return this.#run(() => ({
+      table,
+      before: `if not exists (select from ${schema}.definitions where name = ${quoteText(table)} and digest = ${quoteText(digest)}) then return; end if;`,
+      steps: stepsOf(parts),
+      after: `perform ${schema}.remember(${quoteText(table)});`,
+    }));
+  }
+
+  /** Also stops a change that is under way. */
+  close(): void {
+    this.#isClosed = true;
+    this.#session.close();
+  }
+
+  #run(change: () => Change | Promise<Change>): Promise<string> {
+    const done = this.#turn
+      .then(async () => {
+        if (this.#isClosed) throw new Error("replication is stopping");
+        await runSteps(this.#admin, this.#session, await change());
+      })
+      .then(
+        () => "",
+        (error: Error) => error.message,
+      );
+    this.#turn = done;
+    return done;
+  }
+
+  /** `because` empty: it succeeded. */
+  #note(table: string, because: string): boolean {
+    if (because === "") this.forget(table);
+    else this.#unmade.set(table, { because, at: performance.now() });
+    return because === "";
+  }
+}

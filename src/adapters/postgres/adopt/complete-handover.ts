@@ -1,0 +1,300 @@
+/**
+ * Hands the writes of an old primary over to the member that copies it. The member's `initialize` calls this once its agent holds the
+ * lease.
+ *
+ * TAKEWRITES-1. The copy is promoted only after the old primary can write no more, and the copy has all its WAL. Either the WAL ends with
+ *     the record of an orderly shutdown, and no server accepts writes there; or the old primary runs as a standby, and has nothing
+ *     that the copy lacks.
+ * TAKEWRITES-2. Before it is stopped, the old primary gets a file with which it starts as a standby, under any manager.
+ * TAKEWRITES-3. If the old primary still writes after a while, it goes on as before, and the member follows it again. If it has
+ *     ended, the next call continues.
+ * TAKEWRITES-4. Writes pause from the end of the old primary until the lease is committed. The slow parts, a checkpoint and what the copy
+ *     lacks, come before.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
+import type { Epoch, Incarnation } from "../../../core/model/id.ts";
+import { sealStandby } from "../changes/sealed.ts";
+import { DatabaseError } from "../database-error.ts";
+import { openWalSource, readOwnHistory } from "../replication/local-timeline.ts";
+import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
+import { writeCanary } from "../server/canary.ts";
+import { readStandbyStatus as lookAtStandby, positionOf } from "../server/checks/standby-status.ts";
+import type { Server } from "../server/server.ts";
+import { frozenNames } from "../server/settings/settings.ts";
+import { isMountPoint } from "../server/storage/data-directory.ts";
+import type { Handover } from "../server/storage/handover.ts";
+import type { MemberFile } from "../server/storage/member-file.ts";
+import { until } from "../until.ts";
+import { type ExternalStandby, withWriter } from "./external-standby.ts";
+import {
+  addressesOf,
+  inspectAddress,
+  inspectOldPrimary,
+  type OldPrimaryState,
+  runOnOldPrimary,
+} from "./old-primary.ts";
+import { dropWatchRoles } from "./old-primary-watch.ts";
+import { createOwnRoles } from "./own-roles.ts";
+
+/** What a copy may lack when the old primary is stopped: sent in some ten milliseconds. */
+const nearBytes = 1024 * 1024;
+const nearWithinMs = 30_000;
+/** How long a person's command may take to stop the old primary. */
+const endsWithinMs = 60_000;
+const lookWithinMs = 500;
+
+export async function completeHandover(
+  server: Server,
+  file: MemberFile,
+  copy: ExternalStandby,
+  epoch: Epoch,
+  signal: AbortSignal,
+): Promise<Incarnation> {
+  const { incarnation, member, unfinished } = file.state;
+  if (incarnation === null || unfinished !== "" || !server.hasData())
+    throw new DatabaseError("HOLDFAST_PG_STATE", `${member} has no standby yet that could take over`);
+  const handover = orderOf(copy);
+  if (!server.hasProcesses()) {
+    // A copy that has never run has only the label of its backup.
+    const isCopy = ["standby.signal", "backup_label"].some((name) => existsSync(join(server.dataDir, name)));
+    if (isCopy) await copy.start(signal);
+    else await startPromoted(server, signal);
+  }
+  if (await isStandby(server)) {
+    await endOld(server, copy, handover, signal);
+    await sealStandby(server, file, 0, signal);
+    await server.query("select pg_promote(false)");
+    await until(async () => ((await isStandby(server)) ? undefined : true), 2, signal);
+  } else if (handover.phase === "ready" && handover.stop !== "gone")
+    throw new DatabaseError(
+      "HOLDFAST_PG_STATE",
+      `${member} was promoted while ${addressesOf(handover.from)} is the primary: run "holdfast adopt DATA-STORE --cancel", remove the data of ${member}, and copy it again`,
+    );
+  await createOwnRoles(server, handover.brings.superuser);
+  await server.query("comment on role holdfast is null");
+  await server.query(dropWatchRoles);
+  await writeCanary(server, epoch, member);
+  await file.update({
+    floor: epoch,
+    role: "primary",
+    epoch,
+    sealedBasis: 0,
+    sealedPosition: 0,
+    quorum: { epoch, acknowledgements: 0, standbys: [] },
+    isMounted: await isMountPoint(server.dataDir),
+  });
+  await copy.end();
+  return incarnation;
+}
+
+/** A person may take the order back until the old primary is to be stopped. */
+function orderOf({ handover }: ExternalStandby): Handover {
+  if (handover !== null && ["ready", "taken", "fenced"].includes(handover.phase)) return handover;
+  throw new DatabaseError("HOLDFAST_PG_STATE", "the order to take over writes was cancelled");
+}
+
+/** An earlier attempt has promoted it, and the host or the server has failed since. */
+async function startPromoted(server: Server, signal: AbortSignal): Promise<void> {
+  await server.files.prepare({ role: "primary", conninfo: "", syncNames: frozenNames });
+  await server.start(signal);
+}
+
+async function isStandby(server: Server): Promise<boolean> {
+  const [row] = await server.query<{ standby: boolean }>("select pg_is_in_recovery() as standby");
+  return row?.standby !== false;
+}
+
+async function endOld(
+  server: Server,
+  copy: ExternalStandby,
+  handover: Handover,
+  signal: AbortSignal,
+): Promise<void> {
+  const { from, phase, stop } = handover;
+  const where = addressesOf(from);
+  const seen = await inspectOldPrimary(from);
+  if (stop === "gone") {
+    if (seen.kind === "ended" || seen.kind === "silent") return await copy.carryOut();
+    const because = `${where} is still running: a server responds at that address`;
+    if (phase === "ready") return goBack(copy, handover, because);
+    if (seen.kind === "writes") return giveUp(copy, handover, seen, 0, because);
+  }
+  if (seen.kind === "writes") {
+    await awaitNear(server, handover, signal);
+    await copy.carryOut();
+    await copy.write({ phase: "taken", problem: "", fencedAt: seen.address });
+    // TAKEWRITES-2
+    const fencedAt = await withWriter(from, (client) => runOnOldPrimary(client, "refuse")).catch(
+      (error: Error) => giveUpFencing(copy, handover, error),
+    );
+    await copy.write({ phase: "fenced", fencedAt });
+    // The connection ends with the server.
+    if (stop === "agent")
+      await withWriter({ ...from, addresses: [fencedAt] }, (client) => runOnOldPrimary(client, "stop")).catch(
+        (error: Error) => server.log(`${where} was told to stop: ${error.message}`),
+      );
+  } else if (phase !== "fenced" && !(await isFenced(handover))) {
+    // The person who stopped it may have let another server lead in its place.
+    const because = `${where} accepts no writes (${"because" in seen ? seen.because : "no primary runs there"}): start it, or, if it is gone for good and no other server has replaced it as primary, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+    if (phase === "ready") return goBack(copy, handover, because);
+    // It may start as a standby from now on, and would then lead no more.
+    throw new DatabaseError("HOLDFAST_PG_UPSTREAM", because, { retryable: true });
+  }
+  await awaitEnd(server, copy, signal);
+}
+
+/** SQLSTATE of a program that failed, and of one that the user may not start. */
+const runsNothing = ["38000", "42501"];
+
+/** TAKEWRITES-3, for a server that could never be fenced. */
+async function giveUpFencing(
+  copy: ExternalStandby,
+  handover: Handover,
+  error: Error & { readonly code?: string },
+): Promise<never> {
+  if (!runsNothing.includes(error.code ?? "")) throw error;
+  // The file may be there all the same.
+  await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow")).catch(() => undefined);
+  const because = `it cannot be made to refuse writes at its next start (${error.message}): stop it, make sure that nothing starts it again, and run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+  return goBack(copy, handover, because);
+}
+
+/** Whether an interrupted attempt has made the old primary a standby. */
+async function isFenced({ phase, from, fencedAt }: Handover): Promise<boolean> {
+  return phase === "taken" && fencedAt !== null && (await inspectAddress(from, fencedAt)).kind === "reads";
+}
+
+const lookEveryMs = 250;
+
+/** TAKEWRITES-1 */
+async function awaitEnd(server: Server, copy: ExternalStandby, signal: AbortSignal): Promise<void> {
+  const patience = performance.now() + endsWithinMs;
+  let lookAt = performance.now() + lookEveryMs;
+  let isAttached = false;
+  for (;;) {
+    signal.throwIfAborted();
+    const row = await lookAtStandby(server);
+    const end = positionOf(row);
+    const isStreaming = row.receiver_status === "streaming";
+    const isOver = !isStreaming && endsWithShutdown(server.dataDir, end);
+    const { handover } = copy;
+    if (handover === null) return;
+    if (isOver || lookAt < performance.now()) {
+      const { from, fencedAt } = handover;
+      const problem = handover.problem || (await copy.stopFailure());
+      const seen = await inspectOldPrimary(from, lookWithinMs);
+      const isQuiet = seen.kind !== "writes" && seen.kind !== "changes";
+      if (isOver && isQuiet) return;
+      if (handover.stop === "gone" && (seen.kind === "ended" || seen.kind === "silent")) return;
+      const fenced = fencedAt && isQuiet ? await inspectAddress(from, fencedAt, lookWithinMs) : seen;
+      if (fenced.kind === "reads" && fenced.end !== null) {
+        if (fenced.end <= end) return;
+        // It has crashed, and has something that it had not sent.
+        if (!isAttached) await copy.followAt(fenced.address);
+        isAttached = true;
+      }
+      if (seen.kind === "writes" && problem !== "") return giveUp(copy, handover, seen, end, problem);
+      if (patience < performance.now()) return giveUp(copy, handover, fenced, end);
+      lookAt = performance.now() + lookEveryMs;
+    }
+    // To read the end of the WAL costs more than to ask whether more arrives.
+    await pause(isStreaming ? 5 : 50);
+  }
+}
+
+/** TAKEWRITES-3 */
+async function giveUp(
+  copy: ExternalStandby,
+  handover: Handover,
+  seen: OldPrimaryState,
+  end: Lsn,
+  failure = `the old primary did not stop within ${endsWithinMs / 1000} s`,
+): Promise<never> {
+  const where = addressesOf(handover.from);
+  if (seen.kind === "writes") {
+    // HANDOVER-1: if this agent ends after the next step, the old primary may lead at its next start.
+    await copy.write({ phase: "taken" });
+    await withWriter(handover.from, (client) => runOnOldPrimary(client, "allow"));
+    return goBack(copy, handover, failure);
+  }
+  const because =
+    seen.kind === "reads"
+      ? "the old primary no longer accepts writes, but has writes that the standby lacks"
+      : `it did not shut down cleanly, and may have writes that the standby lacks: start it again, and it sends them as a standby; if it is gone for good, run "holdfast adopt DATA-STORE --finish --old-is-gone"`;
+  throw new DatabaseError(
+    "HOLDFAST_PG_UPSTREAM",
+    `${where}: ${because} (the standby's WAL ends at ${formatLsn(end)})`,
+    {
+      retryable: true,
+    },
+  );
+}
+
+async function goBack(copy: ExternalStandby, { from }: Handover, because: string): Promise<never> {
+  const problem = `the handover was cancelled, and ${addressesOf(from)} is still the primary: ${because}`;
+  await copy.write({ phase: "following", stop: "agent", problem });
+  throw new DatabaseError("HOLDFAST_PG_STATE", problem);
+}
+
+/** TAKEWRITES-4 */
+async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal): Promise<void> {
+  await withWriter(from, async (client) => {
+    await client.query("checkpoint");
+    const { rows: now } = await client.query<{ end: string }>(
+      "select pg_current_wal_flush_lsn()::text as end",
+    );
+    const checkpointed = parseLsn(now[0]?.end ?? "0/0");
+    const giveUpAt = performance.now() + nearWithinMs;
+    await until(
+      async () => {
+        const row = await lookAtStandby(server);
+        const position = positionOf(row);
+        const { rows } = await client.query<{ bytes: string }>(
+          "select pg_wal_lsn_diff(pg_current_wal_lsn(), $1)::text as bytes",
+          [formatLsn(position)],
+        );
+        // Otherwise the record of an earlier shutdown could be its last, and be taken for that of the next.
+        const isFollowing = row.receiver_status === "streaming" && checkpointed <= position;
+        if (isFollowing && Number(rows[0]?.bytes) < nearBytes) return true;
+        if (giveUpAt < performance.now())
+          throw new DatabaseError(
+            "HOLDFAST_PG_UPSTREAM",
+            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; at most ${nearBytes} can be caught up within the pause`,
+            { retryable: true },
+          );
+        return undefined;
+      },
+      50,
+      signal,
+    );
+  });
+}
+
+/**
+ * Finds out from its WAL whether a primary has shut down in order. The record of the shutdown is the last that it writes, after all
+ * commits, and it waits until its standbys have received it.
+ */
+const pageBytes = 8192;
+
+/** `end`: the end of the WAL that a standby has received. */
+export function endsWithShutdown(dataDir: string, end: Lsn): boolean {
+  if (end === 0) return false;
+  const source = openWalSource(join(dataDir, "pg_wal"), readOwnHistory(dataDir, end));
+  const page = end - 1 - ((end - 1) % pageBytes);
+  // The record may have begun on the page before.
+  return [page, page - pageBytes].some((from) => {
+    const start = 0 < from ? findFirstRecord(source, from) : null;
+    return start !== null && start < end && isLastShutdown(source, start, end);
+  });
+}
+
+function isLastShutdown(source: WalSource, start: Lsn, end: Lsn): boolean {
+  // XLOG_CHECKPOINT_SHUTDOWN of the resource manager XLOG.
+  for (const record of readRecords(source, start))
+    if (end <= record.end)
+      return record.end === end && record.resourceManager === 0 && (record.info & 0xf0) === 0;
+  return false;
+}

@@ -1,0 +1,87 @@
+/** The settings and access rules that a cluster brings along, and what becomes of each. */
+import type { Client } from "pg";
+import { managedSettingReason } from "../../../core/model/database/postgres.ts";
+import { rowsOf } from "./facts.ts";
+import { type HbaRule, quoteHbaToken } from "./hba.ts";
+
+export interface ClassifiedSetting {
+  readonly name: string;
+  readonly value: string;
+  /** Why Holdfast changes the setting; empty: it stays. */
+  readonly because: string;
+}
+
+const readsLog = "the agent parses the log, which must be in English";
+
+/** Settings that only describe how the old service found its files and its clients. */
+const ofService: Readonly<Record<string, string>> = {
+  external_pid_file: "the setting belongs to the former service",
+  unix_socket_group: "only its agent may use the socket",
+  ident_file: "Holdfast generates this file",
+  stats_temp_directory: "the setting belongs to the former service",
+  wal_log_hints: "pg_rewind needs it",
+  logging_collector: readsLog,
+  update_process_title: "its agent reads the titles of its processes",
+  // What follows is without effect on this primary, and would have one on its copies.
+  restore_command: "a standby gets its WAL from the primary, and a promotion would wait for this command",
+  archive_cleanup_command: "each standby would remove WAL from the archive",
+  recovery_end_command: "it would run at each change of primary",
+  recovery_min_apply_delay: "each standby would lag by that delay",
+  promote_trigger_file: "only the agent may promote a standby",
+};
+
+/** With lower values, no standby could be made or follow. */
+const least: Readonly<Record<string, number>> = { max_wal_senders: 16, max_replication_slots: 10 };
+
+/** The settings in the files, where the last line counts, including those that wait for a restart. */
+export async function findSettings(client: Client): Promise<readonly ClassifiedSetting[]> {
+  const rows = await rowsOf<{ name: string; value: string }>(
+    client,
+    `select distinct on (lower(name)) lower(name) as name, setting as value from (
+       select name, setting, seqno from pg_file_settings where applied or error = 'setting could not be applied'
+       union all
+       select name, current_setting(name), 1000000 from pg_settings
+         where source = 'command line' and name not in ('config_file', 'data_directory')) as said
+     order by lower(name), seqno desc`,
+  );
+  return rows.map(({ name, value }) => ({ name, value, because: whyReplaced(name, value) }));
+}
+
+function whyReplaced(name: string, value: string): string {
+  const owned = managedSettingReason(name, value).replace("Holdfast sets it: ", "");
+  if (owned !== "") return owned;
+  if (Object.hasOwn(ofService, name)) return ofService[name] as string;
+  if (name === "huge_pages" && /^(on|true|yes|1)$/i.test(value))
+    return "a host with too few huge pages could not start its standby; the default, try, uses them when they are available";
+  if (name === "log_destination" && value.toLowerCase() !== "stderr") return readsLog;
+  if (name === "lc_messages" && !/^(|c|posix|en)([._].*)?$/i.test(value))
+    return `${readsLog}; for clients: alter database ... set lc_messages = '${value}'`;
+  const needed = least[name];
+  return needed !== undefined && Number(value) < needed ? `standbys need ${needed}` : "";
+}
+
+/** In the order in which PostgreSQL tries them. From 16 on they may stand in several files, each with a line 1. */
+export async function findRules(client: Client): Promise<readonly HbaRule[]> {
+  return rowsOf<HbaRule>(
+    client,
+    `select line_number as line, type, database as databases, user_name as users, address, netmask, auth_method as method, options
+     from pg_hba_file_rules as r where error is null order by (to_jsonb(r) ->> 'rule_number')::int, line_number`,
+  );
+}
+
+/** The lines that are not comments. Those of included files stand in a view only. */
+export async function findIdent(client: Client, major: number): Promise<readonly string[]> {
+  const [row] = await rowsOf<{ text: string | null }>(
+    client,
+    "select pg_read_file(current_setting('ident_file'), 0, 1000000, true) as text",
+  );
+  const lines = (row?.text ?? "").split("\n").filter((line) => /^\s*[^#\s]/.test(line));
+  // Before, such a word is the name of a map.
+  if (major < 16 || !lines.some((line) => /^\s*include(_dir|_if_exists)?\s/.test(line))) return lines;
+  const mappings = await rowsOf<{ map: string; system: string; role: string }>(
+    client,
+    `select map_name as map, sys_name as system, pg_username as role from pg_ident_file_mappings as m
+     where error is null order by (to_jsonb(m) ->> 'map_number')::int`,
+  );
+  return mappings.map((one) => [one.map, one.system, one.role].map(quoteHbaToken).join(" "));
+}

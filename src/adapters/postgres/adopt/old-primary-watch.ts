@@ -1,0 +1,95 @@
+/**
+ * Watches a primary whose writes were handed over: somebody may start it again in a way that lets it accept writes, which Holdfast
+ * would never have.
+ *
+ * The old primary has a role for that, which may do nothing but log in. Each copy makes its own before the handover, and the new
+ * primary removes them from its data.
+ */
+
+import { randomBytes } from "node:crypto";
+import type { Client } from "pg";
+import type { MemberName } from "../../../core/model/id.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+import { BackgroundTask } from "../background-task.ts";
+import { verifierOf } from "../server/passwords.ts";
+import { quoteBody, quoteText } from "../server/quote.ts";
+import { slotOf } from "../server/settings/slot-settings.ts";
+import { type Handover, type OldPrimary, readHandover, writeHandover } from "../server/storage/handover.ts";
+import type { MemberFile } from "../server/storage/member-file.ts";
+import { inspectOldPrimary, textOf } from "./old-primary.ts";
+
+const watchComment = "Holdfast asks with this role whether this server accepts writes after their handover";
+const lookEveryMs: SpanMs = 10_000;
+const lookWithinMs: SpanMs = 3000;
+
+/** The role bears the name of the copy's slot. */
+export const watchRoleOf = slotOf;
+
+/** Creates the role on the old primary; resolves with its password. */
+export async function createWatchRole(client: Client, member: MemberName): Promise<string> {
+  const role = watchRoleOf(member);
+  const password = randomBytes(24).toString("hex");
+  await client.query(
+    `do ${quoteBody(`begin
+       if not exists (select from pg_roles where rolname = '${role}') then create role ${role}; end if;
+     end`)};
+     alter role ${role} login password ${quoteText(await verifierOf(password))};
+     comment on role ${role} is ${quoteText(watchComment)}`,
+  );
+  return password;
+}
+
+/** For the new primary, and for an old one whose copies were all cancelled. */
+export const dropWatchRoles = `do ${quoteBody(`declare one name; begin
+  for one in select rolname from pg_roles where shobj_description(oid, 'pg_authid') = ${quoteText(watchComment)}
+  loop execute format('drop role %I', one); end loop;
+end`)}`;
+
+/** Why the old primary could not be watched; empty: it can be. */
+export async function unwatchableReason(
+  from: OldPrimary,
+  member: MemberName,
+  watch: string,
+): Promise<string> {
+  const seen = await inspectOldPrimary(loginOf(from, member, watch), lookWithinMs);
+  return "because" in seen ? seen.because : "";
+}
+
+function loginOf(from: OldPrimary, member: MemberName, password: string): OldPrimary {
+  return { ...from, user: watchRoleOf(member), password };
+}
+
+export class OldPrimaryWatch {
+  readonly #file: MemberFile;
+  readonly #beside = new BackgroundTask();
+  /** Where it accepts writes again; empty: nowhere, as far as is known. */
+  writesAt = "";
+
+  constructor(file: MemberFile) {
+    this.#file = file;
+  }
+
+  /** Runs beside the inspection. */
+  look(): void {
+    this.#beside.run(lookEveryMs, async () => {
+      const handover = readHandover(this.#file.stateDir);
+      const isWatched = handover?.phase === "adopted" && handover.watch;
+      const seen =
+        isWatched &&
+        (await inspectOldPrimary(loginOf(handover.from, this.#file.state.member, isWatched), lookWithinMs));
+      this.writesAt = seen && seen.kind === "writes" ? textOf(seen.address) : "";
+    });
+  }
+}
+
+/** Ends the watch. False: there is none. */
+export async function endWatch(
+  stateDir: string,
+  handover: Handover,
+  account: Parameters<typeof writeHandover>[2],
+): Promise<boolean> {
+  if (!handover.watch) return false;
+  const { watch: _, ...rest } = handover;
+  await writeHandover(stateDir, rest, account);
+  return true;
+}

@@ -1,0 +1,115 @@
+/**
+ * Proves that an archive can be restored: to a moment chosen beforehand, in a folder of its own, with a transaction that must be there and
+ * one that must not. Then every table is read, every page is checked, and every index too where `amcheck` is installed. What that
+ * restore did not need is checked from listings, and a sample of it is read.
+ */
+import { rm, statfs } from "node:fs/promises";
+import type { Damage } from "../../../core/model/database/backup.ts";
+import { HoldfastError } from "../../../core/model/error-code.ts";
+import { describeSize } from "../../../core/model/primitives/describe.ts";
+import type { SpanMs, WallMs } from "../../../core/model/time.ts";
+import type { ClockReadings } from "../../../ports/clock.ts";
+import type { Objects } from "../../../ports/objects.ts";
+import { checkRestored } from "../backup/check-restored.ts";
+import type { ScratchServer } from "../backup/scratch-server.ts";
+import { findOsUser } from "../server/os-user.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
+import { planRestore } from "./plan-restore.ts";
+import { neededBytes, restoreFromArchive } from "./restore.ts";
+import { routineSample, verifyArchive } from "./verify.ts";
+
+export interface RestoreTestRequest {
+  readonly place: Objects;
+  readonly to: WallMs;
+  /** Committed before that moment, and begun after it. */
+  readonly xids: { readonly before: string; readonly after: string };
+  /** See `verifyArchive`. Absent: every backup is checked. */
+  readonly since?: WallMs;
+  /** Removed afterwards. Its disk needs twice the space of the data, so that nobody else runs out of it. */
+  readonly folder: string;
+  readonly binDir: string | undefined;
+  readonly runAs: string | undefined;
+  readonly clock: ClockReadings;
+}
+
+export interface RestoreTestResult {
+  readonly damages: readonly Damage[];
+  readonly bytes: number;
+  readonly walBytes: number;
+  readonly copyMs: SpanMs;
+  readonly recoveryMs: SpanMs;
+  readonly tables: number;
+  readonly rows: number;
+}
+
+/** Rejects if it could not be tried; what is wrong with the archive is in `damages`. */
+export async function testArchiveRestore(
+  request: RestoreTestRequest,
+  signal: AbortSignal,
+): Promise<RestoreTestResult> {
+  const { place, to, folder } = request;
+  const plan = await planRestore(place, to, signal);
+  await rm(folder, { recursive: true, force: true });
+  await makePrivateDirectory(folder, findOsUser(request.runAs));
+  try {
+    const { bavail, bsize } = await statfs(folder);
+    const needed = 2 * neededBytes(plan);
+    if (bavail * bsize < needed)
+      throw new HoldfastError(
+        "HOLDFAST_RESTORE_IMPOSSIBLE",
+        `the disk of ${folder} needs ${describeSize(needed)} of free space for a trial restore, and has ${describeSize(bavail * bsize)}`,
+      );
+    const {
+      server,
+      walEdits: _,
+      ...took
+    } = await restoreFromArchive({ ...request, plan, onProgress: () => undefined }, signal);
+    await using restored = server;
+    const marks = await checkMarks(restored, request.xids, signal);
+    const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
+    const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
+    return {
+      ...took,
+      tables,
+      rows,
+      bytes: plan.backup.bytes,
+      damages: [...marks, ...damages, ...others.damages],
+    };
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function checkMarks(
+  server: ScratchServer,
+  { before, after }: RestoreTestRequest["xids"],
+  signal: AbortSignal,
+): Promise<readonly Damage[]> {
+  const isThere = async (xid: string) => {
+    try {
+      const [row] = await server.ask<"status">(
+        "postgres",
+        `select pg_xact_status('${xid}'::xid8) as status`,
+        10_000,
+        signal,
+      );
+      return row?.status === "committed";
+    } catch (error) {
+      // 22023: it is in the future.
+      if ((error as { readonly code?: unknown }).code === "22023") return false;
+      throw error;
+    }
+  };
+  const found: Damage[] = [];
+  if (!(await isThere(before)))
+    found.push({
+      file: "",
+      because: `transaction ${before} was committed before the recovery target, but is missing`,
+    });
+  if (await isThere(after))
+    found.push({
+      file: "",
+      because: `transaction ${after} began after the recovery target, but is in the restored data`,
+    });
+  return found;
+}

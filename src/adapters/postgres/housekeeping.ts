@@ -1,0 +1,212 @@
+/** What a member needs between the orders of its agent: each look at it may show something to mend. */
+
+import { managedSettingReason } from "../../core/model/database/postgres.ts";
+import type { Epoch } from "../../core/model/id.ts";
+import type { MemberInspection } from "../../core/model/inspection.ts";
+import type { ExternalStandby } from "./adopt/external-standby.ts";
+import type { Inspector } from "./inspect.ts";
+import type { Operations } from "./operations.ts";
+import { copySlots } from "./replication/logical-slot-sync.ts";
+import { restartWithRequiredSettings, unblockReplay } from "./replication/replay.ts";
+import { ensureCanary, repairReplicator } from "./server/canary.ts";
+import type { Server } from "./server/server.ts";
+import type { RoleSettings } from "./server/settings/settings.ts";
+import { withSlot } from "./server/settings/slot-settings.ts";
+import type { MemberFile } from "./server/storage/member-file.ts";
+
+/** A standby restarts in less than a second, or more slowly if it has much to write. */
+const restartWithinMs = 60_000;
+/** Enough for terabytes. A copy without progress fails on its own. */
+const copyWithinMs = 7 * 24 * 3_600_000;
+const setWithinMs = 1000;
+/** Enough to write and sync a few files. */
+const renewWithinMs = 10_000;
+/** By then the first commits of a new primary are confirmed. */
+const settleAfterMs = 1000;
+
+export class Housekeeping {
+  readonly #server: Server;
+  readonly #file: MemberFile;
+  readonly #inspector: Inspector;
+  readonly #copyOfOld: ExternalStandby;
+  readonly #operations: Operations;
+  #settling: NodeJS.Timeout | undefined;
+  #repairedEpoch: Epoch = 0;
+
+  constructor(
+    server: Server,
+    file: MemberFile,
+    inspector: Inspector,
+    copyOfOld: ExternalStandby,
+    operations: Operations,
+  ) {
+    this.#server = server;
+    this.#file = file;
+    this.#inspector = inspector;
+    this.#copyOfOld = copyOfOld;
+    this.#operations = operations;
+  }
+
+  /** To be called after each look, while no operation is under way. */
+  tend(seen: MemberInspection): void {
+    if (seen.state === "primary" && this.#repairedEpoch < seen.epoch) this.#repair(seen.epoch);
+    if (this.#copyOfOld.isDue) this.#tendCopy();
+    if (this.#inspector.toRaise !== "") this.#raiseSettings();
+    if (this.#inspector.settings.changed !== null) this.#restoreSettings();
+    if (this.#inspector.slots.wanted !== null) this.#setSlots();
+    if (this.#inspector.keptWal.wantedKeepSizeMb !== null) this.#keepWal();
+    if (this.#inspector.keptWal.isLimitOutdated) this.renewSettings();
+    if (this.#inspector.slots.toCopy !== null) this.#copySlots();
+    // This standby may be the next primary, and a promotion waits until it has replayed everything.
+    if (seen.sealedBasis !== 0 && seen.replay && seen.replay.heldBy !== "") this.#letReplayGo();
+  }
+
+  /** Brings the settings and certificates of now into a server that runs. */
+  renewSettings(): void {
+    this.#inspector.keptWal.isLimitOutdated = false;
+    if (this.#file.state.unfinished !== "" || !this.#server.hasProcesses()) return;
+    void this.#operations.run("renew settings", AbortSignal.timeout(renewWithinMs), async () => {
+      await this.#server.renewSettings();
+      const { role, epoch, member } = this.#file.state;
+      if (role === "primary" && epoch !== 0) await ensureCanary(this.#server, epoch, member);
+      this.#inspector.settings.refreshSoon();
+      return {};
+    });
+  }
+
+  /** Once per epoch, after the first commits of a new primary. */
+  #repair(epoch: Epoch): void {
+    this.#repairedEpoch = epoch;
+    const retry = () => {
+      this.#repairedEpoch = 0;
+    };
+    setTimeout(() => void repairReplicator(this.#server).catch(retry), settleAfterMs).unref();
+  }
+
+  /** What people may set stays as it is. */
+  #restoreSettings(): void {
+    const { settings } = this.#inspector;
+    const { changed } = settings;
+    settings.changed = null;
+    if (changed === null) return;
+    void this.#operations.run("restore settings", AbortSignal.timeout(renewWithinMs), async () => {
+      await this.#server.files.restore(changed.isInPostgresqlConf);
+      const each = changed.names.map(
+        (name) => `${name} (${managedSettingReason(name) || "Holdfast sets it"})`,
+      );
+      this.#server.log(
+        `settings of ${this.#file.state.member} that Holdfast owns were changed outside it, and are reset: ${each.join(", ")}`,
+      );
+      return {};
+    });
+  }
+
+  /**
+   * Writes the final `role` of a standby that follows a new primary. It does so a little later, because each process of the
+   * server reads the settings and commits are waiting for this standby. If the agent ends before that, the standby still
+   * receives, but retries a lost primary more often.
+   */
+  settleRole(epoch: Epoch, role: RoleSettings): void {
+    this.forgetRole();
+    const settle = async () => {
+      const { state } = this.#file;
+      const isSame = state.role === "standby" && state.epoch === epoch && this.#server.hasProcesses();
+      if (isSame) await this.#server.files.setRole(role);
+      return {};
+    };
+    const begin = () => void this.#operations.run("settle", AbortSignal.timeout(setWithinMs), settle);
+    this.#settling = setTimeout(begin, settleAfterMs).unref();
+  }
+
+  /** The standby gets another role, or none. */
+  forgetRole(): void {
+    clearTimeout(this.#settling);
+  }
+
+  /** Makes or mends the copy of a primary that others run. */
+  #tendCopy(): void {
+    void this.#operations.run("copy the old primary", AbortSignal.timeout(copyWithinMs), async (both) => {
+      const tend = () =>
+        this.#copyOfOld.tend((text) => {
+          this.#operations.activity = text;
+        }, both);
+      await this.#operations.telling("", tend);
+      return {};
+    });
+  }
+
+  /** Changes only the slot settings in the role file. */
+  #setSlots(): void {
+    const { slots } = this.#inspector;
+    const { wanted } = slots;
+    slots.wanted = null;
+    void this.#operations.run("set slots", AbortSignal.timeout(setWithinMs), async () => {
+      const { epoch, sealedBasis } = this.#file.state;
+      if (wanted === null || epoch !== wanted.epoch || sealedBasis !== 0 || !this.#server.hasProcesses())
+        return {};
+      await this.#server.files.setRole(withSlot(this.#server.files.role(), wanted.slot, wanted.database));
+      return {};
+    });
+  }
+
+  #keepWal(): void {
+    const { keptWal } = this.#inspector;
+    const { wantedKeepSizeMb } = keptWal;
+    keptWal.wantedKeepSizeMb = null;
+    void this.#operations.run("keep WAL", AbortSignal.timeout(setWithinMs), async () => {
+      const { role } = this.#file.state;
+      this.#server.files.walKeepSizeMb = role === "primary" ? (wantedKeepSizeMb ?? 0) : 0;
+      if (role === "primary" && this.#server.hasProcesses())
+        await this.#server.files.setRole(this.#server.files.role());
+      return {};
+    });
+  }
+
+  /** SLOTCOPY-1 */
+  #copySlots(): void {
+    const { slots } = this.#inspector;
+    const wanted = slots.toCopy;
+    slots.toCopy = null;
+    if (wanted === null) return;
+    void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (both) => {
+      const { role, epoch, sealedBasis, member } = this.#file.state;
+      const { upstream, names } = wanted;
+      const follows = role === "standby" && epoch === upstream.epoch && sealedBasis === 0;
+      if (!follows || !this.#server.hasProcesses()) return {};
+      const what = `logical replication slot${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
+      this.#server.log(`${member} restarts as a standby, with a copy of ${what}`);
+      const copy = () => copySlots(this.#server, upstream, names, both);
+      await this.#operations.telling(`restarting with a copy of ${what}`, copy).catch((error: Error) => {
+        this.#server.log(`${member} runs without a copy of ${what}: ${error.message}`);
+        throw error;
+      });
+      return {};
+    });
+  }
+
+  /**
+   * Raises the settings of a standby before its primary has them. Otherwise its replay would stop until they are raised
+   * (`replay.ts`).
+   */
+  #raiseSettings(): void {
+    const what = this.#inspector.toRaise;
+    this.#inspector.toRaise = "";
+    void this.#operations.run("raise settings", AbortSignal.timeout(restartWithinMs), async (both) => {
+      const { role, sealedBasis, member } = this.#file.state;
+      if (role !== "standby" || sealedBasis !== 0 || !this.#server.hasProcesses()) return {};
+      this.#server.log(`${member} restarts as a standby, to raise ${what}`);
+      const raise = () => restartWithRequiredSettings(this.#server, both);
+      await this.#operations
+        .telling(`restarting to raise ${what}`, raise)
+        .finally(() => this.#inspector.settings.refreshSoon());
+      return {};
+    });
+  }
+
+  #letReplayGo(): void {
+    void this.#operations.run("resume WAL replay", AbortSignal.timeout(restartWithinMs), async (both) => {
+      if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, both);
+      return {};
+    });
+  }
+}

@@ -1,0 +1,64 @@
+/** Rows from one `COPY` into another, no faster than the second takes them. */
+import type { Duplex } from "node:stream";
+import type { Client } from "pg";
+
+interface Statement {
+  readonly client: Client;
+  readonly text: string;
+}
+
+/** What `pg` has and its types lack. */
+interface Wire {
+  query(text: string): void;
+  sendCopyFromChunk(bytes: Buffer): void;
+  endCopyFrom(): void;
+  readonly stream: Duplex;
+}
+
+/** Each row is a message of its own, and a write for each would take most of the time. */
+const batchBytes = 64 * 1024;
+
+/** Resolves with the number of rows. After a failure neither session is of use. */
+export function pipeCopy(from: Statement, to: Statement): Promise<number> {
+  return new Promise((resolve, reject) => {
+    let rows = 0;
+    const run = ({ client, text }: Statement, handlers: object) =>
+      client.query({
+        submit: (wire: unknown) => (wire as Wire).query(text),
+        handleError: reject,
+        handleCommandComplete: () => undefined,
+        ...handlers,
+      });
+    const feed = (inlet: Wire) => {
+      let batch: Buffer[] = [];
+      let bytes = 0;
+      const flush = () => {
+        inlet.sendCopyFromChunk(Buffer.concat(batch));
+        [batch, bytes] = [[], 0];
+      };
+      run(from, {
+        handleCopyData({ chunk }: { readonly chunk: Buffer }, { stream }: Wire) {
+          // `pg` uses the bytes behind a chunk again.
+          batch.push(Buffer.from(chunk));
+          bytes += chunk.length;
+          if (bytes < batchBytes) return;
+          flush();
+          if (!inlet.stream.writableNeedDrain || stream.isPaused()) return;
+          stream.pause();
+          inlet.stream.once("drain", () => stream.resume());
+        },
+        handleReadyForQuery() {
+          flush();
+          inlet.endCopyFrom();
+        },
+      });
+    };
+    run(to, {
+      handleCopyInResponse: feed,
+      handleCommandComplete({ text }: { readonly text: string }) {
+        rows = Number(text.slice("COPY ".length));
+      },
+      handleReadyForQuery: () => resolve(rows),
+    });
+  });
+}

@@ -1,0 +1,182 @@
+/** Sends single questions to name servers and resolvers, and shows their answers as readable text. */
+import { createHash, randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
+import { type QueryOptions, writeQuestion } from "../../core/dns/message.ts";
+import { formatName, parseName } from "../../core/dns/name.ts";
+import { formatData, readU16, types } from "../../core/dns/record.ts";
+import { type Reply, readReply } from "../../core/dns/reply.ts";
+import { delegationData, keyTagOf } from "../../core/dns/sign.ts";
+import { parseMark, type TableMark } from "../../core/dns/update.ts";
+import type { Address } from "../../core/model/topology.ts";
+import { queryOverTcp } from "../../host/network/dns-stream.ts";
+import { describeNetworkError } from "../../host/network/failure.ts";
+
+export interface DnsRecord {
+  /** Without the final dot. */
+  readonly name: string;
+  readonly type: string;
+  readonly ttlSeconds: number;
+  readonly text: string;
+  /** The raw bytes, one character each. */
+  readonly data: string;
+}
+
+export type DnsResult =
+  | {
+      readonly kind: "answer";
+      /** 0: success, 3: no such name, 5: refused. */
+      readonly code: number;
+      readonly isAuthoritative: boolean;
+      readonly answers: readonly DnsRecord[];
+      readonly authority: readonly DnsRecord[];
+      readonly additional: readonly DnsRecord[];
+      readonly tookMs: number;
+    }
+  | { readonly kind: "silent"; readonly because: string };
+
+export interface QueriedServer {
+  readonly server: Address;
+  readonly name: string;
+  readonly type: keyof typeof types;
+  readonly wish?: QueryOptions;
+  readonly overTcp?: boolean;
+}
+
+/** The time limit. A datagram may get lost, so the question is repeated after a third of it. */
+const withinMs = 3000;
+
+/** Of a parent zone: one of them has an address, or the resolver has a fault. */
+const serversTried = 4;
+
+/** Never rejects. Repeats the question over TCP if the answer is too long for UDP. */
+export async function queryDnsServer({
+  server,
+  name,
+  type,
+  wish,
+  overTcp,
+}: QueriedServer): Promise<DnsResult> {
+  const wire = parseName(`${name}.`);
+  if (wire === null) return { kind: "silent", because: `${name} is not a valid DNS name` };
+  const id = randomInt(65_536);
+  const question = writeQuestion(id, wire, types[type], wish);
+  const beganAt = performance.now();
+  try {
+    let reply = readReply(
+      await (overTcp ? queryOverTcp(server, question, withinMs) : overDatagrams(server, question)),
+    );
+    if (reply?.isTruncated && !overTcp) reply = readReply(await queryOverTcp(server, question, withinMs));
+    if (reply === null || reply.id !== id) return { kind: "silent", because: "its answer cannot be read" };
+    return { ...shown(reply), tookMs: performance.now() - beganAt };
+  } catch (error) {
+    return { kind: "silent", because: describeNetworkError(error, null) };
+  }
+}
+
+/** A name server of the zone above a domain, as a resolver finds it; null: it finds none. */
+export async function findParentServer(resolver: Address, domain: string): Promise<Address | null> {
+  const ask = async (name: string, type: "NS" | "A" | "AAAA"): Promise<readonly string[]> => {
+    const told = await queryDnsServer({ server: resolver, name, type, wish: { isForResolver: true } });
+    const answers = told.kind === "answer" ? told.answers : [];
+    return answers.filter((answer) => answer.type === type).map(({ text }) => text);
+  };
+  const labels = domain.split(".");
+  for (let at = 1; at < labels.length; at++) {
+    const servers = await ask(labels.slice(at).join("."), "NS");
+    for (const server of servers.slice(0, serversTried)) {
+      const [host] = [...(await ask(server, "A")), ...(await ask(server, "AAAA"))];
+      if (host !== undefined) return { host, port: 53 };
+    }
+    if (servers.length > 0) return null;
+  }
+  return null;
+}
+
+export interface ZoneKey {
+  readonly tag: number;
+  /** The DS record that the parent zone needs. */
+  readonly ds: string;
+  readonly signs: boolean;
+}
+
+/** Where the tag of the key stands in what an RRSIG record carries (RFC 4034 section 3.1). */
+const tagAt = 16;
+
+/** The keys that a zone publishes; empty: it is not signed, or the server does not answer. */
+export async function queryZoneKeys(server: Address, domain: string): Promise<readonly ZoneKey[]> {
+  const wish = { wantsProofs: true };
+  const told = await queryDnsServer({ server, name: domain, type: "DNSKEY", wish });
+  const answers = told.kind === "answer" ? told.answers : [];
+  const signing = new Set(
+    answers.filter(({ type }) => type === "RRSIG").map(({ data }) => readU16(data, tagAt)),
+  );
+  return answers
+    .filter(({ type }) => type === "DNSKEY")
+    .map(({ data }) => {
+      const tag = keyTagOf(data);
+      return { tag, ds: dsOfKey(domain, data), signs: signing.has(tag) };
+    });
+}
+
+function dsOfKey(domain: string, key: string): string {
+  const origin = parseName(`${domain}.`) ?? "\0";
+  const digest = (bytes: string) => createHash("sha256").update(bytes, "latin1").digest().toString("latin1");
+  return formatData(types.DS, delegationData(origin, key, digest));
+}
+
+/** The routing table by which edges have written names on a server of others; null: none has. */
+export async function queryTableMark(
+  server: Address,
+  domain: string,
+): Promise<{ readonly kind: "mark"; readonly mark: TableMark | null } | (DnsResult & { kind: "silent" })> {
+  const told = await queryDnsServer({ server, name: `_holdfast.${domain}`, type: "TXT" });
+  if (told.kind === "silent") return told;
+  const texts = told.answers.filter(({ type }) => type === "TXT").map(({ data }) => parseMark(data.slice(1)));
+  return { kind: "mark", mark: texts[0] ?? null };
+}
+
+function shown({ code, isAuthoritative, answers, authority, additional }: Reply) {
+  const show = (records: Reply["answers"]): readonly DnsRecord[] =>
+    records
+      .filter(({ type }) => type !== types.OPT)
+      .map(({ name, type, ttl, data }) => ({
+        name: formatName(name).slice(0, -1),
+        type: Object.entries(types).find(([, value]) => value === type)?.[0] ?? String(type),
+        ttlSeconds: ttl,
+        text: formatData(type, data),
+        data,
+      }));
+  return {
+    kind: "answer" as const,
+    code,
+    isAuthoritative,
+    answers: show(answers),
+    authority: show(authority),
+    additional: show(additional),
+  };
+}
+
+/** The socket is connected, so that only this server can answer, and a closed port is reported at once. */
+function overDatagrams({ host, port }: Address, question: string): Promise<string> {
+  const socket = createSocket(host.includes(":") ? "udp6" : "udp4");
+  const bytes = Buffer.from(question, "latin1");
+  const timers: NodeJS.Timeout[] = [];
+  return new Promise<string>((resolve, reject) => {
+    const send = () => socket.send(bytes, (error) => error && reject(error));
+    socket.on("error", reject);
+    socket.on("message", (answer) => {
+      if (answer.subarray(0, 2).equals(bytes.subarray(0, 2))) resolve(answer.toString("latin1"));
+    });
+    socket.connect(port, host, (error?: Error) => {
+      if (error) return reject(error);
+      timers.push(
+        setInterval(send, withinMs / 3),
+        setTimeout(() => reject(new Error(`no answer within ${withinMs / 1000} s`)), withinMs),
+      );
+      send();
+    });
+  }).finally(() => {
+    for (const timer of timers) clearTimeout(timer);
+    socket.close();
+  });
+}

@@ -1,0 +1,60 @@
+/** Checks that an entrance accepts clients, without logging in: TCP, TLS with its certificate, PostgreSQL. */
+
+import { connect } from "node:net";
+import { checkServerIdentity, connect as connectByTls, type PeerCertificate, TLSSocket } from "node:tls";
+import type { Address } from "../../core/model/topology.ts";
+import { describeNetworkError } from "../../host/network/failure.ts";
+import type { Sample } from "../../ports/prober.ts";
+
+export interface ProbeResult extends Sample {
+  /** Of the system, if that refused the connection, such as `ECONNREFUSED`. */
+  readonly code?: string;
+}
+
+export type ProbeKind = "tcp" | "tls" | "postgres";
+
+/**
+ * Asks whether the server supports TLS. Every PostgreSQL server and every gate answers with one letter (protocol 3,
+ * SSLRequest).
+ */
+const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
+
+/** `name`: the name that the TLS certificate must have, from any authority. Never rejects. */
+export function probeListener(
+  at: Address,
+  how: ProbeKind,
+  timeoutMs: number,
+  name?: string,
+): Promise<ProbeResult> {
+  const beganAt = performance.now();
+  return new Promise((resolve) => {
+    const socket =
+      how === "tls"
+        ? connectByTls({ ...at, servername: name ?? "", rejectUnauthorized: false })
+        : connect({ ...at });
+    const end = (problem: string, code?: string): void => {
+      clearTimeout(timer);
+      socket.on("error", () => undefined).destroy();
+      resolve({ ok: problem === "", tookMs: performance.now() - beganAt, problem, ...(code && { code }) });
+    };
+    const timer = setTimeout(() => end(`no answer within ${timeoutMs} ms`), timeoutMs);
+    socket.on("error", (error: NodeJS.ErrnoException) => end(describeNetworkError(error, null), error.code));
+    socket.on("close", () => end("it closed the connection"));
+    if (socket instanceof TLSSocket)
+      socket.on("secureConnect", () => end(certificateProblem(socket.getPeerCertificate(), name)));
+    if (how === "tcp") socket.on("connect", () => end(""));
+    if (how !== "postgres") return;
+    socket.on("connect", () => socket.write(sslRequest));
+    socket.on("data", (bytes: Buffer) =>
+      end(bytes[0] === 0x4e || bytes[0] === 0x53 ? "" : "it does not speak PostgreSQL"),
+    );
+  });
+}
+
+/** Empty: none. A clock that is slow finds no fault: that a certificate is not valid yet is not looked at. */
+function certificateProblem(certificate: PeerCertificate, name: string | undefined): string {
+  const endsAt = Date.parse(certificate.valid_to);
+  if (endsAt <= Date.now())
+    return `its certificate expired on ${new Date(endsAt).toISOString().slice(0, 10)}`;
+  return name === undefined ? "" : (checkServerIdentity(name, certificate)?.message ?? "");
+}

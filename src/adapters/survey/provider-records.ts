@@ -1,0 +1,47 @@
+/** What edges would change at a DNS provider. Only reads there. */
+import { diffRecords, providerApi } from "../../core/dns/provider-records.ts";
+import { compileZone, plainView, serviceNamesOf, type ZonePlan } from "../../core/dns/service-zone.ts";
+import type { TableMark } from "../../core/dns/update.ts";
+import type { RoutingTable } from "../../core/model/routing.ts";
+import type { DnsProvider } from "../../core/model/topology.ts";
+import { runExchange } from "../../host/network/dns-provider.ts";
+
+export type ProviderSurvey = { readonly title: string } & (
+  | {
+      readonly kind: "found";
+      /** The table that the names come from; null: no edge has written there yet. */
+      readonly writtenBy: TableMark | null;
+      /** One sentence a name and family. */
+      readonly changes: readonly string[];
+    }
+  | { readonly kind: "failed"; readonly because: string }
+);
+
+/** Never rejects. */
+export async function surveyProvider(
+  plan: ZonePlan,
+  table: RoutingTable,
+  provider: DnsProvider,
+): Promise<ProviderSurvey> {
+  const api = providerApi(provider.kind, provider.zoneId);
+  const { title } = api;
+  const from = compileZone({ plan, records: [], table, more: 0 }, plainView);
+  try {
+    const look = await runExchange(provider, diffRecords(api, { names: serviceNamesOf(plan), from }));
+    if (look.kind === "failed") return { title, ...look };
+    const changes = look.changes.map(({ name, type, before, addresses, ttlSeconds }) => {
+      const old = shown(
+        before.map(({ text }) => text),
+        before[0]?.ttlSeconds,
+      );
+      return `${name} ${type}: ${old} -> ${shown(addresses, ttlSeconds)}`;
+    });
+    return { title, kind: "found", writtenBy: look.newest, changes };
+  } catch (error) {
+    return { title, kind: "failed", because: (error as Error).message };
+  }
+}
+
+function shown(addresses: readonly string[], ttlSeconds = 0): string {
+  return addresses.length === 0 ? "none" : `${addresses.join(", ")} (TTL ${ttlSeconds} s)`;
+}

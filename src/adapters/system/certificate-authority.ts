@@ -1,0 +1,145 @@
+/** Our own certificate authority: it says which process has which region and role. */
+import { Worker } from "node:worker_threads";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { SpanMs, WallMs } from "../../core/model/time.ts";
+import { programFile } from "../../host/program-file.ts";
+import { describe, type Identity, uriOf } from "../../host/trust/identity.ts";
+
+const dayMs = 24 * 3_600_000;
+/** It is rolled over long before (`holdfast trust rotate`). */
+const authorityForMs: SpanMs = 10 * 365 * dayMs;
+/** Shorter: a stolen key is of use for less long. Longer: an authority may be out of reach for longer. */
+export const leafValidityMs: SpanMs = 30 * dayMs;
+
+/** PEM. */
+export interface Authority {
+  readonly certificate: string;
+  readonly key: string;
+}
+
+export interface LeafRequest {
+  readonly identity: Identity;
+  /** Names and addresses by which others connect to it; PostgreSQL's clients compare them. */
+  readonly hosts: readonly string[];
+  /** PEM, of a process that keeps its private half; absent: a key is made too. */
+  readonly publicKey?: string;
+  readonly forMs?: SpanMs;
+}
+
+/** PEM. `key` is empty if the process has its own. */
+export interface Leaf {
+  readonly certificate: string;
+  readonly key: string;
+}
+
+/** What `issuing-thread.ts` is asked for. */
+export type IssuingOrder =
+  | {
+      readonly kind: "authority";
+      readonly commonName: string;
+      readonly uri: string;
+      readonly at: WallMs;
+      readonly forMs: SpanMs;
+    }
+  | {
+      readonly kind: "leaf";
+      readonly authority: Authority;
+      readonly commonName: string;
+      readonly uri: string;
+      readonly hosts: readonly string[];
+      readonly publicKey: string | null;
+      readonly at: WallMs;
+      readonly forMs: SpanMs;
+    }
+  | {
+      readonly kind: "extension";
+      readonly authority: Authority;
+      readonly certificate: string;
+      readonly at: WallMs;
+      readonly forMs: SpanMs;
+    }
+  | {
+      readonly kind: "revocation";
+      readonly authority: Authority;
+      /** Hexadecimal. */
+      readonly serials: readonly string[];
+      readonly at: WallMs;
+      readonly forMs: SpanMs;
+    };
+
+/** Whether the optional package that makes certificates is installed. */
+export function canIssue(): boolean {
+  try {
+    import.meta.resolve("@peculiar/x509");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export async function makeAuthority(topology: string, at: WallMs = Date.now()): Promise<Authority> {
+  const commonName = `Holdfast authority of ${topology}`.slice(0, 64);
+  // As SPIFFE names whom an authority speaks for.
+  const uri = `spiffe://${encodeURIComponent(topology)}`;
+  const [certificate = "", key = ""] = await order({
+    kind: "authority",
+    commonName,
+    uri,
+    at,
+    forMs: authorityForMs,
+  });
+  return { certificate, key };
+}
+
+export async function issueLeaf(
+  authority: Authority,
+  wish: LeafRequest,
+  at: WallMs = Date.now(),
+): Promise<Leaf> {
+  const { identity, hosts, publicKey = null, forMs = leafValidityMs } = wish;
+  // PostgreSQL compares this name with the role that logs in.
+  const commonName = identity.role === "member" ? "replicator" : describe(identity).slice(0, 64);
+  const uri = uriOf(identity);
+  const [certificate = "", key = ""] = await order({
+    ...{ kind: "leaf", authority, commonName, uri, hosts, publicKey, at, forMs },
+  });
+  return { certificate, key };
+}
+
+/** PEM: the same certificate, valid until `at + forMs`. */
+export async function extendCertificate(
+  authority: Authority,
+  certificate: string,
+  at: WallMs,
+  forMs: SpanMs,
+): Promise<string> {
+  const [extended = ""] = await order({ kind: "extension", authority, certificate, at, forMs });
+  return extended;
+}
+
+/** PEM: the list of certificates that nobody believes any more, by their serial numbers. */
+export async function revocationList(
+  authority: Authority,
+  serials: readonly string[],
+  at: WallMs = Date.now(),
+): Promise<string> {
+  const [list = ""] = await order({ kind: "revocation", authority, serials, at, forMs: authorityForMs });
+  return list;
+}
+
+function order(wish: IssuingOrder): Promise<readonly string[]> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: unknown) => {
+      const isMissing = (error as NodeJS.ErrnoException).code === "ERR_MODULE_NOT_FOUND";
+      const because = isMissing
+        ? "the optional npm package @peculiar/x509 is not installed: install Holdfast without --omit=optional"
+        : String(error);
+      reject(new HoldfastError("HOLDFAST_SECRET_INVALID", `cannot make a certificate: ${because}`, error));
+    };
+    const thread = new Worker(programFile("src/adapters/system/issuing-thread.ts"), { workerData: wish });
+    thread
+      .once("message", resolve)
+      .once("error", fail)
+      .once("exit", () => fail("its worker thread exited"));
+  });
+}

@@ -1,0 +1,400 @@
+/**
+ * The secrets folder of a host. Changes take effect while the agent runs, whether a command or a person made them.
+ *
+ * Changes travel between hosts encrypted, with a key derived from the signing key, which never leaves its host.
+ */
+import { createHash, createHmac } from "node:crypto";
+import { statSync } from "node:fs";
+import { chown, mkdir, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import {
+  firstRotation,
+  type Rotation,
+  type SecretGenerators,
+  type SecretMetadata,
+  type SecretName,
+  type SecretsContents,
+  type SecretsRecord,
+  type SignedTrust,
+  type TrustNotice,
+} from "../../core/model/secrets.ts";
+import { replaceFileAsync } from "../../host/files/atomic-file.ts";
+import { parseJson } from "../../host/files/json.ts";
+import { readTextIfAny } from "../../host/files/text-file.ts";
+import { loadOrMakeToken, makeToken } from "../../host/token.ts";
+import { certificatesIn } from "../../host/trust/credentials.ts";
+import { revokedIn } from "../../host/trust/revocations.ts";
+import {
+  hasPasswordsKey,
+  isWithheld,
+  passwordsFile,
+  rolesFile,
+  sealedPasswordsFile,
+  withheldPasswords,
+} from "../../host/witness-secrets.ts";
+import type { NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
+import { acmeAccountFile, loadOrMakeAcmeAccount } from "./acme-account.ts";
+import { type Authority, makeAuthority } from "./certificate-authority.ts";
+import { loadOrMakeSigningKey, makeSigningKey, publicKeysOf, type SigningKey, signingKeyIn } from "./keys.ts";
+import { readRolePasswords } from "./role-passwords.ts";
+import { type Files, hidePasswords, revealPasswords, seal, unseal } from "./sealed-files.ts";
+import { loadOrMakePasswords, makePassword, type Passwords, passwordsIn } from "./secrets.ts";
+import { readTrust, trustDirectoryOf } from "./trust-directory.ts";
+import {
+  authorityIn,
+  revokedTexts,
+  storedRevocations,
+  trustAuthoritiesFile,
+  trustKeyFile,
+  trustRevokedFile,
+  trustTexts,
+} from "./trust-texts.ts";
+
+const code = "HOLDFAST_SECRET_INVALID";
+
+const tokenFile = "token";
+const keyFile = "holdfast.key";
+const publicKeyFile = "holdfast.pub";
+const rotationFile = "rotation.json";
+
+export class SecretsDirectory implements Secrets {
+  readonly folder: string;
+  readonly #wall: () => number;
+  #read: Read;
+  /** Identifies the files as last read, to detect a change. */
+  #marks: string;
+
+  /** For the next change of the authority. */
+  #made: Promise<Authority> | null = null;
+
+  /** A witness that still has the passwords gives them up with the first change that hides them. */
+  isWitness: () => boolean = () => false;
+
+  /** Creates missing secrets, as the first agent of the first region does. */
+  constructor(folder: string, wall: () => number = Date.now) {
+    this.folder = folder;
+    this.#wall = wall;
+    this.#read = readFolder(folder);
+    this.#marks = watched
+      .map((name) => markOf(statSync(join(folder, name), { throwIfNoEntry: false })))
+      .join();
+  }
+
+  get token(): string {
+    return this.#read.token;
+  }
+
+  get signingKey(): SigningKey {
+    return this.#read.signingKey;
+  }
+
+  get postgres(): Passwords {
+    return this.#read.postgres;
+  }
+
+  /** False: it has only the replicator's (`witness-secrets.ts`). */
+  get hasPasswords(): boolean {
+    return !isWithheld(this.#read.texts[passwordsFile]);
+  }
+
+  /** Tokens that are accepted, including the one in use. */
+  get tokens(): readonly string[] {
+    const { token, rotation } = this.#read;
+    return [token, rotation.next.token, rotation.before.token].filter((one) => one !== undefined);
+  }
+
+  /** Public keys whose signatures are accepted, PEM. */
+  get verifyingKeys(): readonly string[] {
+    const { signingKey, rotation } = this.#read;
+    const { "signing-key": next } = rotation.next;
+    const { "signing-key": before } = rotation.before;
+    return [
+      signingKey.publicKey,
+      ...(next === undefined ? [] : [signingKeyIn(next, rotationFile).publicKey]),
+      ...(before === undefined ? [] : [before]),
+    ];
+  }
+
+  get keyId(): string {
+    return this.#read.signingKey.keyId;
+  }
+
+  /** The tokens and keys that edges should accept from now on. */
+  trust(): SignedTrust {
+    const { signingKey, rotation } = this.#read;
+    const tokens = this.tokens.map((token) => createHash("sha256").update(token).digest("hex"));
+    const notice: TrustNotice = { number: rotation.number, tokens, keys: publicKeysOf(this.verifyingKeys) };
+    const trust = JSON.stringify(notice);
+    return { trust, keyId: signingKey.keyId, signature: signingKey.sign(trust) };
+  }
+
+  get number(): number {
+    return this.#read.rotation.number;
+  }
+
+  get login() {
+    return this.#read.rotation.login;
+  }
+
+  get logins() {
+    return this.#read.rotation.logins;
+  }
+
+  get alsoBefore() {
+    return this.#read.rotation.alsoBefore;
+  }
+
+  get staged() {
+    return Object.keys(this.#read.rotation.next) as SecretName[];
+  }
+
+  get revokedHere() {
+    const known = new Set(this.#read.rotation.revoked.map(({ serial }) => serial));
+    const { revoked } = readTrust(trustDirectoryOf(this.folder));
+    return revokedIn(revoked).filter(({ serial }) => !known.has(serial));
+  }
+
+  sights(): readonly SecretMetadata[] {
+    const { postgres, rotation, signingKey } = this.#read;
+    const { app_b = "" } = postgres;
+    const key = signingKey.derive("digests");
+    const digestOf = (value: string) => createHmac("sha256", key).update(value).digest("hex");
+    const sightOf = (name: SecretName, file: string, digest: string): SecretMetadata => {
+      const madeAt = statSync(join(this.folder, file), { throwIfNoEntry: false })?.mtimeMs;
+      const changedAt = rotation.changedAt[name] ?? (madeAt === undefined ? null : Math.round(madeAt));
+      return { name, digest: digest.slice(0, 12), changedAt };
+    };
+    const authority = authorityIn(this.folder);
+    const sights = [
+      ...(authority === "" ? [] : [sightOf("authority", trustKeyFile, digestOf(authority))]),
+      sightOf("app", passwordsFile, digestOf(`${postgres.app}\n${app_b}`)),
+      sightOf("replicator", passwordsFile, digestOf(postgres.replicator)),
+      sightOf("holdfast", passwordsFile, digestOf(postgres.admin)),
+      sightOf("token", tokenFile, digestOf(this.#read.token)),
+      sightOf("signing-key", keyFile, signingKey.keyId),
+    ];
+    return sights.filter(({ name }) => this.hasPasswords || (name !== "app" && name !== "holdfast"));
+  }
+
+  async look(): Promise<void> {
+    const marks = await Promise.all(
+      watched.map((name) => stat(join(this.folder, name)).then(markOf, () => "none")),
+    );
+    if (marks.join() === this.#marks) return;
+    this.#read = readFolder(this.folder);
+    this.#marks = marks.join();
+  }
+
+  async take(record: SecretsRecord): Promise<void> {
+    if (record.number <= this.number) return;
+    const { signingKey, rotation } = this.#read;
+    const { "signing-key": next } = rotation.next;
+    // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
+    const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
+    const files = this.#ownPartOf(filesOf(record, keys, this.folder));
+    // Checks the passwords before anything is written.
+    passwordsIn(files[passwordsFile] ?? this.#read.texts[passwordsFile], `${passwordsFile} of ${record.did}`);
+    await this.#write(files);
+    this.#made = null;
+  }
+
+  #ownPartOf(files: Files): Files {
+    const passwords = files[passwordsFile] ?? "";
+    const isHidden = isWithheld(passwords);
+    // With the key, a witness is the first host, which passes the passwords on, or is about to get a member.
+    const givesUp = isHidden && this.isWitness() && !hasPasswordsKey(this.folder);
+    if (this.hasPasswords && !givesUp) return isHidden ? revealPasswords(files, this.folder) : files;
+    const { [rolesFile]: _roles, ...others } = files;
+    const hadRoles = readTextIfAny(join(this.folder, rolesFile)) !== null;
+    return {
+      ...others,
+      [passwordsFile]: withheldPasswords(passwords),
+      ...(hadRoles && { [rolesFile]: "{}\n" }),
+    };
+  }
+
+  /** The password files for a change. A witness passes on what it has. */
+  #passwordFiles({ postgres, roles }: SecretsContents): Files {
+    const text = this.#read.texts[passwordsFile];
+    if (!this.hasPasswords) {
+      const sealed = readTextIfAny(join(this.folder, sealedPasswordsFile));
+      return { [passwordsFile]: text, ...(sealed !== null && { [sealedPasswordsFile]: sealed }) };
+    }
+    const files = {
+      // Keeps fields that a later version has written.
+      [passwordsFile]: textOf({ ...(JSON.parse(text) as object), ...postgres }),
+      ...(Object.keys(roles).length > 0 && { [rolesFile]: textOf(roles) }),
+    };
+    return hidePasswords(files, this.folder);
+  }
+
+  async change(
+    next: NextSecrets,
+    told: Parameters<Secrets["change"]>[1],
+    topology: string,
+  ): Promise<SecretsChange> {
+    const { postgres, token, rotation, texts } = this.#read;
+    const at = this.#wall();
+    // The files are rewritten, so the age of the unchanged secrets has to be noted first.
+    const ages = Object.fromEntries(this.sights().map(({ name, changedAt }) => [name, changedAt ?? at]));
+    const known = { ...rotation, changedAt: { ...ages, ...rotation.changedAt } };
+    const roles = readRolePasswords(this.folder);
+    const authority = authorityIn(this.folder);
+    const made = told.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
+    const contents: SecretsContents = {
+      ...{ postgres, roles, token, authority },
+      signingKey: texts[keyFile],
+      rotation: known,
+    };
+    const changed = next(contents, { ...makers, authority: () => made }, at);
+    if (changed.kind === "unchanged") return changed;
+    if (!this.hasPasswords && (changed.contents.postgres !== postgres || changed.contents.roles !== roles))
+      throw new HoldfastError(
+        code,
+        "a witness cannot change passwords: ask the agent of a region with a database",
+      );
+    // Checks that the folder is writable, before other files change.
+    await this.#replace(rotationFile, texts[rotationFile] ?? textOf(rotation));
+    const { signingKey } = changed.contents;
+    const files = {
+      ...this.#passwordFiles(changed.contents),
+      [acmeAccountFile]: loadOrMakeAcmeAccount(this.folder, this.signingKey),
+      [tokenFile]: `${changed.contents.token}\n`,
+      [keyFile]: signingKey,
+      [publicKeyFile]: makers.publicHalf(signingKey),
+      ...trustTexts(changed.contents),
+      ...(told.did.endsWith(" authority")
+        ? await revokedTexts(contents, changed.contents, this.folder, at)
+        : storedRevocations(this.folder)),
+      [rotationFile]: textOf(changed.contents.rotation),
+    };
+    // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
+    const sealed = seal(files, signingKeyIn(signingKey, keyFile).derive("secrets"), told.number);
+    return { kind: "changed", record: { schema: 1, ...told, at, sealed } };
+  }
+
+  /** Rejects where another authority issues the certificates. */
+  async #makeAuthority(topology: string): Promise<string> {
+    const theirs = join(this.folder, trustAuthoritiesFile);
+    if (authorityIn(this.folder) === "" && readTextIfAny(theirs) !== null)
+      throw new HoldfastError(
+        code,
+        `${theirs} is a CA whose private key is not on this host: rotate it where the key is`,
+      );
+    // On a busy machine the caller may give up meanwhile, and ask again.
+    this.#made ??= makeAuthority(topology);
+    const { key, certificate } = await this.#made;
+    return key + certificate;
+  }
+
+  /** Keeps the permissions of the file, also when root runs the command. */
+  async #replace(name: string, text: string): Promise<void> {
+    const path = join(this.folder, name);
+    const before = await stat(path).catch(() => null);
+    await this.#makeFolder(dirname(path));
+    await replaceFileAsync(path, text, before ? before.mode & 0o777 : 0o600);
+    const { uid, gid } = before ?? (await stat(this.folder));
+    if (process.getuid?.() === 0) await chown(path, uid, gid);
+  }
+
+  async #makeFolder(path: string): Promise<void> {
+    if (path === this.folder || (await mkdir(path, { recursive: true, mode: 0o700 })) === undefined) return;
+    const { uid, gid } = await stat(this.folder);
+    if (process.getuid?.() === 0) await chown(path, uid, gid);
+  }
+
+  /** The number is written last, so that an interrupted change is repeated as a whole. */
+  async #write(files: Files): Promise<void> {
+    for (const name of written) {
+      const text = files[name];
+      const isNew = text !== undefined && text !== readTextIfAny(join(this.folder, name));
+      if (isNew) await this.#replace(name, text);
+    }
+    this.#read = readFolder(this.folder);
+  }
+}
+
+interface Read {
+  readonly token: string;
+  readonly signingKey: SigningKey;
+  readonly postgres: Passwords;
+  readonly rotation: Rotation;
+  readonly texts: {
+    readonly [passwordsFile]: string;
+    readonly [keyFile]: string;
+    readonly [rotationFile]: string | null;
+  };
+}
+
+const makers: Omit<SecretGenerators, "authority"> = {
+  password: makePassword,
+  token: makeToken,
+  signingKey: makeSigningKey,
+  publicHalf: (pem) => signingKeyIn(pem, keyFile).publicKey,
+  certificateOf: (authority) => certificatesIn(authority).join(""),
+};
+
+const watched = [passwordsFile, tokenFile, keyFile, rotationFile] as const;
+/** The files that a change may replace, in this order. */
+const written = [
+  ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
+  // The key first: an authority without one would pass for a person's. Then the lists: OpenSSL believes no authority that lacks one.
+  ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, rotationFile],
+] as const;
+
+function readFolder(folder: string): Read {
+  const signingKey = loadOrMakeSigningKey(folder);
+  loadOrMakeAcmeAccount(folder, signingKey);
+  const token = loadOrMakeToken(join(folder, "token"));
+  const postgres = loadOrMakePasswords(folder);
+  const [passwords, key, rotation] = [passwordsFile, keyFile, rotationFile].map((name) =>
+    readTextIfAny(join(folder, name)),
+  );
+  return {
+    token,
+    signingKey,
+    postgres,
+    rotation: rotation ? rotationIn(rotation, join(folder, rotationFile)) : firstRotation,
+    texts: {
+      [passwordsFile]: passwords ?? textOf(postgres),
+      [keyFile]: key ?? "",
+      [rotationFile]: rotation ?? null,
+    },
+  };
+}
+
+function markOf(found: { readonly mtimeMs: number; readonly ino: number } | undefined): string {
+  return found ? `${found.ino} ${found.mtimeMs}` : "none";
+}
+
+function textOf(value: object): string {
+  return `${JSON.stringify(value, null, 2)}\n`;
+}
+
+/** Only commands write this file. After a manual edit, invalid parts are ignored. */
+function rotationIn(text: string, path: string): Rotation {
+  const given = parseJson(text, path, code) as Partial<Rotation> | null;
+  return {
+    ...firstRotation,
+    ...given,
+    number: Number.isSafeInteger(given?.number) ? (given?.number as number) : 0,
+    login: given?.login === "app_b" ? "app_b" : "app",
+    logins: given?.logins ?? {},
+    alsoBefore: Array.isArray(given?.alsoBefore) ? given.alsoBefore : [],
+    next: given?.next ?? {},
+    before: given?.before ?? {},
+    revoked: Array.isArray(given?.revoked) ? given.revoked : [],
+  };
+}
+
+function filesOf({ sealed, number, did }: SecretsRecord, keys: readonly SigningKey[], folder: string): Files {
+  for (const key of keys) {
+    const files = unseal(sealed, key.derive("secrets"), number);
+    if (files !== null) return files;
+  }
+  throw new HoldfastError(
+    code,
+    `"${did}" cannot be read with ${keyFile} in ${folder}, which differs from the key of the region that made the change: copy the whole directory from there`,
+  );
+}

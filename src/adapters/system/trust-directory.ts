@@ -1,0 +1,154 @@
+/**
+ * The folder `trust` in a secrets folder: which authorities are believed, and the certificates of this host's processes.
+ *
+ * | file | |
+ * |---|---|
+ * | `authority.pem` | certificates of the authorities that are believed; the first one issues |
+ * | `authority.key` | the private key of the first; missing where another authority issues, and on hosts without an agent |
+ * | `revoked.pem` | lists of revoked certificates, one an authority; missing: none |
+ * | `agent-eu-west.pem`, `edge-edge-west.pem` ... | key and certificate of one process |
+ *
+ * - With the authority's key a process makes its certificate itself, and the next one long before it ends.
+ * - Without that key the files are a person's: nothing is written.
+ */
+import { X509Certificate } from "node:crypto";
+import { join } from "node:path";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { WallMs } from "../../core/model/time.ts";
+import { readBytesIfAny, readFileIfAny, replaceFile } from "../../host/files/atomic-file.ts";
+import { readTextIfAny } from "../../host/files/text-file.ts";
+import { Credentials, certificatesIn, type TrustTexts } from "../../host/trust/credentials.ts";
+import { type Identity, uriOf } from "../../host/trust/identity.ts";
+import { isRevoked, revocationsIn } from "../../host/trust/revocations.ts";
+import { type Authority, issueLeaf, type LeafRequest, makeAuthority } from "./certificate-authority.ts";
+
+export const trustFiles = {
+  authorities: "authority.pem",
+  key: "authority.key",
+  revoked: "revoked.pem",
+} as const;
+
+/** While this file is there every process speaks TLS, and an agent that starts believes nothing else. */
+export const requiredFile = "required";
+
+export function isTlsRequired(folder: string): boolean {
+  return readTextIfAny(join(folder, requiredFile)) !== null;
+}
+
+export function trustDirectoryOf(secretsDir: string): string {
+  return join(secretsDir, "trust");
+}
+
+/** The file of a process in the folder. */
+export function leafFileOf({ role, name }: Pick<Identity, "role" | "name">): string {
+  return `${role}-${encodeURIComponent(name)}.pem`;
+}
+
+/** Whom this host believes; null: there is no trust folder. */
+export function readTrust(folder: string): { readonly authorities: string | null; readonly revoked: string } {
+  const revoked = readBytesIfAny(join(folder, trustFiles.revoked));
+  return {
+    authorities: readTextIfAny(join(folder, trustFiles.authorities)),
+    revoked: revoked === null ? "" : revocationsIn(revoked),
+  };
+}
+
+/** The authority that issues here; null: none does. */
+export function readAuthority(folder: string): Authority | null {
+  const authorities = readTextIfAny(join(folder, trustFiles.authorities));
+  const key = readTextIfAny(join(folder, trustFiles.key));
+  const [certificate] = certificatesIn(authorities ?? "");
+  return key === null || certificate === undefined ? null : { certificate, key };
+}
+
+/** Makes our own authority, unless the folder has one. */
+export async function makeTrust(
+  folder: string,
+  topology: string,
+  at: WallMs = Date.now(),
+): Promise<Authority> {
+  const found = readAuthority(folder);
+  if (found !== null) return found;
+  if (readTextIfAny(join(folder, trustFiles.authorities)) !== null)
+    throw new HoldfastError(
+      "HOLDFAST_SECRET_INVALID",
+      `${join(folder, trustFiles.authorities)} is a CA whose private key is not on this host: its certificates are issued elsewhere`,
+    );
+  const authority = await makeAuthority(topology, at);
+  // The key first: an authority without one would pass for a person's.
+  replaceFile(join(folder, trustFiles.key), authority.key);
+  replaceFile(join(folder, trustFiles.authorities), authority.certificate, 0o644);
+  return authority;
+}
+
+/**
+ * What the process `wish.identity` shows and believes, with a new certificate if its own is due; null: the host has no trust
+ * folder, and its processes speak plain text.
+ */
+export async function openCredentials(
+  folder: string,
+  wish: LeafRequest,
+  at: WallMs = Date.now(),
+): Promise<Credentials | null> {
+  const { authorities, revoked } = readTrust(folder);
+  if (authorities === null) return null;
+  const path = join(folder, leafFileOf(wish.identity));
+  const authority = readAuthority(folder);
+  const found = foundIn(path, { authorities, revoked }, authority !== null);
+  if (authority === null) {
+    if (found !== null) return found;
+    throw new HoldfastError(
+      "HOLDFAST_SECRET_INVALID",
+      `${path} is missing, and so is the CA's key: ask the issuer of your certificates for one with the URI ${uriOf(wish.identity)}`,
+    );
+  }
+  if (found !== null && !isDue(found, wish, authority, at)) return found;
+  const { certificate, key } = await issueLeaf(authority, wish, at);
+  const leaf = `${key}${certificate}`;
+  const made = credentialsIn(path, { leaf, authorities, revoked });
+  try {
+    replaceFile(path, leaf);
+  } catch {
+    // A full disk keeps no process from its start, and no person out. The next process makes one for itself.
+  }
+  return made;
+}
+
+/** null: there is none, or `isOurs` and it is damaged or another user's, so that another one takes its place. */
+function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boolean): Credentials | null {
+  try {
+    const leaf = readFileIfAny(path);
+    return leaf === null ? null : credentialsIn(path, { leaf, ...believed });
+  } catch (error) {
+    if (isOurs) return null;
+    throw error;
+  }
+}
+
+/** Two thirds of its time are over, it was revoked, or it is no longer what would be made now. */
+function isDue(
+  { certificate, identity, beganAt, endsAt, texts }: Credentials,
+  wish: LeafRequest,
+  authority: Authority,
+  at: WallMs,
+): boolean {
+  if (beganAt + ((endsAt - beganAt) * 2) / 3 <= at) return true;
+  const names = certificate.subjectAltName ?? "";
+  const misses = wish.hosts.some(
+    (host) => !names.includes(`DNS:${host}`) && !names.includes(`IP Address:${host}`),
+  );
+  return (
+    misses ||
+    isRevoked(texts.revoked, certificate) ||
+    uriOf(identity) !== uriOf(wish.identity) ||
+    !certificate.checkIssued(new X509Certificate(authority.certificate))
+  );
+}
+
+function credentialsIn(path: string, texts: TrustTexts): Credentials {
+  try {
+    return new Credentials(texts);
+  } catch (error) {
+    throw new HoldfastError("HOLDFAST_SECRET_INVALID", `${path}: ${(error as Error).message}`, error);
+  }
+}

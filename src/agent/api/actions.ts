@@ -1,0 +1,162 @@
+/** Which act a request is, and on what, from its route and body. */
+
+import { type Action, actionOfChange } from "../../core/auth/rules.ts";
+import type { Subject, UsersChange, UsersRecord } from "../../core/model/access/users.ts";
+import type { UpgradeBody } from "../../core/model/database/major-upgrade.ts";
+import type { DrillBody } from "../../core/model/review/drill.ts";
+import { type FaultBody, faultText } from "../../core/model/review/fault.ts";
+import type { TopologyBody } from "../../core/model/rollout.ts";
+import type { AnswerBody, RunBody } from "../../core/model/run.ts";
+import { isHostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
+import { type SecretsBody, stagedNames } from "../../core/model/secrets.ts";
+import type { DrainBody, RequestBody } from "../../core/model/status.ts";
+import { digest } from "../../host/digest.ts";
+import type { RouteName } from "./routes.ts";
+
+export interface RequestedAction {
+  readonly act: Action;
+  readonly on: Subject;
+  /** What the audit says of it, such as `switchover` or `add on-call as operator`. */
+  readonly did: string;
+  /** The run of a plan that is answered. */
+  readonly run?: string;
+  readonly isMaintenancePlan?: true;
+}
+
+/** Bodies name what they are about in these fields. */
+interface Body {
+  readonly kind?: string;
+  readonly dataStore?: string | null;
+  readonly toRegion?: string | null;
+  readonly region?: string | null;
+  readonly service?: string | null;
+  readonly level?: number;
+}
+
+/** `needs`: of the route. `id`: of the path; empty: it has none. `body` was checked before. */
+export function actionOf(
+  name: RouteName,
+  needs: readonly Action[],
+  id: string,
+  body: unknown,
+  people: UsersRecord,
+): RequestedAction {
+  const act = needs[0] as Action;
+  const given = (body ?? {}) as Body;
+  const { dataStore, service, toRegion, region = toRegion } = given;
+  const on: Subject = {
+    ...(dataStore && { dataStore }),
+    ...(service && { service }),
+    ...(region && { region }),
+  };
+  switch (name) {
+    case "submit":
+      return { act: given.kind as Action, on, did: sayRequest(body as RequestBody) };
+    case "level":
+      return { act, on: { service: id }, did: `degrade to level ${given.level}` };
+    case "drain": {
+      const { percent, maintenance } = body as DrainBody;
+      const what = maintenance ? maintenanceText(id) : `drain ${percent} %`;
+      return {
+        act,
+        on: { ...on, region: regionOfScope(id) },
+        did: percent === 0 ? `end of ${maintenance ? what : "drain"}` : what,
+      };
+    }
+    case "startRun": {
+      const { plan, maintenance } = body as RunBody;
+      const [first, of] = plan.split(" ");
+      const did = maintenance
+        ? `${first === "return" ? "end of " : ""}${maintenanceText(of ?? "")}`
+        : `start the plan ${plan}`;
+      const asked = { on: of ? { region: regionOfScope(of) } : {}, did };
+      return maintenance ? { ...asked, act: "drain", isMaintenancePlan: true } : { ...asked, act };
+    }
+    case "answerRun": {
+      const { answer, step } = body as AnswerBody;
+      // Ids begin with the region that the run is about.
+      const [of, hash] = id.split(".");
+      return {
+        act: answer === "approve" ? "approve-step" : "run-plan",
+        on: of && hash ? { region: regionOfScope(of) } : {},
+        did: `${answer}${step ? ` ${step}` : ""} of the run ${id}`,
+        run: id,
+      };
+    }
+    case "fileDrill":
+      return { act, on, did: `file a drill of ${(body as DrillBody).failure}` };
+    case "injectFault": {
+      const { fault, region: where } = body as FaultBody;
+      const subject =
+        fault.kind === "primary-crash" ? { dataStore: fault.dataStore } : { service: fault.service };
+      return { act, on: { ...subject, region: where }, did: `drill: ${faultText(body as FaultBody)}` };
+    }
+    case "upgradeMajor": {
+      const { action, to } = body as UpgradeBody;
+      const other = action === "roll-back" ? "roll-back-upgrade" : "try-upgrade";
+      const did = `major upgrade: ${action}${to ? ` (PostgreSQL ${to})` : ""}`;
+      return { act: action === "upgrade" || action === "drop-old" ? act : other, on, did };
+    }
+    case "signEvidence":
+      return { act, on, did: `sign evidence ${digest((body as { readonly sums: string }).sums)}` };
+    case "changeSecrets": {
+      const { act: how, name: secret, certificates } = body as SecretsBody;
+      if (how === "revoke") {
+        const whose = certificates?.map(({ process }) => process).join(", ");
+        return { act: "change-trust", on, did: `revoke the certificate of ${whose}` };
+      }
+      const isTrust = stagedNames.some((one) => one === secret);
+      return { act: isTrust ? "change-trust" : "rotate-passwords", on, did: `${how} ${secret}` };
+    }
+    case "changeTopology": {
+      const order = body as TopologyBody;
+      if (order.act === "apply") return { act: "apply", on, did: "apply a topology" };
+      if (order.act === "try") return { act: "try-apply", on, did: "try a topology" };
+      return { act: "end-apply", on, did: `${order.act} topology ${order.number}` };
+    }
+    case "changePeople": {
+      const change = body as UsersChange;
+      return { act: actionOfChange(people, change), on, did: sayChange(change) };
+    }
+    default:
+      return { act, on, did: act };
+  }
+}
+
+function sayRequest({ kind, restore }: RequestBody): string {
+  if (!restore) return kind;
+  const action =
+    restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
+  return restore.acceptsVersionChange ? `${action}, with another major version of PostgreSQL` : action;
+}
+
+function sayChange(change: UsersChange): string {
+  switch (change.act) {
+    case "add": {
+      const { name, role, services, regions } = change;
+      const limits = [...services, ...regions];
+      return `add ${name} as ${role}${limits.length > 0 ? ` for ${limits.join(", ")}` : ""}`;
+    }
+    case "remove":
+      return `remove ${change.name}`;
+    case "new-token":
+      return `new token for ${change.name}`;
+    case "revoke-token":
+      return `revoke token ${change.id}`;
+    case "provider":
+      return `identity provider ${change.issuer}`;
+    case "no-provider":
+      return "no identity provider";
+    case "shared-token":
+      return change.for === "admin" ? "shared token for users again" : "shared token for processes alone";
+    case "sign-out":
+      return "end all sessions";
+    default:
+      return change satisfies never;
+  }
+}
+
+/** Permissions and guardrails know regions only, so the audit entry names the host here. */
+function maintenanceText(scope: Scope): string {
+  return isHostScope(scope) ? `maintenance of ${scope}` : "maintenance";
+}

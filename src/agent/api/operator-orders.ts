@@ -1,0 +1,136 @@
+/** Takes what people ask for, and what plans do in their name: checked against what is, and written to the control store. */
+
+import type { AgentState } from "../../core/machine/state.ts";
+import { everyAgentReads } from "../../core/model/formats.ts";
+import type { RequestRecord } from "../../core/model/record.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
+import { whyNoRestore } from "../../features/restore/decisions.ts";
+import { orderDrain, whyNoDrain } from "../../features/traffic-orders/drains.ts";
+import { orderLevel } from "../../features/traffic-orders/levels.ts";
+import { refuse } from "../../runtime/problem.ts";
+import { type Update, writeUntilKnown } from "../../runtime/writes.ts";
+import type { AgentParts } from "../parts.ts";
+import { recordIn } from "../store/decode.ts";
+import type { ApiHandlers, DegradeOutcome, DrainOutcome, SubmitOutcome } from "./handlers.ts";
+
+export type OperatorOrders = Pick<ApiHandlers, "submit" | "degrade" | "drain">;
+
+export function createOperatorOrders(
+  state: () => AgentState,
+  parts: Pick<AgentParts, "clock" | "store">,
+): OperatorOrders {
+  const { clock } = parts;
+
+  const submit = async (id: string, body: RequestBody, signal: AbortSignal): Promise<SubmitOutcome> => {
+    // The client repeats its request. Its own success may have raised the epoch, which is no reason to refuse it.
+    const known = state().requests[id]?.record;
+    if (known) return { kind: "accepted", record: known, repeated: true };
+    const refused = whyRefused(state(), body);
+    if (refused) return refused;
+    // An approval is for the loss of this primary. It stays open until the change is declared, and the next one may be lost before.
+    const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
+    const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
+    const record: RequestRecord = {
+      ...{ schema: 1, id, ...body, ifEpoch },
+      ...{ at: clock.wall(), status: "pending", detail: "" },
+    };
+    const outcome = await writeUntilKnown(parts, recordKeys.request(id), 0, JSON.stringify(record), signal);
+    if (outcome.kind === "succeeded") return { kind: "accepted", record, repeated: false };
+    if (outcome.kind === "unknown") return inDoubt(`request ${id}`, outcome);
+    const stored = recordIn<RequestRecord>(outcome.current);
+    if (stored) return { kind: "accepted", record: stored, repeated: true };
+    return refuse(
+      "HOLDFAST_REQUEST_UNAVAILABLE",
+      "cannot write the request to the control store: an unreadable record has the same id",
+    );
+  };
+
+  const degrade = async (service: string, body: LevelBody, signal: AbortSignal): Promise<DegradeOutcome> => {
+    const refused = whyNoLevel(state(), service, body.level);
+    if (refused) return refused;
+    const outcome = await orderLevel(parts, service, body, signal);
+    return answered(outcome, `level ${body.level} of ${service}`);
+  };
+
+  const drain = async (region: string, body: DrainBody, signal: AbortSignal): Promise<DrainOutcome> => {
+    const found = whyNoDrain(state(), region, body);
+    if (found) return { kind: "refused", problem: found };
+    const outcome = await orderDrain(parts, state(), region, body, signal);
+    return answered(outcome, `the drain of ${region}`);
+  };
+
+  return { submit, degrade, drain };
+}
+
+/** `what`: the order, for people. */
+function answered<R>(outcome: Update<R>, what: string) {
+  if (outcome.kind === "succeeded") return { kind: "ordered" as const, record: outcome.record };
+  if (outcome.kind === "unknown") return inDoubt(what, outcome);
+  return refuse("HOLDFAST_REQUEST_UNAVAILABLE", `cannot order ${what}: ${outcome.because}`);
+}
+
+const invalid = (detail: string) => refuse("HOLDFAST_REQUEST_INVALID", detail);
+const conflict = (detail: string) => refuse("HOLDFAST_REQUEST_CONFLICT", detail);
+
+function inDoubt(what: string, { because }: { readonly because: string }) {
+  return refuse(
+    "HOLDFAST_REQUEST_OUTCOME_UNKNOWN",
+    `the control store may or may not have stored ${what}; its last error: ${because}`,
+  );
+}
+
+function whyNoLevel({ topology }: AgentState, name: string, level: number) {
+  const service = topology.services.find((candidate) => candidate.name === name);
+  if (!service) {
+    const names = topology.services.map((one) => one.name).join(", ");
+    return invalid(`no service ${name} in topology ${topology.name}; known services: ${names}`);
+  }
+  const steps = service.levels?.steps ?? [];
+  if (level <= steps.length) return null;
+  const known =
+    steps.length === 0
+      ? "it has no levels: add them in the topology"
+      : `it has ${["0 (everything)", ...steps.map((step, index) => `${index + 1} (${step.name})`)].join(", ")}`;
+  return invalid(`${name} has no level ${level}; ${known}`);
+}
+
+/** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */
+function whyRefused(state: AgentState, body: RequestBody) {
+  const { topology, dataStores } = state;
+  const names = (list: readonly { readonly name: string }[]) => list.map((one) => one.name).join(", ");
+  const store = topology.dataStores.find((candidate) => candidate.name === body.dataStore);
+  if (!store)
+    return invalid(
+      `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
+    );
+  // Roles and guardrails have judged the region, so the member must be in it.
+  const there = store.members.filter(({ region }) => region === body.toRegion);
+  if (
+    body.toMember === undefined
+      ? body.kind === "reseed" && 1 < there.length
+      : !there.some(({ name }) => name === body.toMember)
+  )
+    return invalid(
+      `name a member of ${store.name} in ${body.toRegion ?? "toRegion"}: ${names(there) || "there is none"}`,
+    );
+  if (body.toRegion !== null && !topology.regions.some((region) => region.name === body.toRegion))
+    return invalid(
+      `no region ${body.toRegion} in topology ${topology.name}; known regions: ${names(topology.regions)}`,
+    );
+  if (body.kind === "restore") {
+    const because = whyNoRestore(state, store);
+    if (because !== "") return conflict(because);
+  }
+  const outdated = body.kind === "restart" && !everyAgentReads(state, "restarts");
+  if (outdated)
+    return conflict(
+      'an agent does not respond, or its version cannot restart members: "holdfast status" shows which',
+    );
+  const epoch = dataStores[store.name]?.lease?.record.epoch ?? 0;
+  if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
+    return conflict(
+      `the request is for epoch ${body.ifEpoch}, but ${store.name} is at epoch ${epoch}; check "holdfast status" before you send it again`,
+    );
+  return null;
+}

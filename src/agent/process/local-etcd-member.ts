@@ -1,0 +1,44 @@
+/** The member of etcd on a host, as the topology names it. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { urlOf } from "../../core/model/address.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
+import type { Topology } from "../../core/model/topology.ts";
+
+export interface LocalEtcdMember {
+  readonly name: string;
+  readonly client: string;
+  readonly peer: string;
+}
+
+/**
+ * Whether `holdfast init` has set up the etcd of this installation: it has an authority of its own. A cluster of somebody else may run on the
+ * hosts of the regions too.
+ */
+export const hasManagedEtcd = (secretsDir: string) => existsSync(join(secretsDir, "etcd-ca.key"));
+
+/** null: no endpoint is on this host. The port for peers follows that for clients. */
+export function localEtcdMember({ store, regions }: Topology, hostName: string): LocalEtcdMember | null {
+  const host = hostNamed({ regions }, hostName)?.agent.host;
+  if (store.kind !== "etcd" || host === undefined) return null;
+  for (const endpoint of store.endpoints) {
+    const { protocol, hostname, port } = new URL(endpoint);
+    if (hostname.replace(/^\[|\]$/g, "") !== host) continue;
+    const peer = urlOf({ host, port: Number(port || 2379) + 1 }).replace(/^http:/, protocol);
+    return { name: hostName, client: endpoint, peer };
+  }
+  return null;
+}
+
+/**
+ * Members that `one` has and `other` lacks, on hosts that both have at the same address. Only in regions that list hosts: in earlier
+ * releases, the endpoints did not have to name every member.
+ */
+export function membersOnlyIn(one: Topology, other: Topology): readonly LocalEtcdMember[] {
+  return one.regions
+    .flatMap(({ hosts = [] }) => hosts)
+    .filter(
+      ({ name, agent }) => hostNamed(other, name)?.agent.host === agent.host && !localEtcdMember(other, name),
+    )
+    .flatMap(({ name }) => localEtcdMember(one, name) ?? []);
+}

@@ -1,0 +1,53 @@
+/** Runs a scenario, prints its verdict, keeps logs of a failure, and chooses the exit code. */
+
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import type { Lab } from "../../lab/scenarios/lab.ts";
+import { type PlayOptions, play } from "../../lab/scenarios/play.ts";
+import { saveLogs } from "../../lab/scenarios/save-logs.ts";
+import type { Verdict } from "../../lab/scenarios/verdict.ts";
+import { describeVerdict, type Played } from "../../lab/scenarios/verdict-text.ts";
+import { type ExitCode, exit } from "../exit.ts";
+import { paintFor } from "../output/paint.ts";
+import { interrupted } from "./session.ts";
+
+/** Prints a failed verdict, and keeps the logs if the scenario failed or could not run; the lab's other files are removed. */
+export async function runAndSaveLogs(folder: string | undefined, options: PlayOptions): Promise<Verdict> {
+  const { lab, scenario, signal } = options;
+  let verdict: Verdict | null = null;
+  try {
+    verdict = await play(options);
+    return verdict;
+  } finally {
+    if (verdict?.met === false) process.stdout.write(describeVerdict(verdict, paintFor(process.stdout)));
+    if (!verdict?.met && !signal.aborted) keep(lab, scenario.name, folder);
+  }
+}
+
+function keep(lab: Lab, name: string, folder: string | undefined): void {
+  if (folder === undefined)
+    return void process.stderr.write(
+      "to find the cause, run it again with --logs FOLDER, which keeps logs and recordings\n",
+    );
+  const to = resolve(folder, name);
+  try {
+    saveLogs(lab.world.layout, to);
+    process.stderr.write(`logs and recordings are in ${to}\n`);
+  } catch (error) {
+    process.stderr.write(
+      `some logs and recordings could not be copied to ${to}: ${(error as Error).message}\n`,
+    );
+  }
+}
+
+export function codeOf(played: readonly Played[]): ExitCode {
+  if (played.some(({ because }) => because === interrupted)) return exit.interrupted;
+  if (played.some(({ verdict, isLeftOut }) => verdict === null && !isLeftOut)) return exit.failed;
+  if (played.some(({ verdict }) => verdict?.met === false)) return exit.objectivesNotMet;
+  return played.some(({ isLeftOut }) => isLeftOut) ? exit.unreachable : exit.ok;
+}
+
+export function writeJson(file: string, played: readonly Played[]): void {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, `${JSON.stringify({ schema: 1, played }, null, 2)}\n`);
+}

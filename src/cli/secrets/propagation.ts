@@ -1,0 +1,66 @@
+/** Asks all regions which secrets they have, until a change has reached them. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import { type Connection, type ConnectOptions, connect } from "../connect.ts";
+import { exit, fail } from "../exit.ts";
+import { progress } from "../output/print.ts";
+import { describeLagging, type Survey } from "./survey.ts";
+
+const waitMaxMs = 60_000;
+const askEveryMs = 500;
+const refusals = {
+  outdated: { because: "its agent has an older version without this command: update it", isOutdated: true },
+  stranger: { because: "its agent has another token: copy the whole secrets directory to that region" },
+};
+
+export async function surveyOf(connection: Connection): Promise<Survey> {
+  const answers = await connection.askEach((client) =>
+    client.secrets().catch((error: unknown) => {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (error.code === "HOLDFAST_REQUEST_UNKNOWN") return "outdated" as const;
+      if (error.code === "HOLDFAST_REQUEST_UNAUTHENTICATED") return "stranger" as const;
+      throw error;
+    }),
+  );
+  return answers.map(({ region, answer, because }) =>
+    answer === null || typeof answer === "string"
+      ? {
+          region,
+          view: null,
+          ...(answer ? refusals[answer] : { because: `its agent does not answer (${because})` }),
+        }
+      : { region, view: answer, because: "" },
+  );
+}
+
+/** Stops the command if no agent responds: an empty survey would confirm anything. */
+export async function requireSurvey(connection: Connection): Promise<Survey> {
+  const survey = await surveyOf(connection);
+  if (survey.some(({ view }) => view !== null)) return survey;
+  const each = survey.map(({ region, because }) => `  ${region}: ${because}`).join("\n");
+  fail(`no agent could report its secrets:\n${each}`, exit.unreachable);
+}
+
+/** `--agent` chooses where a change is sent. Whether it has arrived is still asked of every agent. */
+export function connectToAll({ agent: _agent, ...options }: ConnectOptions): Connection {
+  return connect(options);
+}
+
+/** `pendingIn`: what the change still waits for. */
+export async function awaitPropagation(connection: Connection, pendingIn = describeLagging): Promise<Survey> {
+  const until = Date.now() + waitMaxMs;
+  const tell = progress();
+  for (;;) {
+    const survey = await surveyOf(connection);
+    const lags = pendingIn(survey);
+    if (lags.length === 0) return survey;
+    const text = lags.join("\n  ");
+    if (until < Date.now())
+      fail(
+        `the change has not reached all regions after ${waitMaxMs / 1000} s; the old secret stays valid:\n  ${text}\nRun the same command again to continue.`,
+        exit.unknown,
+      );
+    tell(`waiting: ${text}`);
+    await sleep(askEveryMs);
+  }
+}

@@ -1,0 +1,42 @@
+/** Waits for what a command of the set-up has started, and says what it waits for. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError } from "../../core/model/error-code.ts";
+import type { HostDirectories } from "./host.ts";
+import { describeLastLogError } from "./last-log-error.ts";
+
+const lookEveryMs = 200;
+/** What comes sooner is not worth a line. */
+const saysAfterMs = 1000;
+
+export interface WaitOptions {
+  /** For all parts together. */
+  readonly withinMs: number;
+  readonly host: HostDirectories;
+  readonly say: (text: string) => void;
+}
+
+export type AwaitComponent = <T>(part: string, look: () => Promise<T | null>) => Promise<T>;
+
+/** The time for all parts begins now. Each rejects with HOLDFAST_AGENT_UNREACHABLE if it has not come by then. */
+export function awaitComponents({ withinMs, host, say }: WaitOptions): AwaitComponent {
+  const until = performance.now() + withinMs;
+  return async (part, look) => {
+    const beganAt = performance.now();
+    let isTold = false;
+    for (;;) {
+      const found = await look();
+      if (found !== null) return found;
+      const now = performance.now();
+      if (until <= now)
+        throw new HoldfastError(
+          "HOLDFAST_AGENT_UNREACHABLE",
+          `${part} has not answered within ${withinMs / 1000} s: ${describeLastLogError(host)}. Then run this command again`,
+        );
+      if (!isTold && beganAt + saysAfterMs <= now) {
+        say(`${part} does not answer yet; waiting at most ${Math.ceil((until - now) / 1000)} s more`);
+        isTold = true;
+      }
+      await sleep(lookEveryMs);
+    }
+  };
+}

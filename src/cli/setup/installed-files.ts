@@ -1,0 +1,169 @@
+/**
+ * What Holdfast made on this host, and what stays there in any case.
+ *
+ * Only names that it gives itself are removed. Never a database, a diverged tail or a backup, nor a file that somebody else put there.
+ */
+import { existsSync, lstatSync, readdirSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
+import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { hostOf } from "../../core/model/hosts.ts";
+import type { Placed, Topology } from "../../core/model/topology.ts";
+import { loginFiles } from "../login/login-file.ts";
+import { installedUnits, needrestartFile, unitDirectory } from "../systemd-units.ts";
+import { defaultConfigDir, filesIn, type HostDirectories } from "./host.ts";
+
+export interface PreservedItem {
+  readonly path: string;
+  readonly what: string;
+}
+
+export interface InstalledFiles {
+  readonly made: readonly string[];
+  /** Removed if nothing is left in them. */
+  readonly folders: readonly string[];
+  readonly kept: readonly PreservedItem[];
+  /** Data folders in which a PostgreSQL may run. */
+  readonly servers: readonly string[];
+}
+
+/** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
+const names = {
+  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
+  edge: /^(tables|evacuate|(names|trust|certificate)\.json|(own|acme-(https|sql))\.pem)$/,
+  router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
+  secrets:
+    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|acme\.key|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
+} as const;
+
+/** What `replaceFile` leaves beside a file when its process is killed. */
+const unfinished = /\.[\da-z]{12}\.tmp$/;
+
+/** Of a data folder, a tablespace, a backup and WAL: a folder with one of them stays, whatever its name. */
+const ofData = /^(PG_VERSION|PG_\d+_\d+|backup_manifest|backup\.json|transactions\.json|[\dA-F]{24}(\..*)?)$/;
+
+/** So deep lies the mark of a backup in a folder of backups. A folder that stays in any case is searched no further: it may be huge. */
+const levelsOfBackups = 3;
+
+/** It is there while the Debian package is installed, which then owns the file for needrestart. */
+const filesOfPackage = "/var/lib/dpkg/info/holdfast.conffiles";
+
+/** Beside a data folder: passwords and keys, which its next agent writes again. */
+const secretsOfMember = ["pgpass", "tls.pem", "socket"];
+
+/** `topology`: null if it cannot be read. */
+export function installedFilesOf(
+  host: HostDirectories,
+  topology: Topology | null,
+  region: string,
+): InstalledFiles {
+  const { configDir, stateDir } = host;
+  const { HOME } = process.env;
+  const files = filesIn(configDir);
+  const members = topology === null ? [] : membersIn(topology, region);
+  const isHere = (one: Placed) => hostOf(one) === region;
+  const edges = topology?.edges.filter(isHere) ?? [];
+  const routers = topology?.routers?.filter(isHere) ?? [];
+  const stateDirs = [...[...edges, ...routers].map((one) => one.stateDir), stateDir];
+  const inState = listed(stateDir);
+  const databases = new Set([
+    ...members.map(({ dataDir }) => dataDir),
+    // Of a topology that was changed since.
+    ...inState.filter((path) => existsSync(join(path, "PG_VERSION"))),
+  ]);
+  const backups = topology?.dataStores.flatMap(({ backups }) => backups?.folder ?? []) ?? [];
+  const places = topology?.dataStores.flatMap(({ archive }) => archive?.places ?? []) ?? [];
+  const keys = [...new Set(topology?.dataStores.flatMap(({ archive }) => archive?.keyFile ?? []))];
+  const copies = topology === null ? [] : walCopiesIn(topology, region);
+  const restored = join(stateDir, "restored");
+  const restoredStores = listed(restored);
+  const restoredData = restoredStores.map((path) => join(path, "data")).filter((path) => existsSync(path));
+  const known: readonly PreservedItem[] = [
+    ...restoredData.map((path) => ({ path: dirname(path), what: 'a copy made by "holdfast restore"' })),
+    ...[...databases].flatMap((dataDir) => [
+      {
+        path: dataDir,
+        what: "a database; to start that of the last primary without Holdfast, see docs/guide/uninstall.md#run-the-database-without-holdfast",
+      },
+      {
+        path: `${dataDir}.holdfast`,
+        what: `its epoch${hasTails(dataDir) ? ", and writes that were kept when it diverged" : ""}`,
+      },
+    ]),
+    ...backups.map((path) => ({ path, what: "backups" })),
+    ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
+    ...keys.map((path) => ({ path, what: "the key that is needed to restore from the archive" })),
+    ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
+  ].filter(({ path }) => existsSync(path));
+  const ours = (folder: string, kind: keyof typeof names) =>
+    listed(folder).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
+  const logins = topology === null ? [] : loginFiles(topology.name);
+  const made = [
+    ...unitsOf(host).map((file) => join(unitDirectory, file)),
+    ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
+    ...(configDir === defaultConfigDir && !existsSync(filesOfPackage) ? [needrestartFile] : []),
+    files.topology,
+    files.region,
+    files.etcd,
+    files.hardened,
+    files.network,
+    join(configDir, "joining"),
+    // The certificates of another etcd are a person's.
+    ...ours(files.secrets, "secrets").filter(
+      (path) => hasManagedEtcd(files.secrets) || !basename(path).startsWith("etcd-"),
+    ),
+    ...ours(stateDir, "host"),
+    ...edges.flatMap((edge) => ours(edge.stateDir, "edge")),
+    ...routers.flatMap((router) => ours(router.stateDir, "router")),
+    ...edges.map((edge) => join(stateDir, `${edge.name}.json`)),
+    ...[...databases].flatMap((dataDir) => secretsOfMember.map((name) => join(`${dataDir}.holdfast`, name))),
+    // Another installation of the same name would refuse it.
+    ...logins,
+    ...(HOME ? [join(HOME, ".cache", "holdfast")] : []),
+  ].filter((path) => existsSync(path) && !known.some((one) => one.path === path) && !holdsData(path));
+  const isKnown = (path: string) =>
+    [...made, ...stateDirs, files.secrets, restored].includes(path) || known.some((one) => one.path === path);
+  const strange = [...inState, ...[configDir, files.secrets].flatMap(listed)].filter(
+    (path) => !isKnown(path),
+  );
+  return {
+    made,
+    servers: [...members.map(({ dataDir }) => dataDir), ...restoredData],
+    folders: [
+      files.secrets,
+      configDir,
+      ...logins.slice(0, 1).map((file) => dirname(file)),
+      ...restoredStores,
+      restored,
+      ...stateDirs.filter((path) => `${path}/`.startsWith(`${stateDir}/`)),
+    ],
+    kept: [
+      ...known,
+      ...strange.map((path) => ({
+        path,
+        what: holdsData(path, levelsOfBackups) ? "it holds data or backups" : "not made by Holdfast",
+      })),
+    ],
+  };
+}
+
+/** The units have the usual folder for the configuration. */
+export const unitsOf = ({ configDir }: HostDirectories) =>
+  configDir === defaultConfigDir ? installedUnits(unitDirectory) : [];
+
+/** People may give a database any name, also one of ours, or keep a tablespace or backups below it. Links are not followed, as by `rm`. */
+function holdsData(path: string, levels = Number.POSITIVE_INFINITY): boolean {
+  try {
+    if (levels === 0 || !lstatSync(path).isDirectory()) return false;
+    return listed(path).some((below) => ofData.test(basename(below)) || holdsData(below, levels - 1));
+  } catch {
+    // What cannot be listed cannot be removed either.
+    return false;
+  }
+}
+
+const hasTails = (dataDir: string) => listed(join(`${dataDir}.holdfast`, "diverged")).length > 0;
+
+function listed(folder: string): readonly string[] {
+  return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
+}

@@ -1,0 +1,46 @@
+/** What the log of a host says last, for a command that has waited for its processes in vain. */
+import { spawnSync } from "node:child_process";
+import { logFileIn } from "./background.ts";
+import type { HostDirectories } from "./host.ts";
+import { serviceManagerOf } from "./start.ts";
+
+const charactersMax = 300;
+
+/** What the log says last, and the command that shows the rest. */
+export function describeLastLogError(host: HostDirectories): string {
+  const complaint = lastComplaint(host);
+  const command =
+    serviceManagerOf(host.configDir) === "systemd"
+      ? 'journalctl -u "holdfast-*" -n 100'
+      : `tail -n 100 ${logFileIn(host.stateDir)}`;
+  return complaint === "" ? `its log says why (${command})` : `${complaint} (more: ${command})`;
+}
+
+/** Empty: it has no complaint. */
+function lastComplaint({ configDir, stateDir }: HostDirectories): string {
+  // Not what systemd says of them.
+  const journal = ["-u", "holdfast-*", "_TRANSPORT=stdout", "-n", "200", "-o", "cat", "--no-pager"];
+  const text =
+    serviceManagerOf(configDir) === "systemd"
+      ? (spawnSync("journalctl", journal, { encoding: "utf8" }).stdout ?? "")
+      : (spawnSync("tail", ["-n", "200", logFileIn(stateDir)], { encoding: "utf8" }).stdout ?? "");
+  return lastErrorIn(text.split("\n"));
+}
+
+/** A process that cannot start says so in plain text; one that runs, in JSON, and etcd also in lines that begin with the date. */
+export function lastErrorIn(lines: readonly string[]): string {
+  const plain = lines.findLast((line) => /^[^\s\d{]/.test(line) && !line.endsWith("it is started again"));
+  const found = plain ?? lines.map(warningIn).findLast((said) => said !== "") ?? "";
+  return found.length <= charactersMax ? found : `${found.slice(0, charactersMax)}...`;
+}
+
+/** Ours have `text`, those of etcd `msg`. Empty: it is none. */
+function warningIn(line: string): string {
+  try {
+    const { level = "", text, msg, error } = JSON.parse(line) as Readonly<Record<string, string>>;
+    if (!/^(warn|alarm|error|fatal)/.test(level)) return "";
+    return [text ?? msg, error].filter(Boolean).join(": ");
+  } catch {
+    return "";
+  }
+}

@@ -1,0 +1,23 @@
+/** The lines that tell what a command of the set-up has done. */
+import { paintFor } from "../output/paint.ts";
+
+export type StepVerb =
+  | "found"
+  | "kept"
+  | "written"
+  | "created"
+  | "started"
+  | "waiting"
+  | "next"
+  | "missing"
+  | "joined"
+  | "moved"
+  | "ended"
+  | "removed";
+
+export function printStep(deed: StepVerb, text: string): void {
+  const paint = paintFor(process.stdout);
+  process.stdout.write(
+    `${paint(["waiting", "next", "missing"].includes(deed) ? "yellow" : "green", deed.padEnd(8))} ${text}\n`,
+  );
+}

@@ -1,0 +1,83 @@
+/** Finds firewalls between a new host and those that run, before anything is set up: etcd and agents would only be silent later. */
+import { probeListener } from "../../adapters/adapters.ts";
+import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { parseOrigin } from "../../core/config/decoding/units.ts";
+import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
+import { groupBy } from "../../core/model/primitives/group-by.ts";
+import type { Address, Topology } from "../../core/model/topology.ts";
+
+const answersWithinMs = 3000;
+
+/** Why nothing answers at an address, with the code of the system, such as `ECONNREFUSED`; empty: something does. */
+export type PortProbe = (address: Address) => Promise<string>;
+
+/**
+ * A sentence for each host that answers at some of its ports and not at others, or whose name is unknown here. A host that answers nowhere
+ * is off, or not set up yet, unless it is the one that has just answered: `inviter`.
+ */
+export async function closedPorts(
+  topology: Topology,
+  hostName: string,
+  inviter: string,
+  hasOwnEtcd: boolean,
+  knockAt: PortProbe = knockByTcp,
+): Promise<readonly string[]> {
+  const others = hostsOf(topology).filter(({ name }) => name !== hostName);
+  const hosts = groupBy(
+    others.flatMap(({ name }) => neededIn(topology, name, hostName, hasOwnEtcd)),
+    ({ host }) => host,
+  );
+  const told = await Promise.all(
+    [...hosts].map(async ([host, addresses]) => {
+      const problems = await Promise.all(addresses.map(knockAt));
+      if (problems.some((problem) => /ENOTFOUND|EAI_AGAIN/.test(problem)))
+        return [`this host cannot resolve the address of ${host}: add it to your DNS server or /etc/hosts`];
+      // A host that refuses is there: nobody listens yet.
+      const closed = addresses
+        .filter((_, at) => !/^$|ECONNREFUSED|ECONNRESET/.test(problems[at] ?? ""))
+        .map(({ port }) => port);
+      if (closed.length === 0 || (closed.length === addresses.length && host !== inviter)) return [];
+      const ports = [...new Set(closed)].sort((a, b) => a - b).join(", ");
+      return [
+        `this host gets no answer from ${host} on TCP ${ports}: let the hosts reach each other there, in both directions, through every firewall between them`,
+      ];
+    }),
+  );
+  return told.flat();
+}
+
+/** Empty: a member of etcd answers, or the control store is a file. */
+export async function silentStore({ store }: Topology, knockAt: PortProbe = knockByTcp): Promise<string> {
+  if (store.kind !== "etcd") return "";
+  const problems = await Promise.all(store.endpoints.map((url) => knockAt(parseOrigin(url) as Address)));
+  if (problems.includes("")) return "";
+  return `this host gets no answer from the etcd that you run, ${store.endpoints.join(", ")}: ${problems[0]}`;
+}
+
+/** Where the processes of `hostName` connect to those of another one. */
+function neededIn(
+  topology: Topology,
+  other: string,
+  hostName: string,
+  hasOwnEtcd: boolean,
+): readonly Address[] {
+  const agent = hostNamed(topology, other)?.agent;
+  const etcd = localEtcdMember(topology, other);
+  const members = membersIn(topology, hostName).length === 0 ? [] : membersIn(topology, other);
+  return [
+    ...(agent ? [agent] : []),
+    ...(etcd ? [etcd.client, ...(hasOwnEtcd ? [etcd.peer] : [])] : []).flatMap(
+      (url) => parseOrigin(url) ?? [],
+    ),
+    ...members.flatMap(({ address, gate }) => [address, gate]),
+    ...walCopiesIn(topology, hostName).flatMap(({ store }) =>
+      store.members.flatMap((member) => (hostOf(member) === other ? [member.address] : [])),
+    ),
+  ];
+}
+
+async function knockByTcp(address: Address): Promise<string> {
+  const { problem, code } = await probeListener(address, "tcp", answersWithinMs);
+  return code === undefined ? problem : `${problem} (${code})`;
+}

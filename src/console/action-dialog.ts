@@ -1,0 +1,158 @@
+/** An act of a person: its effect first, then the reason, then the button that says what it does. */
+import type { VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { RequestRecord } from "../core/model/record.ts";
+import type { DataStoreView, StatusView } from "../core/model/status.ts";
+import { type ApiError, apiGet } from "./api-client.ts";
+import { Command, pause, StatusIcon, typing } from "./components.ts";
+import { useFeed } from "./feed.ts";
+import { type Content, html } from "./html.ts";
+import { useMe } from "./login.ts";
+
+export interface Action {
+  /** "Switch orders over to eu-central" */
+  readonly title: string;
+  readonly effect: Content;
+  /** Of the button: "Switch over". */
+  readonly verb: string;
+  /** The same on the command line. */
+  readonly command: (why: string) => string;
+  /** What must be typed before something that cannot be undone; absent: nothing. */
+  readonly typed?: string;
+  /** As it was when the dialog was opened: once somebody else leads, the act makes no sense any more. Absent: it always does. */
+  readonly about?: DataStoreView;
+  /** Id of the loss that it is about: the same once that no longer stands. */
+  readonly loss?: string;
+  /** It acknowledges the alarm, which only the first one does. */
+  readonly isAcknowledging?: true;
+  /** Absent: yes. */
+  readonly isReasonNeeded?: false;
+  /** Resolves with the request to follow, with what to tell, or with null when it is done. */
+  readonly run: (given: {
+    readonly by: string;
+    readonly why: string;
+    readonly key: string;
+  }) => Promise<RequestRecord | string | null>;
+}
+
+let open: (act: Action) => void = () => {};
+
+/** Shows the dialog of an act. */
+export function openAction(act: Action): void {
+  open(act);
+}
+
+/** Begins an act. Not there while the agent is silent, which could not do it (`.silent`). */
+export function ActionButton(props: {
+  readonly act: () => Action;
+  readonly class?: string;
+  readonly children?: Content;
+}): VNode {
+  return html`<button class=${`order ${props.class ?? ""}`} onClick=${() => openAction(props.act())}>${props.children}</button>`;
+}
+
+/** Where this browser keeps the name of a person without an account. */
+export const nameKey = "holdfast-name";
+const followEveryMs = 300;
+const isOver = ({ status }: RequestRecord) => status !== "pending" && status !== "running";
+
+/** Resolves with the request once it is over, or nobody watches it any more. */
+export async function followRequest(
+  first: RequestRecord,
+  isWatched: (record: RequestRecord) => boolean = () => true,
+): Promise<RequestRecord> {
+  let record = first;
+  while (!isOver(record) && isWatched(record)) {
+    await pause(followEveryMs);
+    // In a failover answers may be missing: the act goes on all the same.
+    record = await apiGet<RequestRecord>(`/v1/requests/${record.id}`).catch(() => record);
+  }
+  return record;
+}
+
+/** Empty: what the dialog says is still so. */
+function whatChanged({ name, epoch, primary }: DataStoreView, view: StatusView | null): string {
+  const now = view?.dataStores.find((store) => store.name === name);
+  if (!now || (now.epoch === epoch && now.primary?.member === primary?.member)) return "";
+  return now.primary
+    ? `${now.primary.region} now has the primary of ${name} (${now.primary.member}, epoch ${now.epoch})`
+    : `${name} no longer has a primary`;
+}
+
+function newsFor({ about, loss, isAcknowledging }: Action, view: StatusView | null): string {
+  const first = view?.alarm?.acknowledgedBy;
+  if (isAcknowledging && first) return `${first} has already acknowledged the alert`;
+  if (about) return whatChanged(about, view);
+  const standing = view?.dataStores.flatMap(({ losses = [] }) => losses.map(({ id }) => id)) ?? [];
+  return loss === undefined || standing.includes(loss) ? "" : "this loss was settled, or has changed";
+}
+
+/** What the dialog says of its act. Without a tone it is under way. */
+interface Outcome {
+  readonly text: Content;
+  readonly tone?: "good" | "bad";
+  /** It was not taken, or nobody knows: it may be sent again. */
+  readonly isRefused?: true;
+}
+
+export function ActionDialog(): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [shown, show] = useState<{ readonly act: Action; readonly id: string } | null>(null);
+  const me = useMe();
+  open = (act) => show({ act, id: crypto.getRandomValues(new Uint32Array(4)).join("-") });
+  // Once its form is there, which gets the focus.
+  useLayoutEffect(() => void (shown && dialog.current?.showModal()), [shown]);
+  // A form for each act: who begins another one must not see the outcome of the last.
+  return html`<dialog ref=${dialog} aria-labelledby="act-title">${shown && html`<${Form} key=${shown.id} ...${shown} name=${me?.name} />`}</dialog>`;
+}
+
+/** `id`: the act is done once, however often it is sent. `name`: of the account, if the person has one. */
+function Form(props: { readonly act: Action; readonly id: string; readonly name?: string }): VNode {
+  const { act, id, name } = props;
+  const form = useRef<HTMLFormElement>(null);
+  const [by, setBy] = useState(() => localStorage.getItem(nameKey) ?? "");
+  const [why, setWhy] = useState("");
+  const [typed, setTyped] = useState("");
+  const [outcome, tell] = useState<Outcome | null>(null);
+  const { view } = useFeed();
+
+  const isWatched = ({ detail }: RequestRecord) => {
+    tell({ text: `Under way${detail && `: ${detail}`}` });
+    return form.current !== null;
+  };
+  const run = async (event: Event) => {
+    event.preventDefault();
+    if (name === undefined) localStorage.setItem(nameKey, by);
+    tell({ text: "Sent; waiting for the agent." });
+    try {
+      const answer = await act.run({ by: name ?? by.trim(), why: why.trim(), key: id });
+      if (answer === null || typeof answer === "string")
+        return tell({ tone: "good", text: answer ?? "Done" });
+      const { status, detail } = await followRequest(answer, isWatched);
+      tell({ tone: status === "succeeded" ? "good" : "bad", text: `${status}${detail && `: ${detail}`}` });
+    } catch (error) {
+      const { message, advice, status } = error as ApiError;
+      const more = status === 0 ? "The request may still have arrived: check holdfast status." : advice;
+      tell({ tone: "bad", isRefused: true, text: html`${message}${more && html`<br />${more}`}` });
+    }
+  };
+
+  const mayStart = outcome === null || outcome.isRefused;
+  const news = mayStart ? newsFor(act, view) : "";
+  const isReasonNeeded = act.isReasonNeeded !== false;
+  const isReady = (name ?? by.trim()) && (why.trim() || !isReasonNeeded) && typed === (act.typed ?? "");
+  return html`<form ref=${form} onSubmit=${run}>
+    <h2 id="act-title">${act.title}</h2>
+    <div class="effect">${act.effect}</div>
+    ${isReasonNeeded && html`<label>Reason <input value=${why} onInput=${typing(setWhy)} required maxlength="500" autofocus placeholder="for the record" /></label>`}
+    ${name === undefined && html`<label>Your name <input value=${by} onInput=${typing(setBy)} required maxlength="100" autocomplete="username" /></label>`}
+    ${act.typed !== undefined && html`<label>Type <b>${act.typed}</b> to confirm <input value=${typed} onInput=${typing(setTyped)} autocomplete="off" /></label>`}
+    ${news && html`<p class="outcome bad" role="alert"><${StatusIcon} tone="warn" /> ${outcome ? "Since you sent this" : "Nothing was sent"}: ${news}. Close this, and look again.</p>`}
+    ${!news && outcome && html`<p class="outcome ${outcome.tone}" role=${outcome.isRefused ? "alert" : "status"}>${outcome.tone && html`<${StatusIcon} tone=${outcome.tone} /> `}${outcome.text}</p>`}
+    <details><summary>The same as a command</summary><${Command} line=${act.command(why || "...")} /></details>
+    <p class="buttons">
+      <button type="button" onClick=${() => form.current?.closest("dialog")?.close()}>${outcome || news ? "Close" : "Cancel"}</button>
+      ${mayStart && !news && html`<button class="main" disabled=${!isReady}>${act.verb}</button>`}
+    </p>
+  </form>`;
+}

@@ -1,0 +1,44 @@
+/** What the agent answers to one question, asked again while the page is open. */
+import { useEffect, useState } from "preact/hooks";
+import { cachedGet } from "./api-client.ts";
+
+const lookEveryMs = 3_000;
+
+interface Heard<T> {
+  readonly answer: T | null;
+  readonly problem: string;
+  /** The answer before, and how much earlier it came. */
+  readonly before: T | null;
+  readonly sinceMs: number;
+}
+const nothing = { answer: null, problem: "", before: null, sinceMs: 0 };
+
+/** What was heard last stays while the agent is silent. `isCounter`: the same answer again is news too. */
+export function useQuery<T>(path: string, isCounter = false): Heard<T> {
+  const [state, setState] = useState<Heard<T>>(nothing);
+  useEffect(() => {
+    let isOpen = true;
+    let heard: Heard<T> = nothing;
+    let heardAt = 0;
+    const ask = cachedGet<T>(path);
+    const look = async () => {
+      try {
+        const answer = await ask();
+        if (isCounter || answer !== heard.answer || heard.problem !== "")
+          heard = { answer, problem: "", before: heard.answer, sinceMs: performance.now() - heardAt };
+        heardAt = performance.now();
+      } catch (error) {
+        heard = { ...heard, problem: (error as Error).message };
+      }
+      if (isOpen) setState(heard);
+    };
+    setState(nothing);
+    void look();
+    const timer = setInterval(() => void look(), lookEveryMs);
+    return () => {
+      isOpen = false;
+      clearInterval(timer);
+    };
+  }, [path]);
+  return state;
+}

@@ -1,0 +1,151 @@
+/** Which tables every region may write, judged by what PostgreSQL says of them: the others could not end the same in all regions. */
+import type { TableRule } from "../model/database/active-active.ts";
+import { isWholeRow, partOf } from "./rule.ts";
+
+export interface TableFacts {
+  /** `partitioned`, `partition`, `child`: of a partitioned table, or of one that others inherit from. */
+  readonly kind: "table" | "partitioned" | "partition" | "child" | "other";
+  readonly isLogged: boolean;
+  readonly columns: readonly ColumnFacts[];
+  /** Columns of the primary key; empty: it has none. */
+  readonly key: readonly string[];
+  readonly isKeyDeferrable: boolean;
+  /** Unique or exclusion constraints and indexes that rows with different keys can violate. */
+  readonly uniques: readonly string[];
+  /** What would make a row mean something else in another region. It does not stop a table that is replicated already. */
+  readonly hazards: readonly { readonly reason: string; readonly hint: string }[];
+  /** Foreign keys, from this table or to it. */
+  readonly references: readonly { readonly name: string; readonly on: string }[];
+  readonly checks: readonly { readonly name: string; readonly columns: readonly string[] }[];
+}
+
+export interface ColumnFacts {
+  readonly name: string;
+  /** As a cast needs it, such as `numeric(10,2)`. */
+  readonly type: string;
+  /** Without length and precision; of an array: of its elements. */
+  readonly base: string;
+  readonly isArray: boolean;
+  /** Texts that are equal may differ in their letters. */
+  readonly isLoose: boolean;
+  readonly isGenerated: boolean;
+  /** A sequence that gives it numbers; null: none. */
+  readonly sequence: { readonly name: string; readonly step: number } | null;
+}
+
+/** Why a table is not shared, and what helps. */
+export interface Refusal {
+  readonly because: string;
+  readonly instead: string;
+  /** Its changes can be taken all the same, so that none counts as old when the table is shared again. */
+  readonly isTakeable: boolean;
+}
+
+/** Two sequences that count in such steps from different numbers never meet. */
+const stepMin = 32;
+
+const integers = ["smallint", "integer", "bigint"];
+const times = ["date", "timestamp without time zone", "timestamp with time zone"];
+/** Of them, equal values have equal texts. */
+const keyTypes = [
+  ...integers,
+  ...times,
+  "uuid",
+  "text",
+  "character varying",
+  "character",
+  "boolean",
+  "bytea",
+];
+const fits: Readonly<Record<TableRule["columns"][string], readonly string[]>> = {
+  counter: [...integers, "numeric"],
+  set: [...integers, "text", "character varying", "uuid", "date", "boolean"],
+  larger: [...integers, "numeric", "real", "double precision", ...times],
+};
+
+/** `isNew`: it has not been replicated before. */
+export function checkEligibility(
+  table: string,
+  rule: TableRule,
+  facts: TableFacts,
+  isNew = true,
+): readonly Refusal[] {
+  const { kind, isLogged, columns, key, uniques, references, checks } = facts;
+  const found: Refusal[] = [];
+  const refuse = (because: string, instead: string, isTakeable = false) =>
+    void found.push({ because, instead, isTakeable });
+  if (kind !== "table" || !isLogged) {
+    refuse(
+      `it is ${isLogged ? { partitioned: "partitioned", partition: "a partition", child: "a part of another table", other: "no table" }[kind as "other"] : "not logged"}`,
+      "use an ordinary table",
+    );
+    return found;
+  }
+  if (key.length === 0 || facts.isKeyDeferrable)
+    refuse(
+      key.length === 0 ? "it has no primary key" : "its primary key is deferrable",
+      `alter table ${table} add primary key (...), without "deferrable"`,
+    );
+  for (const column of columns.filter(({ name }) => key.includes(name))) {
+    if (column.isArray || column.isLoose || !keyTypes.includes(column.base))
+      refuse(
+        `its key ${column.name} is of a type whose equal values may be written in several ways: ${column.type}`,
+        "use a number, a uuid or a text for the key",
+      );
+    if (column.sequence !== null && Math.abs(column.sequence.step) < stepMin)
+      refuse(
+        `its key ${column.name} comes from a separate sequence in each region, so two regions generate the same number`,
+        `use a uuid; or give each region its own values: alter sequence ${column.sequence.name} increment by ${stepMin} restart with N, with a different N in each region`,
+        true,
+      );
+  }
+  if (isNew) for (const { reason, hint } of facts.hazards) refuse(reason, hint);
+  for (const name of uniques)
+    refuse(
+      `two regions could each accept a row, and the two rows together would violate ${name}`,
+      `drop it, or add all columns of the primary key to it`,
+      true,
+    );
+  for (const { name, on } of references)
+    refuse(
+      `the foreign key ${name} of ${on} could be broken by another region at any moment`,
+      `alter table ${on} drop constraint ${name}; the column stays`,
+      true,
+    );
+  for (const [name, wanted] of Object.entries(rule.columns)) {
+    const column = columns.find((one) => one.name === name);
+    if (!column)
+      refuse(
+        `it has no column ${name}, for which there is a rule`,
+        `remove ${name} from "columns", or add the column`,
+      );
+    else if (key.includes(name) || column.isGenerated)
+      refuse(`${name} cannot have a rule, since it never changes`, `remove ${name} from "columns"`);
+    else if (!fits[wanted].includes(column.base) || column.isArray !== (wanted === "set"))
+      refuse(
+        `${name} cannot be a ${wanted}: its type is ${column.type}`,
+        `use ${wanted === "set" ? "an array of" : ""} ${fits[wanted].join(", ")}`,
+      );
+  }
+  const home = columns.find(({ name }) => name === rule.home);
+  if (
+    rule.home !== undefined &&
+    (!home || home.isArray || !["text", "character varying"].includes(home.base))
+  )
+    refuse(
+      `it has no column ${rule.home} for the name of the home region`,
+      `alter table ${table} add ${rule.home} text`,
+    );
+  if (!isWholeRow(rule))
+    for (const check of checks) {
+      const parts = new Set(check.columns.map((column) => partOf(rule, column)));
+      const isCounted = check.columns.some((column) => rule.columns[column] === "counter");
+      if (parts.size > 1 || isCounted)
+        refuse(
+          `the check ${check.name} could fail for values that come from several regions`,
+          `alter table ${table} drop constraint ${check.name}, or let the last writer of the row decide`,
+          true,
+        );
+    }
+  return found;
+}

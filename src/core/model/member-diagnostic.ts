@@ -1,0 +1,101 @@
+/** Diagnostics of a member, in the form that agent records and the status JSON have. Read them with `memberDiagnostics`. */
+import { type Diagnostic, diagnostic, worstOf } from "./diagnostic.ts";
+import { severityOf } from "./diagnostic-json.ts";
+import type { Urgency } from "./notification.ts";
+
+export interface MemberDiagnostic {
+  /** The code of the diagnostic. */
+  readonly key: string;
+  /** Its variant. */
+  readonly code?: string | undefined;
+  /** null: it is shown beside the member, and raises no alert. */
+  readonly urgency: Urgency | null;
+  /** Includes the advice. */
+  readonly text: string;
+  /** Set if a switchover would lose the diagnostic's subject. */
+  readonly isLostByChange?: true | undefined;
+}
+
+/** Diagnostics that also have their own status field, for clients of 0.2.0, in display order. New diagnostics need no field. */
+const withField = {
+  "old-primary": { field: "oldPrimary", urgency: "page" },
+  damaged: { field: "damaged", urgency: "page" },
+  disk: { field: "disk", urgency: "page" },
+  connections: { field: "connections", urgency: "look" },
+  "replay-held": { field: "replayHeldBy", urgency: "look" },
+  refused: { field: "refused", urgency: "look" },
+  slots: { field: "slots", urgency: "look", isLostByChange: true },
+  pending: { field: "pending", urgency: "note" },
+  because: { field: "because", urgency: null },
+  adoption: { field: "adoption", urgency: null },
+} as const satisfies Readonly<
+  Record<string, Omit<MemberDiagnostic, "key" | "text"> & { readonly field: string }>
+>;
+
+export type KnownDiagnostic = keyof typeof withField;
+export type DiagnosticFields = { readonly [K in KnownDiagnostic as (typeof withField)[K]["field"]]?: string };
+
+const known = Object.keys(withField) as readonly KnownDiagnostic[];
+
+/** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
+export const unloggedKey = "unlogged";
+
+/** The key of the diagnostic about roles whose cancelled commits the gate cannot always detect. */
+export const unfencedRolesKey = "unfenced-roles";
+
+/** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
+export const gateKey = "gate";
+
+export function lacksGate(
+  member: { readonly remarks?: readonly MemberDiagnostic[] | undefined } | null | undefined,
+): boolean {
+  return member?.remarks?.some(({ key }) => key === gateKey) ?? false;
+}
+
+export function lacksGateText(member: string): string {
+  return `the gate of ${member} does not answer`;
+}
+
+type ByRemark = Readonly<Partial<Record<KnownDiagnostic, string | undefined>>>;
+
+/** `texts` holds the text of each active diagnostic. */
+export function diagnosticsFrom(texts: ByRemark, codes: ByRemark = {}): readonly MemberDiagnostic[] {
+  return known.flatMap((key) => {
+    const { field: _, ...kind } = withField[key];
+    const [text, code] = [texts[key], codes[key]];
+    return text ? [{ key, ...(code && { code }), ...kind, text }] : [];
+  });
+}
+
+export function fieldsOf(remarks: readonly MemberDiagnostic[]): DiagnosticFields {
+  return Object.fromEntries(
+    remarks.flatMap(({ key, text }) => {
+      const field = known.find((one) => one === key);
+      return field === undefined ? [] : [[withField[field].field, text]];
+    }),
+  );
+}
+
+type Remarked = DiagnosticFields & { readonly name: string; readonly remarks?: readonly MemberDiagnostic[] };
+
+export function memberDiagnostics(member: Remarked): readonly Diagnostic[] {
+  return (member.remarks ?? legacyRemarks(member)).map(
+    ({ key, code: variant, urgency, text, isLostByChange }) =>
+      diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
+        variant,
+        isLostByChange,
+      }),
+  );
+}
+
+export function hasError(member: Remarked): boolean {
+  return worstOf(memberDiagnostics(member)) === "error";
+}
+
+/** Agents of 0.2.0 send only these sentences, which can no longer change. */
+function legacyRemarks(member: DiagnosticFields): readonly MemberDiagnostic[] {
+  return diagnosticsFrom(Object.fromEntries(known.map((key) => [key, member[withField[key].field]])), {
+    disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
+    "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,
+  });
+}

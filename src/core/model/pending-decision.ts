@@ -1,0 +1,9 @@
+/** The operator decision that a data store without a primary is waiting for. */
+import type { RegionName } from "./id.ts";
+
+export interface PendingDecision {
+  /** `approval` allows a lossless failover. `loss` allows one that may lose acknowledged writes. */
+  readonly kind: "approval" | "loss";
+  /** Regions whose return would allow a failover without loss. */
+  readonly awaits: readonly RegionName[];
+}

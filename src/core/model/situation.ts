@@ -1,0 +1,45 @@
+/** The on-call summary of the current situation, shared by `status`, the console and notifications. */
+
+import type { Urgency } from "./notification.ts";
+
+export interface SituationView {
+  readonly customers: Verdict;
+  /** Sentences, without full stops, that name the primary and its successor. Absent from older agents. */
+  readonly writes?: readonly string[];
+  /** `act`: an operator must act now. `wait`: recovery is in progress. `rest`: no action is needed before morning. */
+  readonly you: "act" | "wait" | "rest";
+  readonly now: readonly Todo[];
+  /** What Holdfast will do automatically, one sentence each. */
+  readonly byItself: readonly string[];
+  readonly byMorning: readonly Todo[];
+  /** Tasks without a deadline. Absent from older agents. */
+  readonly whenYouLike?: readonly Todo[];
+  /** What the loss of one more region would mean; empty: no more than a pause. */
+  readonly until: string;
+}
+
+export interface Verdict {
+  readonly tone: "good" | "warn" | "bad";
+  readonly text: string;
+  /** Whether customers are served. */
+  readonly served: "yes" | "no" | "unknown";
+  /** With `yes`: `requests` if one succeeded at this region's edges in the last minute. Absent from older agents. */
+  readonly basis?: "requests" | "health-checks";
+}
+
+export interface Todo {
+  /** The key of the underlying diagnostic. */
+  readonly key: string;
+  readonly text: string;
+  /** What to do, and where; empty: the text says it. */
+  readonly advice: string;
+  /** Absent from older agents. */
+  readonly urgency?: Urgency;
+  /** Conditions that follow from it. Absent: none. */
+  readonly effects?: readonly {
+    readonly key: string;
+    readonly text: string;
+    /** The service or member that it is about. */
+    readonly subject: string;
+  }[];
+}

@@ -1,0 +1,246 @@
+/** What a message of an alarm says: a title for the phone, and the lines below it. */
+
+import { type Diagnostic, withAdvice } from "../model/diagnostic.ts";
+import type { RegionName } from "../model/id.ts";
+import type {
+  AlertCondition,
+  AlertLink,
+  AlertRecord,
+  NotificationMessage,
+  Notifier,
+  Urgency,
+} from "../model/notification.ts";
+import { withoutCommand } from "../model/primitives/describe.ts";
+import type { AlertView, StatusView } from "../model/status.ts";
+import type { WallMs } from "../model/time.ts";
+import { type Cause, causesOf } from "./causes.ts";
+import { isUnmeasured } from "./changes.ts";
+import { conditionsOf } from "./conditions.ts";
+import { operatorActionText, summarizeSituation } from "./situation.ts";
+import { verdictOf, withSilentPrimary } from "./verdict.ts";
+
+export const ranks: Readonly<Record<Urgency, number>> = { page: 2, look: 1, note: 0 };
+
+export interface AlertFacts {
+  readonly now: WallMs;
+  readonly self: RegionName;
+  /** Those that have stood long enough (`isLasting`) to be told of, with their beginning. */
+  readonly standing: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
+  readonly view: StatusView;
+  readonly notifiers: readonly Notifier[];
+  readonly link: string;
+  /** Where a receiver acknowledges an alarm. Absent: only in the console. */
+  readonly acknowledgeAt?: (linked: {
+    readonly alarm: string;
+    readonly notifier: string;
+  }) => readonly AlertLink[];
+}
+
+/** `isAgain`: it says what people were told already (ALARM-6). */
+export type DueNotification = {
+  readonly about: NotificationMessage["about"];
+  readonly number: number;
+  readonly isAgain?: boolean;
+};
+
+/** The most urgent first. */
+export function relevantTo(
+  { urgency: least }: Notifier,
+  conditions: readonly AlertCondition[],
+): readonly AlertCondition[] {
+  return conditions
+    .filter(({ urgency }) => ranks[least] <= ranks[urgency])
+    .toSorted((a, b) => ranks[b.urgency] - ranks[a.urgency]);
+}
+
+export function notificationOf(
+  alarm: AlertRecord,
+  notifier: Notifier,
+  { about, number, alert, isAgain = false }: DueNotification & { readonly alert: number },
+  { now, self, standing, view, link, acknowledgeAt }: AlertFacts,
+): NotificationMessage {
+  const byUrgency = Object.entries(alarm.conditions).toSorted(
+    ([, a], [, b]) => ranks[b.urgency] - ranks[a.urgency],
+  );
+  const all = byUrgency.map(([, condition]) => condition);
+  const unsure = withSilentPrimary(view);
+  const served =
+    unsure.length === 0
+      ? view.servedBy
+      : unsure
+          .map(({ name, primary }) => `writes to ${name} went to ${primary?.region}, which is silent`)
+          .join("; ");
+  const stands = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
+    // The first line says it, with the reason.
+    if (key.startsWith("writes-stopped/") && unsure.length === 0 && served !== "") return [];
+    const found = standing.find(({ condition }) => condition.key === key);
+    return until === null && found ? [found.condition] : [];
+  });
+  // Nobody should learn only in the morning what a failover has cost.
+  const lost = conditionsOf(view).filter(
+    ({ code, key }) => code === "writes-lost" && !stands.some((one) => one.key === key),
+  );
+  stands.push(...lost);
+  // Writes that may be lost are named again once they are known to be.
+  const isLoss = (key: string) => key.startsWith("writes-lost/");
+  const hasLoss = stands.some(({ key }) => isLoss(key));
+  const isOver = resolvedIn(view);
+  const over = byUrgency.flatMap(([key, { text, until }]) =>
+    until === null || !isOver(key) || (hasLoss && isLoss(key)) ? [] : [`over: ${withoutCommand(text)}`],
+  );
+  const worth = relevantTo(notifier, all);
+  const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
+  const acknowledge = isOpen ? (acknowledgeAt?.({ alarm: alarm.id, notifier: notifier.name }) ?? []) : [];
+  const { you, now: todos } = summarizeSituation(view, () => ({ regions: [] }));
+  // No condition names the choice about a loss, nor the decision that will be needed when the lease of a silent primary has ended.
+  const deciding = [...unsure, ...view.dataStores.filter(({ asks }) => asks?.kind === "loss")];
+  const decisions = todos.filter(({ key }) => deciding.some(({ name }) => key === `writes-stopped/${name}`));
+  return {
+    id: `${alarm.id}-${notifier.name}-${number}`,
+    alarm: alarm.id,
+    about,
+    urgency: (worth.find(({ until }) => until === null) ?? worth[0])?.urgency ?? "note",
+    title: titleOf(alarm, isAgain ? "again" : about, worth, view),
+    lines: [
+      decisions.length === 0 ? served : withoutLoss(served),
+      stands.length === 0 ? "" : operatorActionText(view, you),
+      ...shortList(decisions.map(withAdvice)),
+      ...shortList(causesOf(stands).map(lineOf)),
+      ...shortList(over),
+    ].filter((line) => line !== ""),
+    topology: view.topology,
+    region: self,
+    at: now,
+    link,
+    ...(acknowledge.length > 0 && { acknowledge }),
+    ...(alert > 1 && { alert }),
+    ...(about === "worse" && verdictOf(view, conditionsOf(view)).served === "yes" && { isServed: true }),
+  };
+}
+
+/** A lost region brings dozens of things with it, which nobody reads on a phone. */
+function lineOf({ effects: [first, ...others], ...cause }: Cause): string {
+  const line = withAdvice(cause);
+  if (first === undefined) return line;
+  if (cause.code === "region-hurt") return `${line}: ${first.text}, and ${others.length} more`;
+  const rest =
+    others.length === 0
+      ? "1 more problem results from it"
+      : `${1 + others.length} more problems result from it`;
+  return `${line} (${rest} from it)`;
+}
+
+const linesMax = 10;
+
+function shortList(lines: readonly string[]): readonly string[] {
+  if (lines.length <= linesMax) return lines;
+  return [...lines.slice(0, linesMax - 1), `${lines.length - linesMax + 1} more: see the console`];
+}
+
+/** The most urgent of what stands; once the alarm is over, of all that it was about. */
+export function headOf({ conditions }: Pick<AlertRecord, "conditions">): AlertCondition | undefined {
+  const all = Object.values(conditions).toSorted((a, b) => ranks[b.urgency] - ranks[a.urgency]);
+  return all.find(({ until }) => until === null) ?? all[0];
+}
+
+/** For the status. When all is past, it is what ended last: the calm is counted from then. */
+export function headView(alarm: AlertRecord): Pick<AlertView, "text" | "since" | "isPast" | "lapsedBy"> {
+  const head = headOf(alarm);
+  const [last] = Object.values(alarm.conditions).toSorted((a, b) => (b.until ?? 0) - (a.until ?? 0));
+  const isLater = head?.until != null && head.until < (last?.until ?? 0);
+  const {
+    text = "alarm",
+    latest = text,
+    since = alarm.openedAt,
+    until = null,
+  } = (isLater ? last : head) ?? {};
+  return {
+    text: latest,
+    since: until ?? since,
+    isPast: until !== null,
+    ...(alarm.lapsed && { lapsedBy: alarm.lapsed.by }),
+  };
+}
+
+/** What one fault brings with it has begun by then. */
+const togetherMs = 30_000;
+
+/** It stands beside the time at which the alarm began. Of several silent regions none is the whole story. */
+export function headlineOf(alarm: Pick<AlertRecord, "conditions" | "openedAt">): string {
+  const head = headOf(alarm);
+  const silences = Object.entries(alarm.conditions)
+    .flatMap(([key, one]) => (key.startsWith("region-silent/") ? [one] : []))
+    .toSorted((a, b) => a.since - b.since);
+  const told = head === undefined ? [] : silences.includes(head) ? silences : [head];
+  const text = told.map((one) => one.text).join("; then ") || "alarm";
+  return alarm.openedAt + togetherMs < (told[0]?.since ?? 0) ? `after other problems: ${text}` : text;
+}
+
+/**
+ * Whether a condition that has ended in the record is over by this view too. One that is back joins the record only when it has lasted,
+ * and without the control store an agent does not see it.
+ */
+export function resolvedIn(view: StatusView): (key: string) => boolean {
+  const back = new Set(conditionsOf(view).map(({ key }) => key));
+  return (key) => !view.isStoreLost && !back.has(key) && !isUnmeasured(view, key);
+}
+
+/** One line, of which a phone shows the beginning. `worth`: what the receiver wants to hear of. */
+function titleOf(
+  alarm: AlertRecord,
+  about: NotificationMessage["about"] | "again",
+  worth: readonly AlertCondition[],
+  view: StatusView,
+): string {
+  const standing = worth.filter(({ until }) => until === null);
+  const first = shortened((standing[0] ?? worth[0])?.text ?? "all is well");
+  const latest = standing[0]?.latest === undefined ? first : shortened(standing[0].latest);
+  const more = standing.length > 1 ? ` (and ${standing.length - 1} more)` : "";
+  const joined = ({ joinedAt, since }: AlertCondition) => joinedAt ?? since;
+  switch (about) {
+    case "opened":
+      return `${view.topology}: ${first}${more}${forCustomers(view, first)}`;
+    case "again":
+      return `${view.topology}: not acknowledged: ${latest}${more}${forCustomers(view, latest)}`;
+    case "worse": {
+      const [newest] = standing.toSorted((a, b) => joined(b) - joined(a));
+      const was = newest ? shortened(newest.text) : first;
+      // PagerDuty knows an alarm by the first text of a condition.
+      const worst = newest?.latest === undefined ? was : `${shortened(newest.latest)} (before: ${was})`;
+      const { served, text } = verdictOf(view, conditionsOf(view));
+      // What customers have got better meanwhile.
+      if (served === "yes") return `${view.topology}: ${lowered(text)}: ${worst}${more}`;
+      return `${view.topology} is worse: ${worst}${more}${forCustomers(view, worst)}`;
+    }
+    case "acknowledged":
+      return `${view.topology}: acknowledged by ${alarm.acknowledged?.by ?? "somebody"}: ${latest}`;
+    case "over": {
+      const isHurt = verdictOf(view, conditionsOf(view)).tone === "bad";
+      return `${view.topology}: over: ${shortened(withoutCommand(worth[0]?.text ?? first))}${isHurt ? forCustomers(view, "") : ""}`;
+    }
+    default:
+      return about satisfies never;
+  }
+}
+
+/** Whether to run or to walk: what customers notice now, unless `told` says it. */
+function forCustomers(view: StatusView, told: string): string {
+  const lower = lowered(verdictOf(view, conditionsOf(view)).text);
+  return told.startsWith(lower) ? "" : `; ${lower}`;
+}
+
+function lowered(text: string): string {
+  return text.slice(0, 1).toLowerCase() + text.slice(1);
+}
+
+const textMax = 160;
+
+/** Accepting a loss is offered only after the way that loses nothing, for which a title has no room. */
+function withoutLoss(text: string): string {
+  return text.endsWith("--allow-data-loss") ? withoutCommand(text) : text;
+}
+
+function shortened(whole: string): string {
+  const text = withoutLoss(whole);
+  return text.length <= textMax ? text : `${text.slice(0, textMax - 1)}\u2026`;
+}

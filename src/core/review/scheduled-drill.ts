@@ -1,0 +1,89 @@
+/** Moves of primaries that Holdfast makes to prove that it can: when one may begin, and what came of it. */
+
+import { lostByChange } from "../model/planned-change.ts";
+import type { DrillBody } from "../model/review/drill.ts";
+import type { OutlookView } from "../model/review/recent.ts";
+import type { Run } from "../model/run.ts";
+import type { SituationView } from "../model/situation.ts";
+import type { StatusView } from "../model/status.ts";
+import type { SpanMs, WallMs } from "../model/time.ts";
+import type { RehearsePolicy } from "../model/topology.ts";
+import type { IncidentRecord } from "./incident.ts";
+
+const hourMs: SpanMs = 3_600_000;
+
+export function isQuietHour({ hour }: RehearsePolicy, now: WallMs): boolean {
+  return Math.floor(now / hourMs) % 24 === hour;
+}
+
+/** A failover, or a change that a person wanted, has proven the same. */
+export function isScheduledDrillDue(
+  { everyMs }: RehearsePolicy,
+  incidents: readonly Pick<IncidentRecord, "impactAt">[],
+  now: WallMs,
+): boolean {
+  return incidents.length > 0 && incidents.every(({ impactAt }) => everyMs <= now - impactAt);
+}
+
+/** Why none may begin; empty: all is well, and the loss of any one region would stop nothing. */
+export function scheduledDrillRefusal(
+  view: StatusView,
+  { customers, now, byMorning }: SituationView,
+  { regions }: OutlookView,
+): string {
+  if (view.mode !== "auto") return `the mode is ${view.mode}`;
+  if (customers.tone !== "good") return customers.text;
+  if (view.dataStores.length === 0) return "the topology has no data store";
+  if (view.dataStores.every(({ partOf }) => partOf !== undefined)) return "all data stores are active-active";
+  const drained = view.regions.find(({ drains = [] }) => drains.length > 0);
+  const missed = regions.find(({ severity }) => severity === "down" || severity === "gone");
+  return (
+    [...now, ...byMorning].map(({ text }) => text)[0] ??
+    view.alarm?.text ??
+    view.runs?.map(({ plan }) => `the plan ${plan} is in progress`)[0] ??
+    view.requests.map(({ kind, dataStore }) => `a ${kind} of ${dataStore} is in progress`)[0] ??
+    view.inForce?.onItsWay ??
+    (drained && `${drained.name} is drained`) ??
+    (missed && `if ${missed.region} failed, ${missed.effects[0]}`) ??
+    view.dataStores.flatMap(lostByChange)[0] ??
+    ""
+  );
+}
+
+/** `rtoMs`: of the strictest service; not finite: there is none. */
+export function drillOfRun(
+  { at, by, steps, progress, ended }: Run,
+  incidents: readonly IncidentRecord[],
+  { rtoMs, version }: { readonly rtoMs: SpanMs; readonly version: string },
+): DrillBody {
+  const until = ended?.at ?? at;
+  const changes = incidents.filter(({ impactAt }) => at <= impactAt && impactAt <= until);
+  const pauses = changes.flatMap(({ chronicle }) => chronicle.t5Writable ?? []);
+  const measured = pauses.length === 0 ? null : Math.round(Math.max(...pauses));
+  const isMet = measured !== null && measured <= rtoMs;
+  const isDone = ended?.how === "done";
+  const failed = Object.entries(progress).flatMap(([id, { question, because }]) =>
+    question === undefined ? [] : [`${id}: ${because}`],
+  );
+  return {
+    at,
+    failure: "switchover",
+    isSimulated: false,
+    text: `every primary went to another region and back, as ${by} wanted`,
+    outcome: isDone && isMet ? "met" : "missed",
+    problems: isDone ? [] : [ended?.because ?? "", ...failed],
+    objectives: Number.isFinite(rtoMs)
+      ? [{ label: "Longest time without writes", unit: "ms", atMost: rtoMs, measured, met: isMet }]
+      : [],
+    detectedMs: null,
+    recoveredMs: measured,
+    events: steps.flatMap(({ id }) => {
+      const { endedAt, state, by: agent = "" } = progress[id] ?? {};
+      return endedAt === undefined
+        ? []
+        : [{ atMs: endedAt - at, who: agent.split("/")[0] ?? "", what: `${id}: ${state}` }];
+    }),
+    version,
+    report: "",
+  };
+}

@@ -1,0 +1,291 @@
+/**
+ * One account of the situation: what customers have, what a person has to do now, what happens without anybody, what can wait until
+ * morning, and what one more loss would mean.
+ *
+ * - Nobody is told to rest while customers are not served, or while nobody knows whether they are.
+ * - What gets no worse until morning wakes nobody a second time, although its first message did.
+ * - Nothing is said to happen by itself once it has failed, has taken too long, or lacks the agents that decide on it.
+ */
+
+import { alertJson } from "../model/diagnostic-json.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { Epoch, RegionName } from "../model/id.ts";
+import { livenessOf, livingOf, reportingRegions } from "../model/liveness.ts";
+import { hasError, lacksGateText } from "../model/member-diagnostic.ts";
+import { describeNames } from "../model/primitives/describe.ts";
+import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
+import type { SituationView, Todo } from "../model/situation.ts";
+import {
+  copiesOf,
+  type DataStoreView,
+  failbackWaitText,
+  hostViews,
+  isFullText,
+  lacksPrimary,
+  type MemberView,
+  type StatusView,
+} from "../model/status.ts";
+import type { SpanMs } from "../model/time.ts";
+import { type Cause, causesOf } from "./causes.ts";
+import { reachesMajority } from "./conditions/condition.ts";
+import { isWhole } from "./conditions/data.ts";
+import { conditionsOf } from "./conditions.ts";
+import { servedText } from "./served.ts";
+import { affectsCustomers, verdictOf, withSilentPrimary } from "./verdict.ts";
+
+export const operatorActionTexts: Readonly<Record<SituationView["you"], string>> = {
+  act: "An operator must act now",
+  wait: "No action is needed yet: check again in a minute",
+  rest: "No action is needed before morning",
+};
+
+/** Whether somebody has to act. A region that hears too few others may be the one that is cut off, while all is well elsewhere. */
+export function operatorActionText(view: StatusView, you: SituationView["you"]): string {
+  return you === "act" && !reachesMajority(view)
+    ? `${operatorActionTexts.act}, as far as ${view.region} can tell`
+    : operatorActionTexts[you];
+}
+
+/** Urgent as news, and no worse in the morning. */
+const canWait = ["region-silent", "unprotected"];
+/** The same of a copy, without which others go on. */
+const canWaitOfCopy = ["disk", "damaged", "gate"];
+/** What an agent that has lost the control store cannot know. */
+const unknowable = ["writes-stopped", "service-down", "region-hurt", "link"];
+const stopped = "writes-stopped/";
+const silence = "region-silent/";
+/** From an evening until somebody is awake. */
+const nightMs: SpanMs = 12 * 3_600_000;
+/** Longer than any takeover takes. Those who were told to look again in a minute do so then. */
+const takeoverMaxMs: SpanMs = 60_000;
+/** A control store that has lost its leader has another one by then. */
+const electionMaxMs: SpanMs = 10_000;
+
+/** `outlook`: asked only if something is wrong. */
+export function summarizeSituation(view: StatusView, outlook: () => OutlookView): SituationView {
+  const conditions = conditionsOf(view);
+  const customers = verdictOf(view, conditions);
+  const missed = missedRegions(view).map((region) => silence + region);
+  const isBlind = view.isStoreLost === true;
+  const isLongBlind = isBlind && electionMaxMs < (view.storeSeenMsAgo ?? Number.POSITIVE_INFINITY);
+  const unknown = isLongBlind ? unknowable : [...unknowable, "control-store-silent"];
+  const all = causesOf(conditions).filter(({ code }) => !(isBlind && unknown.includes(code)));
+  const isWorth = ({ key, severity }: Cause) => severity !== "notice" || missed.includes(key);
+  const causes = all.filter(isWorth);
+  const copies = view.dataStores.flatMap(({ primary, members }) =>
+    members.filter(({ name }) => primary !== null && name !== primary.member).map(({ name }) => name),
+  );
+  const leaving = handingOver(view);
+  const waiting = [...copies, ...leaving.map(({ primary }) => primary?.member)];
+  const isNow = ({ key, code, subject, severity, params }: Cause) =>
+    affectsCustomers(key) ||
+    (severity === "error" &&
+      !canWait.includes(code) &&
+      !(canWaitOfCopy.includes(code) && waiting.includes(subject))) ||
+    (params.hurtsInMs ?? nightMs) < nightMs ||
+    missed.includes(key) ||
+    isLongBlind;
+  const now = causes.filter(isNow).flatMap((cause): Todo[] => {
+    if (cause.code === "writes-held" && cause.advice === "") return [];
+    const store = view.dataStores.find(({ name }) => cause.key === stopped + name);
+    if (store === undefined) return [todoOf(cause)];
+    if (store.asks) return [decision(store, store.asks, view)];
+    return isOnItsWay(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
+  });
+  // The lease of the lost primary has not ended yet, and afterwards everybody would wait for this person.
+  const foreseen = withSilentPrimary(view).filter(
+    ({ asks, takeover }) => !asks && takeover?.needs === "approval",
+  );
+  for (const { name, primary } of foreseen)
+    now.push({
+      ...{ key: stopped + name, urgency: "page", advice: `holdfast approve ${name}` },
+      text: `unless ${primary?.region} responds again, writes to ${name} will wait for your approval`,
+    });
+  // What one more loss would leave depends on whether the primary still leads.
+  const isUnsure = isBlind || (customers.served === "unknown" && now.length === 0);
+  const until = causes.length === 0 || isUnsure ? "" : oneMore(view, outlook().regions);
+  // In a minute it works again, or calls for a person.
+  const retried = (view.archives ?? []).filter(({ problem }) => problem !== "");
+  const isOpen = customers.served !== "yes" || retried.length > 0;
+  const mending = view.dataStores.flatMap((store) => mendingKeys(store, view));
+  return {
+    customers,
+    writes: servedText(view, until !== ""),
+    you: now.length > 0 ? "act" : isOpen ? "wait" : "rest",
+    now,
+    byItself: byItself(view),
+    byMorning: causes.filter((cause) => !isNow(cause) && !mending.includes(cause.key)).map(todoOf),
+    whenYouLike: all.filter((cause) => !isWorth(cause)).map(todoOf),
+    until,
+  };
+}
+
+/** Data stores whose primary gives its role away because its disk is full, or its gate gone (HOLDER-7). */
+function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
+  return dataStores.filter(
+    ({ primary, takeover, durable, members, stalled }) =>
+      [isFullText, lacksGateText].some((text) => stalled === text(primary?.member ?? "")) &&
+      takeover?.needs === "nothing" &&
+      durable.acknowledgements > 0 &&
+      members
+        .filter(({ name }) => durable.standbys.includes(name))
+        .every((copy) => copy.streaming && !hasError(copy)),
+  );
+}
+
+/** Whether writes can be expected back without anybody. */
+function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
+  const heard = livingOf(hostViews(view));
+  const hasCopy = members.length === 0 || members.some((member) => heard.includes(hostOf(member)));
+  // The time without a majority says nothing about how long a takeover takes.
+  const isBegun = !reachesMajority({
+    ...view,
+    regions: view.regions.map((one) => ({ ...one, agentAlive: one.agentAlive && !one.isJustBack })),
+  });
+  return reachesMajority(view) && hasCopy && (unledMs < takeoverMaxMs || isBegun);
+}
+
+/** Regions without which, if they are silent, a data store takes no writes, or only at the price of others. */
+function missedRegions(view: StatusView): readonly RegionName[] {
+  const unled = view.dataStores.filter(lacksPrimary);
+  const stuck = view.dataStores.filter(({ stalled, isStrict }) => stalled && isStrict);
+  // When its lease has ended, nobody will be able to show that it has every write.
+  const lone = withSilentPrimary(view).filter(
+    ({ durable, takeover }) => takeover?.needs === "repair" && durable.acknowledgements === 0,
+  );
+  const awaited = (store: DataStoreView) =>
+    copiesOf(store).flatMap(({ name, region }) => (store.durable.standbys.includes(name) ? [region] : []));
+  return view.regions
+    .map(({ name }) => name)
+    .filter(
+      (name) =>
+        unled.some((store) => (store.asks ? store.asks.awaits.includes(name) : !isOnItsWay(store, view))) ||
+        stuck.some((store) => awaited(store).includes(name)) ||
+        lone.some(({ primary }) => primary?.region === name),
+    );
+}
+
+function adviceOnStuck(view: StatusView): string {
+  return reachesMajority(view)
+    ? "each agent has its own reason: ask those of the other regions (holdfast status --agent REGION)"
+    : "ask the other regions first, since this one may be cut off (holdfast status --agent REGION); if none answers, no region can take over until more agents run: start them";
+}
+
+function todoOf({ effects, ...cause }: Cause): Todo {
+  const told = effects.map(({ key, text, subject }) => ({ key, text, subject: subject.split("/")[0] ?? "" }));
+  return { ...alertJson(cause), ...(told.length > 0 && { effects: told }) };
+}
+
+function decision(
+  { name }: DataStoreView,
+  { kind, awaits }: NonNullable<DataStoreView["asks"]>,
+  view: StatusView,
+): Todo {
+  const about = { key: stopped + name, urgency: "page" } as const;
+  if (kind === "approval")
+    return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
+  const order = `holdfast failover ${name} --allow-data-loss`;
+  return awaits.length === 0
+    ? { ...about, text: `writes to ${name} resume only if you accept that some are lost`, advice: order }
+    : {
+        ...about,
+        text: `writes to ${name} wait for ${describeNames(awaits)}, which may have the latest commits`,
+        advice: `bring back ${missingOf(awaits, view)}, and nothing is lost; if that is impossible: ${order}`,
+      };
+}
+
+/** The host of a region whose agent is heard is there already. */
+function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
+  const heard = livingOf(hostViews({ regions }));
+  if (!awaits.some((name) => heard.includes(name)))
+    return awaits.length === 1 ? "its host" : "one of their hosts";
+  return awaits
+    .map((name) => (heard.includes(name) ? `the standby in ${name}` : `the host of ${name}`))
+    .join(" or ");
+}
+
+function byItself(view: StatusView): readonly string[] {
+  const { dataStores, regions, isStoreLost, region: self } = view;
+  if (isStoreLost) return [`${self} will have more information once it reaches the control store`];
+  const silent = withSilentPrimary(view);
+  const leaving = handingOver(view);
+  return [
+    ...dataStores.flatMap((store) => {
+      const { name, primary, holding, asks, phase, survival } = store;
+      const isRegionLost = regions.some(
+        (one) => one.name === primary?.region && livenessOf(one) === "silent",
+      );
+      const takeover = (!isRegionLost && survival?.[0]) || store.takeover;
+      if (asks || phase === "none" || phase === "released") return [];
+      if (silent.includes(store))
+        return takeover?.needs === "nothing"
+          ? [
+              `${takeover.member ?? takeover.region} takes over writes to ${name} if ${primary && hostOf(primary)} stays silent`,
+            ]
+          : [];
+      if (leaving.includes(store))
+        return [`${takeover?.member ?? takeover?.region} takes over writes to ${name}: ${store.stalled}`];
+      // With a primary it is what a planned return waits for.
+      if (primary !== null) return holding.includes(failbackWaitText) ? [holding] : [];
+      const isFirst = phase === "claimed" && store.epoch === 1;
+      if (isFirst || !isOnItsWay(store, view)) return [];
+      const asking = view.mode === "auto" ? "" : " and an operator approves";
+      return [
+        `another ${store.members.some(({ hostName }) => hostName) ? "member" : "region"} takes over writes to ${name} if it can${asking}${holding && `: ${holding}`}`,
+      ];
+    }),
+    ...regions
+      .filter((region) => livenessOf(region) === "silent")
+      .map(({ name }) => `${name} rejoins once its agent runs and is reachable`),
+    ...dataStores.flatMap((store) => {
+      const isOpen = store.takeover?.needs === "repair" && mendingKeys(store, view).length > 0;
+      const meanwhile = isOpen ? `; meanwhile ${store.name} is not protected` : "";
+      return returningOf(store, view).map(
+        ({ name }) => `${name} becomes a standby again, as long as its agent runs${meanwhile}`,
+      );
+    }),
+    ...(view.archives ?? [])
+      .filter(({ problem }) => problem !== "")
+      .map(({ place }) => `the agents keep retrying the stalled archive ${place}`),
+  ];
+}
+
+/** Members that are on their way back to the primary, and have met nothing that needs a person. */
+function returningOf({ members, primary, epoch }: DataStoreView, view: StatusView): readonly MemberView[] {
+  // An agent that is late may have been removed.
+  const heard = reportingRegions(hostViews(view));
+  return members.filter(
+    (member) =>
+      primary !== null &&
+      (member.state === "rejoining" || isLeftBehind(member, epoch, view)) &&
+      heard.includes(hostOf(member)) &&
+      !member.isFailing &&
+      !hasError(member),
+  );
+}
+
+/** Conditions that are nobody's work, because all that the data store lacks is on its way, as after each switchover. */
+function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
+  const returning = returningOf(store, view);
+  const heard = livingOf(hostViews(view));
+  const isAll = copiesOf(store).every(
+    (copy) => heard.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
+  );
+  return returning.length > 0 && isAll ? [`unprotected/${store.name}`] : [];
+}
+
+/** A primary that has handed over, and whose agent has nothing against starting it again. */
+function isLeftBehind(member: MemberView, epoch: Epoch, { mode }: StatusView): boolean {
+  return mode !== "observe" && member.state === "stopped" && member.epoch === epoch - 1 && !member.because;
+}
+
+/** The worst that the loss of one more region would bring. */
+function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): string {
+  const living = livingOf(regions);
+  const left = outlooks.filter(({ region }) => living.includes(region));
+  const worst =
+    left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");
+  const too = regions.some((one) => livenessOf(one) === "silent") ? " too" : "";
+  const [effect = "service would be degraded"] = worst?.effects ?? [];
+  return worst === undefined ? "" : `if ${worst.region} failed${too}, ${effect}`;
+}

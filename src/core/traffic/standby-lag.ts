@@ -1,0 +1,46 @@
+/**
+ * Computes until when clients may read from a standby, from positions of the primary and of the standby's replay.
+ *
+ * - What counts is what the standby has replayed, not what it has received: only that is visible.
+ * - COPYLAG-2. A standby is as old as the newest word of its primary that it has replayed. Without news of the primary it ages, however little
+ *   is written.
+ */
+import type { Lsn } from "../model/database/lsn.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
+
+/** Where a data store says nothing. An agent tells its position every 3 s at most, and up to 8 s apart in a planned change. */
+export const readLagMaxMs: SpanMs = 15_000;
+
+/** The primary's position, and when its record was seen. */
+export type ObservedPosition = readonly [at: InstantMs, position: Lsn];
+
+/** Ample for a minute of records. */
+const heardMax = 256;
+
+/** Oldest first, with one more. */
+export function recordPosition(
+  heard: readonly ObservedPosition[],
+  next: ObservedPosition,
+): readonly ObservedPosition[] {
+  if (heard.at(-1)?.[0] === next[0]) return heard;
+  return [...heard, next].slice(-heardMax);
+}
+
+/** How new the standby's data is: all that was committed before that instant is visible. null: not known. */
+export function freshAt(heard: readonly ObservedPosition[], replayed: Lsn): InstantMs | null {
+  return heard.findLast(([, position]) => position <= replayed)?.[0] ?? null;
+}
+
+export interface ReadTerms {
+  /** Clients may read until then. */
+  readonly until: InstantMs;
+  /** They must go elsewhere while there is time. */
+  readonly leave: boolean;
+}
+
+/** null: clients may not read there. */
+export function readTerms(fresh: InstantMs | null, lagMaxMs: SpanMs, now: InstantMs): ReadTerms | null {
+  if (fresh === null || fresh + lagMaxMs <= now) return null;
+  const until = fresh + lagMaxMs;
+  return { until, leave: until - now < Math.min(2000, lagMaxMs / 4) };
+}

@@ -1,0 +1,99 @@
+/**
+ * Limits the writes under way after a change or failure of the primary: few at first, and one more after each success, so that each round
+ * of writes doubles the limit.
+ *
+ * Otherwise all held writes would arrive at once, and overload a database that has just been promoted (SAFE-16). A limit that grows only
+ * with time does not work: with commits of 0.3 s, requests waited for longer than a try may take, timed out, and were sent again. Without a
+ * failure or a change there is no limit.
+ */
+import type { InstantMs, SpanMs } from "../model/time.ts";
+
+export interface WriteRamp {
+  /** Writes that might be under way at `since`; Infinity: as many as come. */
+  readonly limit: number;
+  /** When the primary changed or last failed. Earlier writes say nothing about its capacity. */
+  readonly since: InstantMs;
+  /** When the limit was last halved, or `since`. Earlier writes do not halve it again. */
+  readonly halvedAt: InstantMs;
+  /** Of the writes that succeeded meanwhile. Infinity: none has. */
+  readonly fastestMs: SpanMs;
+  /** Whether writes go through the region of the primary: see `prefersPrimaryRegion`. */
+  readonly isNew: boolean;
+}
+
+export const unlimited: WriteRamp = {
+  limit: Number.POSITIVE_INFINITY,
+  since: 0,
+  halvedAt: 0,
+  fastestMs: Number.POSITIVE_INFINITY,
+  isNew: false,
+};
+
+/** Enough for a first estimate, and so that slow writes do not wait for each other. */
+const few = 8;
+/** As many sessions as are ready at a new primary when its gate opens. */
+const first = 4;
+/** Beyond this the bulkhead of each upstream is the limit. */
+const enough = 512;
+const doublesEveryMs = 100;
+
+export function afterWriterFailed(now: InstantMs): WriteRamp {
+  return { ...unlimited, limit: few, since: now, halvedAt: now, isNew: true };
+}
+
+/**
+ * The limit for a new primary, which has few sessions yet. Writes resume with the first success, and that write waits for all sessions that
+ * others open at the same time.
+ */
+export function afterWriterChanged(now: InstantMs): WriteRamp {
+  return { ...unlimited, limit: first, since: now, halvedAt: now, isNew: true };
+}
+
+/** A write that has just ended. */
+export interface Write {
+  readonly now: InstantMs;
+  readonly tookMs: SpanMs;
+  /** How long a try may take. */
+  readonly timeoutMs: SpanMs;
+  /** Writes under way now. */
+  readonly underWay: number;
+}
+
+/**
+ * Halves the limit when the primary, or a service before it, cannot handle the writes under way, as TCP does after a loss. Otherwise each
+ * write would time out, be executed all the same, and be sent again. Writes that were under way together halve it only once; then the result
+ * is the same object.
+ */
+export function afterWriterBusy(returning: WriteRamp, { now, tookMs, underWay }: Write): WriteRamp {
+  if (now - tookMs < returning.halvedAt) return returning;
+  return { ...returning, limit: Math.max(few, Math.floor(underWay / 2)), halvedAt: now, isNew: false };
+}
+
+/**
+ * Detects a queue before it is too long: a write takes a large part of its time limit, although others were much faster. From a quarter of
+ * that limit on, the allowed number grows only by one per round. From a half on, the primary counts as busy.
+ */
+export function afterWriteSucceeded(returning: WriteRamp, write: Write): WriteRamp {
+  const { limit } = returning;
+  if (limit === Number.POSITIVE_INFINITY) return returning;
+  const { tookMs, timeoutMs } = write;
+  const fastestMs = Math.min(returning.fastestMs, tookMs);
+  const next = { ...returning, fastestMs };
+  const share = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
+  if (share > 0.5) return afterWriterBusy(next, write);
+  const grown = limit + (share > 0.25 ? 1 / limit : 1);
+  return enough < grown ? unlimited : { ...next, limit: grown };
+}
+
+/**
+ * Whether writes go through the region of the primary for now. Only there does a new session take milliseconds. From other regions it takes
+ * six round trips, and the first writes would wait for all the sessions that these regions open at once.
+ */
+export function prefersPrimaryRegion({ isNew, limit }: WriteRamp): boolean {
+  return isNew && limit < 2 * few;
+}
+
+/** Writes that may be under way now. */
+export function limitAt({ limit, since }: WriteRamp, now: InstantMs): number {
+  return Math.max(limit, Math.min(few, limit * 2 ** Math.max(0, (now - since) / doublesEveryMs)));
+}

@@ -1,0 +1,335 @@
+/**
+ * Knows who sends a request, from the record of people. The control store has it for all regions; each agent keeps a copy on disk, and so
+ * lets people in while the store is away.
+ *
+ * - ACCOUNT-1. The copy with the highest number stands. An agent brings it back to a store that has an older one, or none.
+ * - Each request is judged by the current record, so removing an account ends its tokens and sessions at once.
+ */
+
+import { randomBytes } from "node:crypto";
+import { z } from "zod";
+import { type ChangeResult, changeUsers, withoutProposal, withProposal } from "../../core/auth/directory.ts";
+import {
+  type Actor,
+  type Grant,
+  type IdentityProvider,
+  noUsers,
+  type Proposal,
+  roles,
+  type UsersChange,
+  type UsersRecord,
+} from "../../core/model/access/users.ts";
+import { recordKeys } from "../../core/model/record.ts";
+import { digest } from "../../host/digest.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { RecordSigner } from "../../ports/secrets.ts";
+import type { Store, StoredRecord } from "../../ports/store.ts";
+import type { Log } from "../../runtime/log.ts";
+import { failureOf, updateRecord } from "../../runtime/writes.ts";
+import type { IdentityTokens } from "./identity-provider.ts";
+import { type Session, sessionIn, sessionPrefix, sessionToken } from "./sessions.ts";
+
+/** A working day. */
+const sessionMs = 12 * 3_600_000;
+/** Each asks the identity provider two or three times, and anybody may try. */
+const loginsMax = 8;
+/** People talk it over, and look at the status. */
+export const proposalMs = 3_600_000;
+
+export type Identified =
+  | { readonly kind: "known"; readonly actor: Actor; readonly until: number | null }
+  | { readonly kind: "unknown"; readonly because: string };
+
+export type UsersOutcome =
+  | { readonly kind: "changed"; readonly record: UsersRecord; readonly token: string | null }
+  | { readonly kind: "refused" | "failed" | "unknown"; readonly because: string };
+
+export interface LoggedIn {
+  readonly token: string;
+  readonly session: Session;
+}
+
+export interface UsersParts {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly seal: RecordSigner;
+  readonly log: Log;
+  /** The copy on this host. */
+  readonly disk: { readonly load: () => string | null; readonly save: (text: string) => Promise<void> };
+  /** Emergency accesses as the audit knows them. `saw`: one was used here, perhaps before this region has heard of it. */
+  readonly glass: { readonly isEnded: (id: string) => boolean; readonly saw: (session: Session) => void };
+}
+
+const grant = { role: z.enum(roles), services: z.array(z.string()), regions: z.array(z.string()) };
+/** Fields of later versions are carried on. */
+const peopleRecord = z.looseObject({
+  schema: z.literal(1),
+  number: z.int().min(0),
+  accounts: z.array(
+    z.looseObject({
+      name: z.string(),
+      kind: z.enum(["person", "service"]),
+      ...grant,
+      tokens: z.array(z.looseObject({ id: z.string(), hash: z.string(), until: z.number() })),
+    }),
+  ),
+  provider: z.looseObject({ issuer: z.string(), clientId: z.string(), claim: z.string() }).nullable(),
+  sharedToken: z.enum(["admin", "processes"]),
+  sessionsSince: z.number(),
+  proposals: z.array(z.looseObject({ id: z.string(), until: z.number() })),
+});
+
+const tokenPrefix = "hfp_";
+
+export class Users {
+  readonly #parts: UsersParts;
+  #record: UsersRecord;
+  /** Of the store's record; 0: none. `number`: what the store has. */
+  #stored = { revision: 0, number: -1 };
+
+  #logins = 0;
+
+  constructor(parts: UsersParts) {
+    this.#parts = parts;
+    this.#record = this.#read(parts.disk.load() ?? "", "the copy on this host") ?? noUsers;
+  }
+
+  get record(): UsersRecord {
+    return this.#record;
+  }
+
+  /** A record of the control store has changed. */
+  hear({ key, value, revision }: StoredRecord): void {
+    if (key !== recordKeys.people) return;
+    const read = this.#read(value, "the control store's record");
+    if (read === null) return;
+    this.#stored = { revision, number: read.number };
+    if (read.number > this.#record.number) this.#take(read, value);
+  }
+
+  /** ACCOUNT-1. Called regularly once the store was read. */
+  async look(): Promise<void> {
+    const { number, provider } = this.#record;
+    // Not only at the next login: an upgrade may have replaced the files of this agent by then.
+    if (provider !== null)
+      await Promise.all([import("./identity-provider.ts"), import("./browser-login.ts")]).catch(
+        () => undefined,
+      );
+    if (number === 0 || number <= this.#stored.number) return;
+    const outcome = await updateRecord(this.#parts, recordKeys.people, (found) => {
+      if (found) this.hear(found);
+      return this.#record.number <= this.#stored.number ? "" : this.#record;
+    });
+    if (outcome.kind !== "succeeded") return;
+    this.#stored = { revision: outcome.revision, number };
+    this.#parts.log(
+      "warning",
+      "the control store had an older record of users, or none: it was replaced with this region's record",
+      {
+        number,
+      },
+    );
+  }
+
+  identify(token: string): Identified {
+    const now = this.#parts.clock.wall();
+    if (token.startsWith(sessionPrefix)) return this.#ofSession(token, now);
+    const hash = digest(token);
+    for (const account of this.#record.accounts)
+      for (const { hash: known, id, until } of account.tokens)
+        if (known === hash)
+          return until <= now
+            ? unknown(`token ${id} of ${account.name} expired at ${timeOf(until)}`)
+            : { kind: "known", actor: actorOf(account.name, "token", account), until };
+    return unknown(
+      token.startsWith(tokenPrefix)
+        ? "the token was revoked, its account removed, or this agent has not received it yet"
+        : "the bearer token does not match the agent's token",
+    );
+  }
+
+  #ofSession(token: string, now: number): Identified {
+    const session = sessionIn(token, this.#parts.seal);
+    if (session === null) return unknown("no region of this topology has issued this session");
+    const { name, how, id, at, until, ofAccount } = session;
+    const what = how === "session" ? `the session of ${name}` : `the access of ${name}`;
+    if (until <= now) return unknown(`${what} expired at ${timeOf(until)}`);
+    if (at < this.#record.sessionsSince || this.#parts.glass.isEnded(id))
+      return unknown(`${what} was revoked`);
+    if (how === "break-glass") this.#parts.glass.saw(session);
+    const account = how === "session" ? this.#accountOf(name) : undefined;
+    if (ofAccount && !account) return unknown(`${name} has no account any more`);
+    return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until };
+  }
+
+  /** Providers tell an address with the capitals that somebody once typed. Only ASCII is folded: the Kelvin sign is no K. */
+  #accountOfAddress(address: string) {
+    const folded = (text: string) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+    return this.#record.accounts.find((one) => folded(one.name) === folded(address) && one.kind === "person");
+  }
+
+  #accountOf(name: string) {
+    return this.#record.accounts.find((one) => one.name === name && one.kind === "person");
+  }
+
+  /** Opens a session for a person whom the identity provider names, if an account or a group gives a role. Rejects with a sentence. */
+  async login(tokens: IdentityTokens): Promise<LoggedIn> {
+    const { provider } = this.#record;
+    if (provider === null)
+      throw new Error(
+        'there is no identity provider: an admin names one with "holdfast auth users provider"',
+      );
+    if (loginsMax <= this.#logins) throw new Error("too many logins are in progress: try again");
+    this.#logins++;
+    try {
+      return await this.#login(provider, tokens);
+    } finally {
+      this.#logins--;
+    }
+  }
+
+  async #login(provider: IdentityProvider, tokens: IdentityTokens): Promise<LoggedIn> {
+    // An agent starts sooner without it, and most need it never.
+    const { claimsOf } = await import("./identity-provider.ts");
+    const { name, groups, unsure } = await claimsOf(this.#parts.clock, provider, tokens);
+    const account =
+      this.#accountOf(name) ?? (provider.claim === "email" ? this.#accountOfAddress(name) : undefined);
+    const given = groups.flatMap((group) =>
+      Object.hasOwn(provider.groups, group) ? [provider.groups[group] as Grant["role"]] : [],
+    );
+    // A person in several groups has the last of these roles. No role but `admin` includes `approver`.
+    const role = roles.findLast((one) => given.includes(one));
+    if (!account && role === undefined)
+      throw new Error(
+        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${unsure && `; ${unsure}`}): an admin adds one with "holdfast auth users add ${name} --role ROLE"`,
+      );
+    const { services, regions } = account ?? { services: [], regions: [] };
+    return this.#open({
+      how: "session",
+      name: account?.name ?? name,
+      grant: {
+        role: account?.role ?? (role as Grant["role"]),
+        services: [...services],
+        regions: [...regions],
+      },
+      ofAccount: account !== undefined,
+      why: "",
+      forMs: sessionMs,
+    });
+  }
+
+  /** Needs neither the store nor an identity provider. */
+  breakGlass(by: string, why: string, forMs: number): LoggedIn {
+    const grant: Grant = { role: "admin", services: [], regions: [] };
+    return this.#open({ how: "break-glass", name: by, grant, ofAccount: false, why, forMs });
+  }
+
+  #open({ forMs, ...given }: Omit<Session, "id" | "at" | "until"> & { readonly forMs: number }): LoggedIn {
+    const at = this.#parts.clock.wall();
+    const session = { ...given, id: randomBytes(4).toString("hex"), at, until: at + forMs };
+    return { session, token: sessionToken(session, this.#parts.seal) };
+  }
+
+  async change(change: UsersChange, by: string, signal: AbortSignal): Promise<UsersOutcome> {
+    const token = `${tokenPrefix}${randomBytes(32).toString("base64url")}`;
+    const made = { id: randomBytes(4).toString("hex"), hash: digest(token) };
+    const at = this.#parts.clock.wall();
+    const outcome = await this.#swap((record) => changeUsers(record, change, made, by, at), signal);
+    if (outcome.kind !== "changed") return outcome;
+    return { kind: "changed", record: outcome.record, token: outcome.madeToken ? token : null };
+  }
+
+  async propose(
+    proposal: Omit<Proposal, "id" | "at" | "until">,
+    signal: AbortSignal,
+  ): Promise<Proposal | string> {
+    const at = this.#parts.clock.wall();
+    // A repeated request, perhaps through another agent, needs only one confirmation.
+    const isSame = ({ by, request, until }: Proposal) =>
+      by === proposal.by &&
+      request.path === proposal.request.path &&
+      request.body === proposal.request.body &&
+      at < until;
+    const known = this.#record.proposals.find(isSame);
+    if (known) return known;
+    const made: Proposal = { ...proposal, id: randomBytes(3).toString("hex"), at, until: at + proposalMs };
+    const outcome = await this.#swap((record) => withProposal(record, made, at), signal);
+    return outcome.kind === "changed" ? made : outcome.because;
+  }
+
+  /**
+   * Takes the proposal out, so that it is performed once. `judge` says why it may not be; empty: it may. It judges the record that is
+   * changed, since this agent may not have heard of the proposal yet.
+   */
+  async takeProposal(
+    id: string,
+    judge: (proposal: Proposal) => string,
+    signal: AbortSignal,
+  ): Promise<Proposal | Exclude<UsersOutcome, { kind: "changed" }>> {
+    const at = this.#parts.clock.wall();
+    let taken: Proposal | undefined;
+    const outcome = await this.#swap((record) => {
+      taken = record.proposals.find((one) => one.id === id && at < one.until);
+      const because = taken ? judge(taken) : `no action with the id ${id} waits for a second user`;
+      return because === ""
+        ? { kind: "changed", record: withoutProposal(record, id, at), madeToken: false }
+        : { kind: "refused", because };
+    }, signal);
+    return outcome.kind === "changed" ? (taken as Proposal) : outcome;
+  }
+
+  async #swap(
+    next: (record: UsersRecord) => ChangeResult,
+    signal: AbortSignal,
+  ): Promise<ChangeResult | { readonly kind: "failed" | "unknown"; readonly because: string }> {
+    let changed: ChangeResult | undefined;
+    const change = (found: StoredRecord | null) => {
+      if (found) this.hear(found);
+      changed = next(this.#record);
+      return changed.kind === "refused" ? "" : changed.record;
+    };
+    const outcome = await updateRecord(this.#parts, recordKeys.people, change, signal);
+    if (outcome.kind === "succeeded")
+      this.hear({
+        key: recordKeys.people,
+        value: JSON.stringify(outcome.record),
+        revision: outcome.revision,
+      });
+    if (outcome.kind === "failed" || outcome.kind === "unknown")
+      return { kind: outcome.kind, because: failureOf(outcome) };
+    return changed as ChangeResult;
+  }
+
+  #take(record: UsersRecord, text: string): void {
+    this.#record = record;
+    this.#parts.disk.save(text).catch((error: Error) =>
+      this.#parts.log("warning", "the record of users is not on this host's disk, and is lost at a restart", {
+        because: error.message,
+      }),
+    );
+  }
+
+  #read(text: string, what: string): UsersRecord | null {
+    if (text === "") return null;
+    try {
+      return peopleRecord.parse(JSON.parse(text)) as unknown as UsersRecord;
+    } catch (error) {
+      this.#parts.log("alarm", `${what} of users cannot be read, and is ignored`, {
+        because: (error as Error).message.slice(0, 300),
+      });
+      return null;
+    }
+  }
+}
+
+function actorOf(name: string, how: Actor["how"], { role, services, regions }: Grant): Actor {
+  return { name, how, grant: { role, services, regions } };
+}
+
+function unknown(because: string): Identified {
+  return { kind: "unknown", because };
+}
+
+function timeOf(at: number): string {
+  return new Date(at).toISOString();
+}

@@ -1,0 +1,228 @@
+/** What a step is for people: in words, as a command, when it is done, and how it is taken back. */
+
+import { type Action, rules } from "../../../core/auth/rules.ts";
+import type { Role } from "../../../core/model/access/users.ts";
+import { withoutLogin } from "../../../core/model/address.ts";
+import type { Condition, OutsideAct, PlanStep, PlanStepView, StepAct } from "../../../core/model/plan.ts";
+import { describeSpan } from "../../../core/model/primitives/describe.ts";
+
+export type StepDescription = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
+
+/** `why`: goes into the records. */
+export function describeStep(
+  { act, until, undo }: Pick<PlanStep, "act" | "until" | "undo">,
+  why: string,
+): StepDescription {
+  const words = actWords(act, `'${why.replaceAll("'", "")}'`);
+  return {
+    ...words,
+    ...(until && { until: `${words.until && `${words.until}, and `}${conditionText(until)}` }),
+    ...(undo && { undo: outsideCommand(undo) || outsideText(undo) }),
+  };
+}
+
+function actWords(act: StepAct, reason: string): StepDescription {
+  const who = (rule: Action): readonly Role[] => rules[rule].roles;
+  switch (act.kind) {
+    case "drain":
+    case "undrain": {
+      const { region, service, percent = 100, version, maintenance } = act;
+      const of = service === undefined ? "" : ` --service ${service}`;
+      const share = percent === 100 ? "" : `${percent} % of the `;
+      const what = `${share}requests${service === undefined ? "" : ` to ${service}`}`;
+      const to = version === undefined ? "" : ` --to-version ${version}`;
+      const drain = maintenance
+        ? `holdfast maintenance ${region} --begin${maintenance.alone ? " --alone" : ""} --reason ${reason}`
+        : `holdfast traffic drain ${region}${of}${percent === 100 ? "" : ` --percent ${percent}`}${to} --reason ${reason}`;
+      const undrain = maintenance
+        ? `holdfast maintenance ${region} --end`
+        : `holdfast traffic undrain ${region}${of}`;
+      if (version !== undefined)
+        return {
+          text: `Route ${what} in ${region} to version ${version}`,
+          command: drain,
+          until: `the edges of ${region} send the requests to that version`,
+          undo: undrain,
+          who: who("drain"),
+        };
+      return act.kind === "drain"
+        ? {
+            text: `Route ${what} out of ${region}`,
+            command: drain,
+            until: `edges and DNS records send ${share === "" ? "no requests" : "correspondingly fewer"} there`,
+            undo: undrain,
+            who: who("drain"),
+          }
+        : {
+            text: `Route ${what} to ${region} again`,
+            command: undrain,
+            until: `edges and DNS records send requests to ${region} again`,
+            undo: drain,
+            who: who("drain"),
+          };
+    }
+    case "switchover": {
+      const { dataStore, from, toRegion } = act;
+      return {
+        text: `Hand ${dataStore} over to ${toRegion ?? "another region"}`,
+        command: `holdfast switchover ${dataStore}${toRegion === null ? "" : ` --to ${toRegion}`} --reason ${reason}`,
+        until: ledText(dataStore, toRegion, from),
+        undo: `holdfast failback ${dataStore}${from === null ? "" : ` --to ${from}`} --reason ${reason}`,
+        who: who("switchover"),
+      };
+    }
+    case "approve":
+      return {
+        text: `Approve the failover of ${act.dataStore}`,
+        command: `holdfast approve ${act.dataStore} --reason ${reason}`,
+        until: ledText(act.dataStore, null, act.from),
+        undo: null,
+        who: who("approve"),
+      };
+    case "failback":
+      return {
+        text: `Give ${act.dataStore} back to ${act.toRegion}`,
+        command: `holdfast failback ${act.dataStore} --to ${act.toRegion} --reason ${reason}`,
+        until: ledText(act.dataStore, act.toRegion, null),
+        undo: `holdfast switchover ${act.dataStore} --reason ${reason}`,
+        who: who("failback"),
+      };
+    case "degrade": {
+      const off = `holdfast traffic degrade ${act.service} --off`;
+      return {
+        text:
+          act.level === 0
+            ? `Turn all features of ${act.service} on`
+            : `Run ${act.service} at level ${act.level}`,
+        command:
+          act.level === 0
+            ? off
+            : `holdfast traffic degrade ${act.service} --level ${act.level} --reason ${reason}`,
+        until: `${act.service} is at level ${act.level}`,
+        undo: act.level === 0 ? null : off,
+        who: who("degrade"),
+      };
+    }
+    case "command":
+    case "request":
+    case "person":
+      return {
+        text: outsideText(act),
+        command: outsideCommand(act),
+        until:
+          act.kind === "person"
+            ? "an operator confirms it"
+            : `it finishes ${act.kind === "command" ? "with exit code 0" : `with status ${act.expectStatus ?? "200 to 299"}`}`,
+        undo: null,
+        who: who("run-plan"),
+      };
+    case "approval":
+      return {
+        text: `Approve: ${act.text}`,
+        command: "",
+        until: "a user other than the one who started the plan has approved it",
+        undo: null,
+        who: who("approve"),
+      };
+    case "wait":
+      return {
+        text: waitText(act.for),
+        command: lookCommand(act.for),
+        until: conditionText(act.for),
+        undo: null,
+        who: who("see"),
+      };
+    default:
+      return act satisfies never;
+  }
+}
+
+function ledText(dataStore: string, to: string | null, from: string | null): string {
+  return `${to ?? (from === null ? "a region" : `another region than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
+}
+
+function outsideText(act: OutsideAct): string {
+  if (act.kind === "person") return act.text;
+  if (act.kind === "command")
+    return `Run the command ${act.run} on ${act.region === null ? "a host" : `the host of ${act.region}`}`;
+  return `Send ${act.method} to ${withoutLogin(act.url)}`;
+}
+
+/** Empty: there is none. */
+function outsideCommand(act: OutsideAct): string {
+  if (act.kind === "person") return "";
+  if (act.kind === "command") return `grep -A 3 '^${act.run}:' /etc/holdfast/commands.yaml`;
+  const { url, method, headers, body, tokenFile } = act;
+  return [
+    `curl -fsS -X ${method}`,
+    ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
+    ...(tokenFile === null ? [] : [`-H "authorization: Bearer $(cat ${tokenFile})"`]),
+    ...(body === null ? [] : [`-d ${quoted(body)}`]),
+    quoted(withoutLogin(url)),
+  ].join(" ");
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`;
+}
+
+/** How a person sees it. Empty: no command of this host shows it. */
+function lookCommand(condition: Condition): string {
+  switch (condition.kind) {
+    case "prometheus": {
+      const place = `${withoutLogin(condition.url).replace(/\/+$/, "")}/api/v1/query`;
+      return `curl -fsS -G ${quoted(place)} --data-urlencode ${quoted(`query=${condition.query}`)}`;
+    }
+    case "rows":
+    case "sound":
+      return "";
+    default:
+      return "holdfast status";
+  }
+}
+
+function waitText(condition: Condition): string {
+  switch (condition.kind) {
+    case "led-elsewhere":
+      return `Wait until another region has taken ${condition.dataStore} over, by itself`;
+    case "back":
+      return `Wait until ${condition.region} is healthy again`;
+    case "served":
+      return "Check that customers are served";
+    case "rows":
+      return `Check the data of ${condition.dataStore}`;
+    default:
+      return `Wait until ${conditionText(condition)}`;
+  }
+}
+
+export function conditionText(condition: Condition): string {
+  switch (condition.kind) {
+    case "led-elsewhere":
+      return ledText(condition.dataStore, null, condition.from);
+    case "back":
+      return `the agent of ${condition.region} reports, its standbys stream, and its services respond`;
+    case "served":
+      return "every data store accepts writes, every service answers, and no synthetic check fails";
+    case "whole":
+      return `every region answers, and none besides ${condition.besides} is drained`;
+    case "sound":
+      return `the canary version of ${condition.service} in ${condition.region} fails no more often and is no slower than the rest, in ${condition.requests} requests and ${describeSpan(condition.forMs)}`;
+    case "journey":
+      return `the synthetic check ${condition.name} of ${condition.service} passes`;
+    case "copies":
+      return `every standby of ${condition.dataStore} streams${condition.lagBytesMax === null ? "" : `, at most ${condition.lagBytesMax} bytes behind`}`;
+    case "prometheus": {
+      const { query, url, atLeast, atMost } = condition;
+      const bounds = [
+        atLeast === null ? "" : `at least ${atLeast}`,
+        atMost === null ? "" : `at most ${atMost}`,
+      ];
+      return `${query} is ${bounds.filter((one) => one !== "").join(" and ")} at ${withoutLogin(url)}`;
+    }
+    case "rows":
+      return `"${condition.query}" gives ${condition.expect} in ${condition.database ?? condition.dataStore}`;
+    default:
+      return condition satisfies never;
+  }
+}

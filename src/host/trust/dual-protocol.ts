@@ -1,0 +1,84 @@
+/** Lets an HTTP server answer in TLS and in plain text at one address: the first byte of a connection tells them apart. */
+import type { Server } from "node:http";
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
+import { TlsAcceptor } from "./accept-tls.ts";
+import type { LiveTrust } from "./live-trust.ts";
+import { type Peer, peerOf } from "./peer.ts";
+
+/** Of a TLS record that holds a handshake (RFC 8446, 5.1); no HTTP method begins so. */
+const handshake = 22;
+/** For the first byte. */
+const silentMs = 10_000;
+
+/** To be called before the server listens. A host without certificates is served in plain text, as if this had not been called. */
+export function serveTlsAndPlain(server: Server, trust: LiveTrust): void {
+  const [serve, ...others] = server.listeners("connection") as ((socket: Socket) => void)[];
+  if (serve === undefined || others.length > 0)
+    throw new Error("an HTTP server has one listener for connections");
+  const inHttp = (socket: Socket) => serve.call(server, socket);
+  const inPlainText = (socket: Socket) => {
+    if (trust.isRequired) late.add(socket);
+    plain.add(socket);
+    inHttp(socket);
+  };
+  let acceptor: TlsAcceptor | null = null;
+  let wasRequired = trust.isRequired;
+  const follow = () => {
+    const { credentials, isRequired } = trust;
+    // Their clients come back over TLS, instead of sending one more token in plain text.
+    if (isRequired && !wasRequired) server.closeIdleConnections();
+    wasRequired = isRequired;
+    if (credentials === null) acceptor = null;
+    else if (acceptor === null) acceptor = new TlsAcceptor(credentials, inHttp);
+    else for (const socket of acceptor.replace(credentials)) socket.destroy();
+  };
+  follow();
+  trust.onChange(follow);
+  const plain = new WeakSet<Socket>();
+  // One that is busy then gets its answer, and ends.
+  server.prependListener("request", ({ socket }, answer) => {
+    if (trust.isRequired && plain.has(socket)) answer.shouldKeepAlive = false;
+  });
+  // HTTP knows none that has said nothing yet, or is in its handshake, and would wait for them when the server ends.
+  const open = new Set<Socket>();
+  const closeAll = server.closeAllConnections.bind(server);
+  server.closeAllConnections = () => {
+    closeAll();
+    for (const socket of open) socket.destroy();
+  };
+  server.removeAllListeners("connection");
+  server.on("connection", (socket: Socket) => {
+    if (acceptor === null) return inPlainText(socket);
+    open.add(socket);
+    socket.once("close", () => open.delete(socket));
+    const giveUp = () => socket.destroy();
+    socket.setTimeout(silentMs, giveUp);
+    socket.on("error", giveUp);
+    socket.once("readable", () => {
+      const first = socket.read() as Buffer | null;
+      socket.setTimeout(0).removeListener("timeout", giveUp).removeListener("error", giveUp);
+      if (first === null) return giveUp();
+      if (first[0] === handshake && acceptor !== null) return acceptor.accept(socket, first);
+      socket.unshift(first);
+      inPlainText(socket);
+    });
+  });
+}
+
+const late = new WeakSet<Socket>();
+
+/** Whether a connection came in plain text when every process spoke TLS already. */
+export function isLatePlainText(socket: Socket): boolean {
+  return late.has(socket);
+}
+
+const known = new WeakMap<Socket, Peer>();
+
+/** Who asks on this connection; null: it is in plain text. */
+export function tlsPeerOf(socket: Socket): Peer | null {
+  if (!(socket instanceof TLSSocket)) return null;
+  const found = known.get(socket) ?? peerOf(socket);
+  known.set(socket, found);
+  return found;
+}

@@ -1,0 +1,50 @@
+/** Finds the error in an answer whose status says that all is well: many services show people a page about it, with status 200. */
+
+const textMax = 120;
+const isError =
+  /\berror (?:has |was )?(?:occurr?ed|happened|encountered)|\b(?:internal|fatal|database|connection|server|query|sql) error\b|uncaught \w*(?:error|exception)|SQLSTATE|(?:something|things?) went wrong|try again later|temporarily unavailable|\b(?:could not|cannot|can't|unable to|failed to) connect\b/i;
+
+/** In the service's own words; null: it speaks of none. */
+export function errorInPage(text: string, type: string): string | null {
+  const found = type.includes("json")
+    ? inJson(text)
+    : type.includes("html")
+      ? inLines(linesOf(text))
+      : type.includes("text/plain")
+        ? inLines(text.split("\n"))
+        : null;
+  return found?.slice(0, textMax) ?? null;
+}
+
+function inJson(text: string): string | null {
+  if (!/"(?:errors?|exception)"/i.test(text)) return null;
+  try {
+    const answer: unknown = JSON.parse(text);
+    if (typeof answer !== "object" || answer === null) return null;
+    const [, error] = Object.entries(answer).find(([name]) => /^(errors?|exception)$/i.test(name)) ?? [];
+    const isNone = !error || (Array.isArray(error) && error.length === 0);
+    return isNone ? null : wordsOf(error);
+  } catch {
+    // Longer than what was read.
+    return null;
+  }
+}
+
+/** Of `"x"`, `{"message":"x"}` and `[{"message":"x"}]`: x. */
+function wordsOf(error: unknown): string {
+  const [first] = [error].flat();
+  const { message } = (typeof first === "object" && first !== null ? first : {}) as { message?: unknown };
+  return typeof message === "string" ? message : typeof first === "string" ? first : JSON.stringify(first);
+}
+
+function inLines(lines: readonly string[]): string | null {
+  return lines.find((line) => isError.test(line))?.trim() ?? null;
+}
+
+/** What a browser shows, one line for each element. */
+function linesOf(html: string): readonly string[] {
+  return html
+    .replace(/<!--[\s\S]*?-->|<(script|style|template)\b[\s\S]*?<\/\1>/gi, "")
+    .replace(/\s+/g, " ")
+    .split(/<[^>]*>/);
+}

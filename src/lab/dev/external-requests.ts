@@ -1,0 +1,50 @@
+/** Requests of others through the edge in front: a browser, or a test of the user's own. Its access log has them all. */
+import { readFileSync } from "node:fs";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { routeOf } from "./request-template.ts";
+import type { Visit } from "./traffic.ts";
+import { isVisitor } from "./visitor.ts";
+
+interface Line {
+  readonly time: string;
+  readonly client: string;
+  readonly method: string | null;
+  readonly path: string | null;
+  readonly status: number | null;
+  readonly region: string | null;
+  readonly heldMs: number;
+  readonly durationMs: number;
+  readonly outcome: string;
+  readonly code: string | null;
+}
+
+/** Those that have ended since `since`, by CLOCK_MONOTONIC. */
+export function externalRequestsSince(file: string, since: number): readonly Visit[] {
+  const toMonotonic = monotonicNow() - Date.now();
+  // The last line may still be on its way.
+  return readFileSync(file, "utf8")
+    .split("\n")
+    .slice(0, -1)
+    .flatMap((text): readonly Visit[] => {
+      const line = JSON.parse(text) as Line;
+      const { method, path, status, durationMs, region, heldMs, code } = line;
+      const endedAt = Date.parse(line.time) + toMonotonic;
+      // Who left early has not waited for an answer, and WebSockets have none.
+      const isOther = isVisitor(line.client) || ["gone", "switched"].includes(line.outcome);
+      if (isOther || method === null || path === null || endedAt < since) return [];
+      return [
+        {
+          route: routeOf(method, path),
+          at: endedAt - durationMs,
+          ms: durationMs,
+          status: status ?? 0,
+          failure: line.outcome === "broken" ? "its response was truncated" : "",
+          region: region ?? "",
+          heldMs,
+          code,
+          word: null,
+          complaint: null,
+        },
+      ];
+    });
+}

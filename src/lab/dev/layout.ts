@@ -1,0 +1,189 @@
+/** Where everything of `holdfast dev` is: its regions, the edge in front of them, and the topology that describes both. */
+import { basename, join } from "node:path";
+import { findFreePorts } from "../../adapters/adapters.ts";
+import { type DatabaseSpec, defaultRole } from "../../core/model/database/postgres.ts";
+import type { ProfileName } from "../../core/model/profile.ts";
+import type { DataStore, Service, Topology } from "../../core/model/topology.ts";
+import { composeTopology } from "../compose.ts";
+import { type LabLayout, layOutRegions, type RegionLayout, regionNames } from "../layout.ts";
+import type { ServiceProxyConfig } from "./service-proxy.ts";
+
+/** The region of the edge in front. It has no agent, and no fault hits it. */
+export const frontRegion = "clients";
+
+export interface DevLayout {
+  readonly layout: LabLayout;
+  readonly doors: Readonly<Record<string, ServiceProxyConfig>>;
+  readonly front: {
+    readonly http: number;
+    readonly admin: number;
+    readonly sql: number;
+    readonly accessLog: string;
+  };
+  readonly service: string;
+}
+
+export interface LayoutOptions {
+  readonly root: string;
+  /** Folder of the service. */
+  readonly folder: string;
+  /** What a `holdfast.yaml` beside the service says; null: there is none. */
+  readonly own: Topology | null;
+  readonly front: number;
+  readonly healthPath: string | null;
+  readonly client: { readonly role: string; readonly database: string };
+  /** Unguessable: marks processes, and begins paths that doors answer. */
+  readonly id: string;
+}
+
+export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
+  const { root, own, id, client } = options;
+  const ownService = serviceIn(own);
+  const [ownStore] = storesIn(own);
+  const [first, ...others] = databasesIn(own);
+  const databases = [
+    { name: client.database, extensions: first?.extensions ?? [] },
+    ...others.filter(({ name }) => name !== client.database),
+  ];
+  const names = regionsOf(own);
+  const regions = await layOutRegions({ root, names, witness: false });
+  const taken = regions.flatMap(({ ports }) => Object.values(ports));
+  let further: readonly number[];
+  do further = await findFreePorts(2 + 2 * regions.length);
+  while (further.some((port) => taken.includes(port)));
+  const [admin = 0, sql = 0, ...more] = further;
+  const service = ownService?.name ?? nameFrom(basename(options.folder));
+  const profile = own?.profile.name ?? "balanced";
+  const storeFile = join(root, "control", "store.db");
+  const ownPath = `/.holdfast-${id}`;
+  const doors = Object.fromEntries(
+    regions.map(({ name, dir, ports }, at): [string, ServiceProxyConfig] => [
+      name,
+      {
+        http: ports.service,
+        port: more[2 * at] as number,
+        sql: { listen: more[2 * at + 1] as number, target: ports.edgeTcp },
+        mark: `${id}-${name}`,
+        ownPath,
+        folder: dir,
+        healthPath: options.healthPath ?? ownService?.endpoints[0]?.healthPath ?? null,
+      },
+    ]),
+  );
+  const topologyText = composeTopology({
+    name: service,
+    service,
+    dataStore: ownStore?.shared?.of ?? ownStore?.name ?? `${service}-db`,
+    mode: "auto",
+    profile: profile as ProfileName,
+    store: { kind: "embedded", path: storeFile },
+    healthPath: `${ownPath}/health`,
+    databases: {
+      databases: databases.map(({ name, extensions }) => ({ name, owner: client.role, extensions })),
+      ...(client.role !== "app" && { roles: [{ name: client.role }] }),
+    },
+    // Long enough for a failover, and for a service that connects again after it.
+    rules: { holdMaxMs: 15_000, ...ownService?.rules },
+    // Each client keeps its region, as people do who live near it.
+    traffic: { balance: { regions: "shared" }, affinity: { client: {} } },
+    comment: "Written by `holdfast dev`: a service in three regions of one machine.",
+    regions: [
+      ...regions.map((region) => composedRegion(region)),
+      {
+        name: frontRegion,
+        edge: {
+          name: `edge-${frontRegion}`,
+          httpPort: options.front,
+          adminPort: admin,
+          tcpPort: sql,
+          stateDir: join(root, frontRegion, "edge"),
+        },
+      },
+    ],
+  });
+  return {
+    layout: {
+      root,
+      profile: profile as ProfileName,
+      topologyFile: join(root, "holdfast.yaml"),
+      topologyText,
+      secretsDir: join(root, "secrets"),
+      storeFile,
+      regions,
+    },
+    doors,
+    front: { http: options.front, admin, sql, accessLog: join(root, frontRegion, "access.jsonl") },
+    service,
+  };
+}
+
+function serviceIn(own: Topology | null): Service | undefined {
+  return own?.services.find(({ dataStores }) => dataStores.length > 0) ?? own?.services[0];
+}
+
+/** Those that the service names, and one part of each that every region writes; else the first one. */
+function storesIn(own: Topology | null): readonly DataStore[] {
+  const all = own?.dataStores ?? [];
+  const named = (serviceIn(own)?.dataStores ?? []).flatMap((wanted) =>
+    all.filter(({ name }) => name === wanted),
+  );
+  const parts = all.filter(({ shared, members }) => shared?.members[0]?.name === members[0]?.name);
+  return named.length + parts.length > 0 ? [...named, ...parts] : all.slice(0, 1);
+}
+
+/**
+ * The databases of the service in a `holdfast.yaml`. The first is that of DATABASE_URL; null: the file does not name it. A further data
+ * store without `databases` gets one with its own name.
+ */
+export function databasesIn(own: Topology | null): readonly [DatabaseSpec | null, ...DatabaseSpec[]] {
+  const [main, ...stores] = storesIn(own);
+  const [first = null, ...beside] = main?.databases ?? [];
+  const others = stores.flatMap(
+    ({ name, shared, databases }) =>
+      databases ?? { name: shared?.of ?? name, owner: defaultRole, extensions: [] },
+  );
+  return [first, ...new Map([...beside, ...others].map((one) => [one.name, one])).values()];
+}
+
+/** Names of the databases in the topology of `planLayout`, but for that of DATABASE_URL. */
+export function furtherDatabases({ dataStores }: Topology): readonly string[] {
+  return (dataStores[0]?.databases ?? []).slice(1).map(({ name }) => name);
+}
+
+function composedRegion({ name, dir, ports, member }: RegionLayout) {
+  return {
+    name,
+    agentPort: ports.agent,
+    member: {
+      name: member?.name ?? name,
+      port: ports.postgres,
+      gatePort: ports.gate,
+      dataDir: member?.dataDir ?? join(dir, "data"),
+    },
+    servicePort: ports.service,
+    edge: {
+      name: `edge-${name}`,
+      httpPort: ports.edge,
+      adminPort: ports.edgeAdmin,
+      tcpPort: ports.edgeTcp,
+      stateDir: join(dir, "edge"),
+    },
+  };
+}
+
+/** Three names: those of the user's own regions first. */
+function regionsOf(own: Topology | null): readonly string[] {
+  const named =
+    own?.regions.filter(({ role, agent }) => role !== "witness" && agent).map(({ name }) => name) ?? [];
+  return [...named, ...regionNames.filter((name) => !named.includes(name))].slice(0, regionNames.length);
+}
+
+/** As names of a topology are: lower-case letters, digits, hyphens. */
+function nameFrom(folder: string): string {
+  const name = folder
+    .toLowerCase()
+    .replace(/[^a-z0-9]+/g, "-")
+    .replace(/^[^a-z]+|-+$/g, "")
+    .slice(0, 40);
+  return name === "" ? "app" : name;
+}

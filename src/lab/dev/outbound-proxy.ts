@@ -1,0 +1,69 @@
+/**
+ * The way to the Internet for a service in a network of its own: a proxy there, which HTTP clients of most languages find by the usual
+ * variables. If the machine has a proxy itself, the port leads to that one.
+ */
+import { createServer, request as httpRequest, type IncomingMessage, type Server } from "node:http";
+import type { Socket } from "node:net";
+import { type Address, dial, joinSockets, pipeBoth } from "./relay.ts";
+
+/** As other proxies have it. */
+export const proxyPort = 3128;
+const standard: Readonly<Record<string, number>> = { "http:": 80, "https:": 443 };
+
+/** `environment`: of the machine. */
+export function proxyVariables(environment: NodeJS.ProcessEnv): readonly string[] {
+  const { username = "", password = "" } = proxyOf(environment) ?? {};
+  const login = username === "" ? "" : `${username}:${password}@`;
+  const url = `http://${login}127.0.0.1:${proxyPort}`;
+  const here = "localhost,127.0.0.1,::1";
+  return [
+    ...["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"].map((name) => `${name}=${url}`),
+    ...["NO_PROXY", "no_proxy"].map((name) => `${name}=${here}`),
+    "NODE_USE_ENV_PROXY=1",
+  ];
+}
+
+/** That of the machine; null: it has none. */
+export function machineProxy(environment: NodeJS.ProcessEnv): Address | null {
+  const url = proxyOf(environment);
+  return url && { host: url.hostname, port: Number(url.port) || (standard[url.protocol] ?? 80) };
+}
+
+function proxyOf({ HTTPS_PROXY, https_proxy, HTTP_PROXY, http_proxy }: NodeJS.ProcessEnv): URL | null {
+  const text = HTTPS_PROXY || https_proxy || HTTP_PROXY || http_proxy || "";
+  const url = text === "" || text.includes("://") ? text : `http://${text}`;
+  return URL.canParse(url) ? new URL(url) : null;
+}
+
+/** `through`: the socket of the machine's network. */
+export function createOutboundProxy(through: string): Server {
+  const server = createServer((request, response) => {
+    const target = URL.canParse(request.url ?? "") ? new URL(request.url ?? "") : null;
+    if (target?.protocol !== "http:") return void response.writeHead(400).end("this is a proxy");
+    void dial({ host: target.hostname, port: Number(target.port) || 80 }, through).then((socket) => {
+      if (socket === null) return response.writeHead(502).end(`${target.host} cannot be reached`);
+      const onward = httpRequest({
+        ...{ method: request.method, path: target.pathname + target.search, headers: request.headers },
+        createConnection: () => socket,
+      });
+      onward.on("response", (answer) => {
+        response.writeHead(answer.statusCode ?? 502, answer.headers);
+        answer.pipe(response);
+      });
+      onward.on("error", () => response.destroy());
+      return request.pipe(onward);
+    });
+  });
+  server.on("connect", (request: IncomingMessage, client: Socket, head: Buffer) => {
+    client.on("error", () => client.destroy());
+    const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(request.url ?? "") ?? [];
+    void dial({ host, port: Number(port) }, through).then((socket) => {
+      if (socket === null) return client.end("HTTP/1.1 502 Bad Gateway\r\n\r\n");
+      client.write("HTTP/1.1 200 Connection Established\r\n\r\n");
+      socket.write(head);
+      joinSockets(client, socket);
+      return pipeBoth(client, socket);
+    });
+  });
+  return server;
+}

@@ -1,0 +1,44 @@
+/** A network of its own for a service, so that it can listen on a port that another instance has. */
+import { readFileSync } from "node:fs";
+import { programFile } from "../../host/program-file.ts";
+import { tryTool } from "../net/tool.ts";
+import { proxyPort, proxyVariables } from "./outbound-proxy.ts";
+
+/** Above are those of the lab itself, and of clients. */
+const wellKnownMax = 10_000;
+
+/**
+ * Prefix of a command; null: this machine gives users no networks. The service reaches `ports` of the machine there, and the Internet
+ * through a proxy that its variables name.
+ * `folder` has the sockets between both networks.
+ */
+export function privateNetwork(folder: string, ports: readonly number[]): readonly string[] | null {
+  const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
+  const isRoot = uid === 0;
+  const apart = ["unshare", "--net", ...(isRoot ? [] : ["--user", "--map-root-user"])];
+  const again = isRoot ? "" : `unshare --user --map-user=${uid} --map-group=${gid} `;
+  const [tool = "", ...args] = apart;
+  if (tryTool(tool, [...args, "sh", "-c", `ip link set lo up && ${again}true`]).kind === "failed")
+    return null;
+  const ready = '[ -S "$socket" ] || [ "$turns" -gt 100 ]';
+  const start = `
+    socket="$3/inside.sock" turns=0
+    rm -f "$socket"
+    ip link set lo up
+    "$1" "$2" "$3" $4 &
+    shift 4
+    until ${ready}; do sleep 0.05; turns=$((turns + 1)); done
+    exec ${again}"$@"`;
+  const relay = [process.execPath, programFile("src/lab/dev/relay-main.ts"), folder, ports.join(" ")];
+  return [...apart, "sh", "-c", start, "sh", ...relay, "env", ...proxyVariables(process.env)];
+}
+
+/** Ports of other servers on this machine that a service may need, such as Redis. */
+export function portsBeside(without: readonly number[]): readonly number[] {
+  const lines = readFileSync("/proc/net/tcp", "utf8").split("\n").slice(1);
+  const ports = lines.flatMap((line) => {
+    const [, local = "", , state] = line.trim().split(/\s+/);
+    return state === "0A" ? [Number.parseInt(local.split(":")[1] ?? "", 16)] : [];
+  });
+  return [...new Set(ports)].filter((port) => port < wellKnownMax && ![proxyPort, ...without].includes(port));
+}

@@ -1,0 +1,5 @@
+/** The process of a door: `node service-proxy-main.ts CONFIGURATION`, as JSON. */
+import { ServiceProxy, type ServiceProxyConfig } from "./service-proxy.ts";
+
+await new ServiceProxy(JSON.parse(process.argv[2] ?? "{}") as ServiceProxyConfig).listen();
+process.stdout.write('{"ready":true}\n');

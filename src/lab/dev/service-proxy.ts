@@ -1,0 +1,257 @@
+/**
+ * The doors of a service in one region of `holdfast dev`: the address at which edges find it, and the one at which it finds its
+ * database. They live and die with the region.
+ *
+ * - Edges need to know an address before the service has chosen one. The door finds out where it listens, whatever it makes of PORT.
+ * - Bytes pass as they are, so that edges meet the service itself: its streams, its resets, its silence.
+ * - The way to the database can be made as long as that between two continents.
+ */
+import { STATUS_CODES } from "node:http";
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { join } from "node:path";
+import { Transform } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { SpanMs } from "../../core/model/time.ts";
+import { grayFaults, isGrayFault, noGrayFault } from "../gray-faults.ts";
+import { isListening, type Listener, listenersOf } from "./listeners.ts";
+import { dial, joinSockets, serveRelay } from "./relay.ts";
+import { SqlTransactions, type TransactionKind } from "./sql-transactions.ts";
+import { SqlWaits } from "./sql-waits.ts";
+
+export interface ServiceProxyConfig {
+  readonly http: number;
+  readonly sql: { readonly listen: number; readonly target: number };
+  /** Of the processes of the service. */
+  readonly mark: string;
+  /** The PORT that the service was given. */
+  readonly port: number;
+  /** Begins the paths that the door answers itself. */
+  readonly ownPath: string;
+  /** Path at which the service says whether it can serve; null: it can while it accepts connections. */
+  readonly healthPath: string | null;
+  /** Of the sockets between the networks of the service and of the machine (`relay.ts`). */
+  readonly folder: string;
+}
+
+export interface ServiceProxyState {
+  /** Where the service answers; null: nowhere yet. */
+  readonly service: Listener | null;
+  /** Sessions of the service at its database, so far. */
+  readonly sessions: number;
+  readonly waits: number;
+  readonly transactions: readonly TransactionKind[];
+}
+
+/** A service may open the port of its debugger or its reloader first. */
+const settleMs: SpanMs = 1500;
+const lookEveryMs: SpanMs = 250;
+const answerWithinMs: SpanMs = 5000;
+const requestLine = /^[A-Z]+ \S+ HTTP\/1\.1\r\n/;
+const queueMaxBytes = 2 ** 20;
+
+export class ServiceProxy {
+  readonly #config: ServiceProxyConfig;
+  readonly #servers: Server[] = [];
+  #isClosed = false;
+  #place: Listener | null = null;
+  #delayMs: SpanMs = 0;
+  #sessions = 0;
+  #fault: { readonly fails: boolean; readonly delayMs: SpanMs } = noGrayFault;
+  readonly #open = new Set<SqlWaits>();
+  readonly #transactions = new SqlTransactions();
+  #endedWaits = 0;
+
+  constructor(config: ServiceProxyConfig) {
+    this.#config = config;
+  }
+
+  /** Accepts nobody any more, and looks no longer. */
+  close(): void {
+    this.#isClosed = true;
+    for (const server of this.#servers) server.close();
+  }
+
+  async listen(): Promise<void> {
+    const { http, sql } = this.#config;
+    const servers: readonly (readonly [Server, number])[] = [
+      [createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#meetEdge(client)), http],
+      [
+        createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#meetClient(client)),
+        sql.listen,
+      ],
+    ];
+    for (const [server, port] of servers)
+      await new Promise<void>((resolve, reject) => {
+        server.once("error", reject).listen(port, "127.0.0.1", resolve);
+      });
+    this.#servers.push(
+      ...servers.map(([server]) => server),
+      await serveRelay(join(this.#config.folder, "outside.sock")),
+    );
+    void this.#search();
+  }
+
+  get state(): ServiceProxyState {
+    const waits = [...this.#open].reduce((sum, { count }) => sum + count, this.#endedWaits);
+    return { service: this.#place, sessions: this.#sessions, waits, transactions: this.#transactions.kinds };
+  }
+
+  /** Looks until the service listens, and again whenever it has moved. */
+  async #search(): Promise<void> {
+    let since: number | null = null;
+    while (!this.#isClosed) {
+      if (this.#place !== null && isListening(this.#place)) since = null;
+      else {
+        this.#place = null;
+        const found = listenersOf(this.#config.mark);
+        const wanted = found.find(({ port }) => port === this.#config.port);
+        if (found.length > 0) since ??= performance.now();
+        if (wanted) this.#place = wanted;
+        else if (since !== null && settleMs < performance.now() - since)
+          this.#place = await this.#firstThatSpeaksHttp(found);
+      }
+      await sleep(lookEveryMs);
+    }
+  }
+
+  #meetEdge(edge: Socket): void {
+    edge.on("error", () => edge.destroy());
+    edge.once("data", (first: Buffer) => {
+      edge.pause();
+      const path = /^GET (\/\S*) /.exec(first.toString("latin1"))?.[1] ?? "";
+      const { ownPath } = this.#config;
+      void (path.startsWith(ownPath)
+        ? this.#answer(edge, path.slice(ownPath.length))
+        : this.#letIn(edge, first));
+    });
+  }
+
+  async #letIn(edge: Socket, first: Buffer): Promise<void> {
+    const service = this.#place && (await this.#dial(this.#place));
+    // Nothing has reached the service, and the edge may know that.
+    if (!service) return reply(edge, 503, "", "x-holdfast-retry: nothing-done\r\nretry-after: 1\r\n");
+    joinSockets(edge, service);
+    service.pipe(edge);
+    edge.unshift(first);
+    edge.pipe(this.#withFault(edge)).pipe(service);
+  }
+
+  /** Passes the bytes of requests on. During a gray fault it delays each request, or responds to it in place of the service. */
+  #withFault(edge: Socket): Transform {
+    return new Transform({
+      transform: (chunk: Buffer, _encoding, pass) => {
+        const { fails, delayMs } = this.#fault;
+        const isHit = this.#fault !== noGrayFault && requestLine.test(chunk.toString("latin1", 0, 8192));
+        if (!isHit) pass(null, chunk);
+        else if (fails) reply(edge, 500, "");
+        else setTimeout(pass, delayMs, null, chunk);
+      },
+    });
+  }
+
+  async #answer(edge: Socket, asked: string): Promise<void> {
+    const delay = /^\/delay\/(\d+)$/.exec(asked)?.[1];
+    if (delay !== undefined) this.#delayMs = Number(delay);
+    const fault = /^\/fault\/(.+)$/.exec(asked)?.[1];
+    if (fault !== undefined) this.#fault = isGrayFault(fault) ? grayFaults[fault] : noGrayFault;
+    if (asked !== "/health") return reply(edge, 200, JSON.stringify(this.state));
+    const { healthPath } = this.#config;
+    const place = this.#place;
+    const isWell =
+      place !== null &&
+      isListening(place) &&
+      (healthPath === null || (await this.#isHealthy(place, healthPath)));
+    reply(edge, isWell ? 200 : 503, "");
+  }
+
+  #dial(place: Listener): Promise<Socket | null> {
+    return dial(place, place.isApart ? join(this.#config.folder, "inside.sock") : null);
+  }
+
+  async #firstThatSpeaksHttp(found: readonly Listener[]): Promise<Listener | null> {
+    for (const place of found)
+      if (!isDebugger(place) && (await this.#statusAt(place, "/")) !== null) return place;
+    return null;
+  }
+
+  async #isHealthy(place: Listener, path: string): Promise<boolean> {
+    const status = await this.#statusAt(place, path);
+    return status !== null && 200 <= status && status < 300;
+  }
+
+  /** null: no answer in time, or none in HTTP. */
+  async #statusAt(place: Listener, path: string): Promise<number | null> {
+    const socket = await this.#dial(place);
+    if (socket === null) return null;
+    return new Promise((resolve) => {
+      const end = (status: number | null) => {
+        socket.destroy();
+        resolve(status);
+      };
+      socket.setTimeout(answerWithinMs, () => end(null));
+      socket.once("close", () => end(null));
+      socket.once("data", (head: Buffer) => {
+        const status = /^HTTP\/1\.\d (\d{3})/.exec(head.toString("latin1"))?.[1];
+        end(status === undefined ? null : Number(status));
+      });
+      socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost:${place.port}\r\nconnection: close\r\n\r\n`);
+    });
+  }
+
+  /** A SQL client of the service. */
+  #meetClient(client: Socket): void {
+    this.#sessions++;
+    const waits = new SqlWaits();
+    this.#open.add(waits);
+    const edge = connect({
+      port: this.#config.sql.target,
+      host: "127.0.0.1",
+      noDelay: true,
+      allowHalfOpen: true,
+    });
+    joinSockets(client, edge);
+    client.once("data", (chunk: Buffer) => waits.asked(chunk));
+    client.on("data", this.#transactions.session());
+    edge.on("data", (chunk: Buffer) => waits.answered(chunk));
+    edge.once("close", () => {
+      this.#open.delete(waits);
+      this.#endedWaits += waits.count;
+    });
+    this.#carry(client, edge);
+    this.#carry(edge, client);
+  }
+
+  /** Each chunk leaves after the delay of its moment, and never before the one in front of it. */
+  #carry(from: Socket, to: Socket): void {
+    let queuedBytes = 0;
+    let lastAt = 0;
+    const after = (act: () => void) => {
+      const now = performance.now();
+      lastAt = Math.max(lastAt, now + this.#delayMs);
+      if (this.#delayMs === 0 && queuedBytes === 0) act();
+      else setTimeout(act, lastAt - now);
+    };
+    from.on("data", (chunk: Buffer) => {
+      queuedBytes += chunk.length;
+      if (queueMaxBytes < queuedBytes) from.pause();
+      after(() => {
+        queuedBytes -= chunk.length;
+        const hasRoom = to.destroyed || to.write(chunk);
+        if (!hasRoom) from.pause();
+        if (hasRoom && queuedBytes < queueMaxBytes) from.resume();
+      });
+    });
+    to.on("drain", () => from.resume());
+    from.on("end", () => after(() => to.end()));
+  }
+}
+
+/** Ports of debuggers, which speak HTTP too. */
+const isDebugger = ({ port }: Listener) => 9229 <= port && port <= 9240;
+
+function reply(socket: Socket, status: number, body: string, more = ""): void {
+  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${more}`;
+  socket.end(
+    `${head}content-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
+  );
+}

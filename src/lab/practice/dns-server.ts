@@ -1,0 +1,39 @@
+/** The name server of a practice's customers: it passes on what the edges answer, until it answers with nothing. */
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import type { DnsLayout } from "../layout.ts";
+import { emptyDnsResponse } from "../net/host-names.ts";
+import type { DemoResolver } from "../resolver.ts";
+
+export interface PracticeDns extends DemoResolver {
+  /** A name that exists and has no addresses. */
+  isEmpty: boolean;
+}
+
+const answerMs = 1000;
+
+export async function startDnsServer({ resolverPort, serverPorts }: DnsLayout): Promise<PracticeDns> {
+  const server = createSocket("udp4");
+  const names: PracticeDns = {
+    isEmpty: false,
+    port: resolverPort,
+    addresses: async () => ["the addresses of all edges"],
+    [Symbol.asyncDispose]: () => new Promise((resolve) => server.close(() => resolve())),
+  };
+  server.on("message", (question, { port, address }) => {
+    if (names.isEmpty) return server.send(emptyDnsResponse(question), port, address);
+    const client = createSocket("udp4");
+    const timer = setTimeout(() => client.close(), answerMs);
+    client.once("message", (answer) => {
+      clearTimeout(timer);
+      server.send(answer, port, address);
+      client.close();
+    });
+    client.on("error", () => undefined);
+    // The first that answers counts: others may be dead.
+    for (const edge of serverPorts) client.send(question, edge, "127.0.0.1");
+  });
+  server.bind(resolverPort, "127.0.0.1");
+  await once(server, "listening");
+  return names;
+}

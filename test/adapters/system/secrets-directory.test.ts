@@ -1,0 +1,149 @@
+/** One folder for each region: what is changed in one comes to the others, readable by nobody else. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { SecretsDirectory } from "../../../src/adapters/adapters.ts";
+import { readAuthority, readTrust, trustDirectoryOf } from "../../../src/adapters/system/trust-directory.ts";
+import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
+import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
+import { certificatesIn } from "../../../src/host/trust/credentials.ts";
+
+const root = mkdtempSync(join(tmpdir(), "holdfast-secrets-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+/** Two regions with the same folder, as the guide makes them. */
+function regions(name: string): readonly [SecretsDirectory, SecretsDirectory] {
+  const [west, north] = ["west", "north"].map((region) => join(root, name, region)) as [string, string];
+  const first = new SecretsDirectory(west);
+  cpSync(west, north, { recursive: true });
+  return [first, new SecretsDirectory(north)];
+}
+
+async function rotated(folder: SecretsDirectory, number: number): Promise<SecretsRecord> {
+  const ask = { act: "rotate", name: "app" } as const;
+  const told = { number, did: "rotate app", by: "ann" };
+  const change = await folder.change(
+    (contents, make, at) => changeSecrets(contents, ask, make, number, at),
+    told,
+    "orders",
+  );
+  assert.ok(change.kind === "changed");
+  return change.record;
+}
+
+test("a change that is taken is in use in every region, and on its disk", async () => {
+  const [west, north] = regions("taken");
+  const before = west.postgres;
+  const record = await rotated(west, 1);
+  assert.deepEqual(west.postgres, before, "only the record changes anything");
+  await west.take(record);
+  await north.take(record);
+  assert.deepEqual(north.postgres, west.postgres);
+  assert.equal(north.postgres.app, before.app);
+  assert.deepEqual([north.login, north.number], ["app_b", 1]);
+  assert.deepEqual(
+    north.sights().map(({ digest }) => digest),
+    west.sights().map(({ digest }) => digest),
+  );
+  assert.deepEqual(new SecretsDirectory(north.folder).postgres, west.postgres);
+  assert.equal(statSync(join(north.folder, "rotation.json")).mode & 0o777, 0o600);
+  const { app_b = "none" } = north.postgres;
+  assert.equal(JSON.stringify(record).includes(app_b), false);
+  assert.equal(Buffer.from(record.sealed, "base64").includes(app_b), false);
+});
+
+test("a region with another signing key is told to copy the folder, and keeps what it has", async () => {
+  const [west] = regions("other-key");
+  const stranger = new SecretsDirectory(join(root, "stranger"));
+  const before = stranger.postgres;
+  await assert.rejects(stranger.take(await rotated(west, 1)), /holdfast\.key.*copy the whole directory/);
+  assert.deepEqual(stranger.postgres, before);
+});
+
+test("an older change cannot be passed off as a newer one", async () => {
+  const [west, north] = regions("replayed");
+  const record = await rotated(west, 1);
+  await north.take(record);
+  await assert.rejects(north.take({ ...record, number: 9 }), { code: "HOLDFAST_SECRET_INVALID" });
+});
+
+test("what a person changes by hand is in use with the next look, and fields of others stay", async () => {
+  const [west] = regions("by-hand");
+  const path = join(west.folder, "postgres.json");
+  writeFileSync(path, JSON.stringify({ ...west.postgres, app: "by hand", later: "kept" }));
+  await west.look();
+  assert.equal(west.postgres.app, "by hand");
+  writeFileSync(path, "{");
+  await assert.rejects(west.look(), { code: "HOLDFAST_SECRET_INVALID" });
+  assert.equal(west.postgres.app, "by hand", "what cannot be read changes nothing");
+  writeFileSync(path, JSON.stringify({ ...west.postgres, later: "kept" }));
+  await west.look();
+  await west.take(await rotated(west, 1));
+  assert.equal(JSON.parse(readFileSync(path, "utf8")).later, "kept");
+});
+
+test("a region that was interrupted while it took a new signing key takes the rest with the next try", async () => {
+  const [west, north] = regions("interrupted");
+  const step = async (number: number) => {
+    const ask = { act: "rotate", name: "signing-key" } as const;
+    const told = { number, did: "rotate signing-key", by: "ann" };
+    const change = await west.change(
+      (now, make, at) => changeSecrets(now, ask, make, number, at),
+      told,
+      "orders",
+    );
+    assert.ok(change.kind === "changed");
+    await west.take(change.record);
+    return change.record;
+  };
+  await north.take(await step(1));
+  assert.equal(north.signingKey.keyId, west.signingKey.keyId);
+  assert.deepEqual(Object.keys(JSON.parse(north.trust().trust).keys).length, 2);
+  const last = await step(2);
+  // All but the number.
+  cpSync(join(west.folder, "holdfast.key"), join(north.folder, "holdfast.key"));
+  const again = new SecretsDirectory(north.folder);
+  assert.equal(again.number, 1);
+  await again.take(last);
+  assert.deepEqual([again.number, again.signingKey.keyId], [2, west.signingKey.keyId]);
+  assert.deepEqual([...again.verifyingKeys].sort(), [...west.verifyingKeys].sort());
+});
+
+test("the authority comes to the other regions, and the next one is believed before it issues", async () => {
+  const [west, north] = regions("authority");
+  const step = async (number: number) => {
+    const ask = { act: "rotate", name: "authority" } as const;
+    const told = { number, did: "rotate authority", by: "ann" };
+    const change = await west.change(
+      (now, make, at) => changeSecrets(now, ask, make, number, at),
+      told,
+      "orders",
+    );
+    assert.ok(change.kind === "changed");
+    await west.take(change.record);
+    await north.take(change.record);
+    const issuer = readAuthority(trustDirectoryOf(north.folder));
+    assert.deepEqual(issuer, readAuthority(trustDirectoryOf(west.folder)));
+    return { issuer, believed: certificatesIn(readTrust(trustDirectoryOf(north.folder)).authorities ?? "") };
+  };
+  const first = await step(1);
+  assert.deepEqual(first.believed, [first.issuer?.certificate]);
+  const staged = await step(2);
+  assert.deepEqual([staged.issuer, staged.believed.length], [first.issuer, 2]);
+  const used = await step(3);
+  assert.deepEqual(used.believed, staged.believed.toReversed());
+  assert.equal(used.issuer?.certificate, used.believed[0]);
+});
+
+test("all hosts have the same account for certificates of clients, also those that make it themselves", async () => {
+  const [west, north] = regions("acme");
+  const account = ({ folder }: SecretsDirectory) => readFileSync(join(folder, "acme.key"), "utf8");
+  const before = account(west);
+  rmSync(join(north.folder, "acme.key"));
+  assert.equal(account(new SecretsDirectory(north.folder)), before);
+  writeFileSync(join(north.folder, "acme.key"), "of another time");
+  await north.take(await rotated(west, 1));
+  assert.equal(account(north), before);
+});

@@ -1,0 +1,69 @@
+/** When a rehearsal begins by itself, as an agent in its quiet hour finds out. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
+import { createScheduledDrills } from "../../src/agent/scheduled-drills.ts";
+import type { Topology } from "../../src/core/model/topology.ts";
+import { emptyChronicle, type IncidentRecord } from "../../src/core/review/incident.ts";
+import { storeName } from "../../src/sim/shapes.ts";
+import { openSharedStore } from "../features/auth/region.ts";
+import { type Seen, seen, topology } from "../features/plans/decisions/seen.ts";
+
+const day = 86_400_000;
+const start = Date.parse("2026-12-23T03:05:00Z");
+
+test("a rehearsal begins once all was well for a minute, and never where the topology does not want it", async (context) => {
+  const root = mkdtempSync(join(tmpdir(), "holdfast-rehearsing-"));
+  const store = await openSharedStore(root);
+  context.after(async () => {
+    await store.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+  const first: IncidentRecord = {
+    ...{ schema: 1, id: `${storeName}-1`, kind: "bootstrap", dataStore: storeName, epochBefore: 0, epoch: 1 },
+    ...{
+      from: null,
+      to: "pg-west",
+      writtenBy: "west",
+      impactAt: start - 40 * day,
+      chronicle: emptyChronicle,
+    },
+    ...{ because: "", steps: [], status: "declared", redundancy: 1 },
+  };
+  await store.compareAndSwap(`incident/${first.id}`, 0, JSON.stringify(first), AbortSignal.timeout(5000));
+
+  /** After how many seconds it begins; null: not in five minutes. */
+  const beginsAfter = async (wanted: Topology, sightAt: (seconds: number) => Seen) => {
+    let seconds = 0;
+    let begun: number | null = null;
+    const look = createScheduledDrills({
+      topology: wanted,
+      parts: {
+        clock: { ...systemClock, now: () => seconds * 1000, wall: () => start + seconds * 1000 },
+        ...{ store, log: (level, text) => assert.equal(level, "info", text) },
+      },
+      view: () => seen(sightAt(seconds)),
+      runs: {
+        all: () => [],
+        async start() {
+          begun ??= seconds;
+          return { kind: "taken", view: {} as never };
+        },
+      },
+      guard: { does: () => [], against: () => null },
+    });
+    for (; seconds <= 300; seconds += 15) await look();
+    return begun;
+  };
+  const wanted = { ...topology, rehearse: { hour: 3, everyMs: 30 * day } };
+  assert.equal(await beginsAfter(wanted, () => ({})), 60);
+  // An agent that has just started does not know yet that east is silent.
+  const lost = (seconds: number) => (seconds === 0 || 120 < seconds ? {} : { dead: ["east"] });
+  assert.equal(await beginsAfter(wanted, lost), 195);
+  assert.equal(await beginsAfter({ ...wanted, rehearse: { hour: 4, everyMs: 30 * day } }, () => ({})), null);
+  assert.equal(await beginsAfter(topology, () => ({})), null);
+});

@@ -1,0 +1,82 @@
+/** What the console makes of the agent's answer to a second person. */
+import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
+import { test } from "node:test";
+
+interface Confirmation {
+  readonly run: (given: object) => Promise<unknown>;
+}
+
+test("a second person gets the token that was made, or the request to follow", async (t) => {
+  // A browser has it.
+  Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
+  const { confirmation } = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
+    confirmation: (proposal: object) => Confirmation;
+  };
+  const given = async (answer: object) => {
+    const fetched = t.mock.method(globalThis, "fetch", async () => Response.json(answer));
+    const outcome = await confirmation({ id: "3f9a1c", act: "add trainee", by: "lead", why: "" }).run({});
+    fetched.mock.restore();
+    return outcome;
+  };
+  assert.match(String(await given({ number: 4, token: "hfp_new" })), /shown once: hfp_new$/);
+  assert.equal(await given({ number: 5, token: null }), null);
+  const request = { id: "1", kind: "allow-data-loss", status: "pending" };
+  assert.deepEqual(await given(request), request);
+});
+
+test("dialogs promise no more than what is true now", async () => {
+  const acts = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
+    switchover: (store: object, region: string) => { readonly effect: object };
+    restart: (store: object) => { readonly effect: object };
+    drain: (view: object, region: string) => { readonly effect: object };
+  };
+  const store = (member: object) => ({
+    name: "orders",
+    primary: { member: "pg-west", region: "west" },
+    members: [{ name: "pg-west", ...member }],
+  });
+  const unlogged = "unlogged table orders.public.carts: each change of primary empties it";
+  for (const act of [(one: object) => acts.switchover(one, "central"), acts.restart]) {
+    assert.match(JSON.stringify(act(store({})).effect), /No write is lost/);
+    const effect = JSON.stringify(act(store({ remarks: [{ text: unlogged, isLostByChange: true }] })).effect);
+    assert.match(effect, /carts/);
+    assert.doesNotMatch(effect, /No write is lost/);
+  }
+  const services = [
+    { name: "shop", targets: ["west", "central"] },
+    { name: "printer", targets: ["west"] },
+  ];
+  const drained = JSON.stringify(acts.drain({ services }, "west").effect);
+  assert.match(
+    drained,
+    /requests to shop go to other regions.*no other region serves printer: its requests stay/,
+  );
+  assert.doesNotMatch(drained, /writes .* stop/);
+});
+
+test("every command to copy is one that the command line has", () => {
+  const reference = readFileSync("docs/reference/cli.md", "utf8");
+  const commands = globSync("src/console/*.ts").flatMap(
+    (path) => readFileSync(path, "utf8").match(/(?<=`)holdfast(?: [a-z][a-z-]*)+/g) ?? [],
+  );
+  assert.ok(commands.includes("holdfast approve"));
+  assert.deepEqual(
+    commands.filter((command) => !reference.includes(command)),
+    [],
+  );
+});
+
+test("the least that a loss costs is not rounded up", async () => {
+  const { priceOf } = (await import(new URL("../../src/console/decisions.ts", import.meta.url).href)) as {
+    priceOf: (view: object, store: object) => string;
+  };
+  const regions = [{ name: "east", agentAlive: true, beatMsAgo: 1 }];
+  const least = (lagBytes: number) =>
+    priceOf({ regions }, { members: [{ region: "east", lagBytes }] }).split(", ")[1];
+  assert.deepEqual([0, 346_264, 2.5 * 2 ** 20].map(least), [
+    undefined,
+    "at least 346264 bytes of it",
+    "at least 2 MiB of it",
+  ]);
+});

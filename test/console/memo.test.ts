@@ -1,0 +1,42 @@
+/** What the console keeps of the answers before. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+// By its address: the types of a browser are not known here.
+const { reuseUnchanged } = (await import(new URL("../../src/console/memo.ts", import.meta.url).href)) as {
+  reuseUnchanged: <T>(before: unknown, now: T) => T;
+};
+
+test("what an answer says again is the object of before, and all else is new", () => {
+  const text = '{"at":1,"rows":[{"name":"a","in":["x"]},{"name":"b","in":["x","y"]}],"none":null}';
+  const before = JSON.parse(text);
+  assert.equal(reuseUnchanged(before, JSON.parse(text)), before);
+
+  const changed = text.replace('"at":1', '"at":2').replace('"x","y"', '"x"');
+  const now = reuseUnchanged(before, JSON.parse(changed));
+  assert.deepEqual(now, JSON.parse(changed));
+  assert.notEqual(now, before);
+  assert.equal(now.rows[0], before.rows[0]);
+  assert.notEqual(now.rows[1], before.rows[1]);
+  assert.notEqual(now.rows[1].in, before.rows[1].in);
+});
+
+test("a list and an object, a missing field and an empty one, differ", () => {
+  const pairs = [
+    ["[]", "{}"],
+    ["{}", "[]"],
+    ['["a"]', '{"0":"a"}'],
+    ['{"a":null}', "{}"],
+    ["{}", '{"a":null}'],
+    ['{"a":null}', '{"b":null}'],
+    ["[1,2]", "[1]"],
+    ["null", "{}"],
+    ['"1"', "1"],
+  ] as const;
+  for (const [before, now] of pairs)
+    assert.deepEqual(
+      reuseUnchanged(JSON.parse(before), JSON.parse(now)),
+      JSON.parse(now),
+      `${before} ${now}`,
+    );
+});

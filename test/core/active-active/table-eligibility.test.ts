@@ -1,0 +1,29 @@
+/** Tables that cannot end the same everywhere are refused, and what users write there meanwhile is not forgotten where it can be taken. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkEligibility, type TableFacts } from "../../../src/core/active-active/table-eligibility.ts";
+
+const column = { isArray: false, isLoose: false, isGenerated: false, sequence: null };
+const carts: TableFacts = {
+  ...{ kind: "table", isLogged: true, key: ["id"], isKeyDeferrable: false },
+  columns: [
+    { ...column, name: "id", type: "uuid", base: "uuid" },
+    { ...column, name: "note", type: "text", base: "text" },
+  ],
+  ...{ uniques: [], hazards: [], references: [], checks: [] },
+};
+const refusalsOf = (facts: Partial<TableFacts>) =>
+  checkEligibility("carts", { row: "last-writer", columns: {} }, { ...carts, ...facts });
+
+test("a table that got a unique index or a foreign key goes on saying what changes, one without its key cannot", () => {
+  assert.deepEqual(refusalsOf({}), []);
+  const unique = refusalsOf({ uniques: ["carts_note_idx"], references: [{ name: "own", on: "carts" }] });
+  assert.deepEqual(
+    unique.map(({ isTakeable }) => isTakeable),
+    [true, true],
+  );
+  assert.deepEqual(
+    refusalsOf({ key: [] }).map(({ isTakeable }) => isTakeable),
+    [false],
+  );
+});

@@ -1,0 +1,575 @@
+/** When people get a message: once for one trouble, and again only when it is worse, acknowledged, or over. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Diagnostic, diagnostic } from "../../../src/core/model/diagnostic.ts";
+import type {
+  AlertRecord,
+  NotificationMessage,
+  Notifier,
+  Urgency,
+} from "../../../src/core/model/notification.ts";
+import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
+import {
+  markedSent,
+  nextAlertStep,
+  sendWithinMs,
+  withAcknowledgement,
+} from "../../../src/core/review/alert.ts";
+import { headlineOf, headOf, headView } from "../../../src/core/review/alert-text.ts";
+import { reviewOf } from "../../../src/core/review/review.ts";
+import { impactMsOf } from "../../../src/core/review/trends.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { alerting } from "../../diagnostics.ts";
+import { led, lost, regions, shop, whole } from "./worlds.ts";
+
+const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
+const chat: Notifier = { ...pager, name: "chat", urgency: "look" };
+
+/** What stands, second by second; every message arrives at once unless `isLost`. */
+class World {
+  now = 1_000_000;
+  record: AlertRecord | null = null;
+  readonly sent: NotificationMessage[] = [];
+  isLost = false;
+  view: StatusView = statusView;
+  notifiers: readonly Notifier[] = [pager, chat];
+  /** How long a condition has stood when it becomes worth a message. */
+  stoodMs = 0;
+  readonly #since = new Map<string, number>();
+
+  /** Region of a condition that its loss explains. */
+  readonly within: Record<string, string> = {};
+  says = "is wrong";
+
+  tick(standing: Readonly<Record<string, Urgency>>, seconds = 1): void {
+    for (let second = 0; second < seconds; second++) {
+      this.now += 1000;
+      // Since when it is as urgent as now.
+      const known = (key: string) => `${key} ${standing[key]}`;
+      for (const key of this.#since.keys())
+        if (!Object.keys(standing).some((one) => known(one) === key)) this.#since.delete(key);
+      const conditions = Object.entries(standing).map(([key, urgency]) => {
+        const since = this.#since.get(known(key)) ?? this.now - this.stoodMs;
+        this.#since.set(known(key), since);
+        return { condition: alerting(key, urgency, `${key} ${this.says}`, this.within[key]), since };
+      });
+      const { record, due } = nextAlertStep(this.record, {
+        now: this.now,
+        self: "west",
+        standing: conditions,
+        view: this.view,
+        notifiers: this.notifiers,
+        link: "",
+      });
+      this.record = record ?? this.record;
+      for (const { notifier, notice } of due) {
+        this.sent.push(notice);
+        const number = this.record?.told[notifier.name]?.number ?? 0;
+        if (!this.isLost && this.record) this.record = markedSent(this.record, notifier.name, number);
+      }
+    }
+  }
+
+  to(name: string): readonly string[] {
+    return this.sent.filter(({ id }) => id.includes(`-${name}-`)).map(({ about }) => about);
+  }
+}
+
+test("twenty flaps in a minute are one message, and one more when all has been calm for two minutes", () => {
+  const world = new World();
+  for (let flap = 0; flap < 20; flap++) {
+    world.tick({ "region-silent/west": "page" }, 2);
+    world.tick({}, 1);
+  }
+  assert.deepEqual(world.to("pager"), ["opened"]);
+  world.tick({}, 130);
+  assert.deepEqual(world.to("pager"), ["opened", "over"]);
+  assert.notEqual(world.record?.closedAt, null);
+  world.tick({ "region-silent/west": "page" });
+  assert.deepEqual(world.to("pager"), ["opened", "over", "opened"]);
+  assert.equal(new Set(world.sent.map(({ id }) => id)).size, world.sent.length);
+});
+
+test("a second fault in an open alarm is told, but not within a minute, and not to whom it does not concern", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({ "region-silent/west": "page", "disk/pg-east": "look" }, 70);
+  assert.deepEqual(world.to("pager"), ["opened"]);
+  assert.deepEqual(world.to("chat"), ["opened", "worse"]);
+  world.tick({ "region-silent/west": "page", "region-silent/east": "page" }, 5);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+});
+
+test("a message that nobody marked as sent is sent again with the same id", () => {
+  const world = new World();
+  world.isLost = true;
+  world.tick({ "writes-stopped/orders": "page" }, sendWithinMs / 1000 + 2);
+  const ids = world.sent.filter(({ id }) => id.includes("-pager-")).map(({ id }) => id);
+  assert.equal(ids.length, 2);
+  assert.equal(new Set(ids).size, 1);
+});
+
+test("who got the message hears who acknowledged it", () => {
+  const world = new World();
+  world.tick({ "writes-stopped/orders": "page" }, 3);
+  assert.ok(world.record);
+  world.record = { ...world.record, acknowledged: { by: "lead", at: world.now + 500 } };
+  world.tick({ "writes-stopped/orders": "page" }, 100);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged"]);
+  assert.match(world.sent.at(-1)?.title ?? "", /acknowledged by lead/);
+});
+
+test("a message says what customers notice, and does not count a silent region as serving", () => {
+  const noticeWith = (isGone: boolean, ...others: readonly Diagnostic[]) => {
+    const region = {
+      name: "east",
+      state: "active",
+      agentAlive: true,
+      beatMsAgo: 1,
+      sees: {},
+      isGone,
+    } as const;
+    const store = {
+      name: "orders",
+      primary: { member: "pg-east", region: "east" },
+      members: [],
+      holding: "",
+    };
+    const view = {
+      ...{ ...statusView, servedBy: "writes to orders are served by east", regions: [region] },
+      dataStores: [store as unknown as DataStoreView],
+    };
+    const silent = diagnostic("region-silent", "east", "error", "east is silent", "look");
+    const facts = {
+      now: 9,
+      self: "west",
+      standing: [silent, ...others].map((condition) => ({ condition, since: 1 })),
+      notifiers: [pager],
+      link: "",
+    };
+    const notice = nextAlertStep(null, { ...facts, view }).due[0]?.notice;
+    return [notice?.title, ...(notice?.lines ?? [])];
+  };
+  assert.deepEqual(noticeWith(true), [
+    "shop: east is silent; writes to orders may wait",
+    "writes to orders went to east, which is silent",
+    "No action is needed yet: check again in a minute",
+    "east is silent: look",
+  ]);
+  assert.deepEqual(noticeWith(false), [
+    "shop: east is silent; customers are served",
+    "writes to orders are served by east",
+    "No action is needed before morning",
+    "east is silent: look",
+  ]);
+  const text = "writes to bills are not served";
+  const stopped = alerting("writes-stopped/bills", "page", text);
+  assert.ok(noticeWith(true, stopped).includes(text));
+});
+
+test("an acknowledgement covers what had begun by then, and nothing that comes later", () => {
+  const world = new World();
+  const disk = { "disk/pg-west": "page" } as const;
+  const acknowledge = () => {
+    assert.ok(world.record);
+    world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
+  };
+  world.tick(disk, 30);
+  acknowledge();
+  world.tick({ ...disk, "link/a/b": "look" }, 100);
+  assert.equal(world.record?.acknowledged?.by, "lead");
+  world.tick({ ...disk, "region-silent/east": "page" }, 5);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"]);
+  assert.deepEqual([world.record?.acknowledged, world.record?.lapsed?.by], [null, "lead"]);
+  const alerts = world.sent.filter(({ id }) => id.includes("-pager-")).map(({ alert }) => alert);
+  assert.deepEqual(alerts, [undefined, undefined, 2]);
+
+  // Seconds after somebody took it on, but customers are hurt by it.
+  acknowledge();
+  world.tick({ ...disk, "region-silent/east": "page" });
+  world.tick({ ...disk, "region-silent/east": "page", "writes-stopped/orders": "page" }, 5);
+  assert.deepEqual(world.to("pager").slice(3), ["acknowledged", "worse"]);
+  assert.equal(world.record?.acknowledged, null);
+  world.tick({}, 125);
+  assert.deepEqual([world.sent.at(-1)?.about, world.sent.at(-1)?.alert], ["over", 3]);
+});
+
+test("what becomes urgent while it stands wakes people", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "note", "disk/pg-east": "page" }, 100);
+  world.tick({ "region-silent/west": "page", "disk/pg-east": "page" }, 100);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  assert.match(world.sent.at(-1)?.title ?? "", /region-silent\/west is wrong/);
+  assert.equal(world.sent.at(-1)?.alert, 2);
+});
+
+test("who acknowledges a trouble still hears what had joined it, and was not told yet", () => {
+  const world = new World();
+  world.tick({ "writes-stopped/carts": "page" }, 5);
+  world.tick({ "writes-stopped/carts": "page", "writes-stopped/orders": "page" }, 10);
+  assert.ok(world.record);
+  world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
+  world.tick({ "writes-stopped/carts": "page", "writes-stopped/orders": "page" }, 10);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"]);
+  assert.equal(world.sent.at(-1)?.alert, 2);
+});
+
+test("what a lost region brings with it is no second message", () => {
+  const world = new World();
+  world.within["unprotected/orders"] = "west";
+  world.tick({ "region-silent/west": "page" }, 61);
+  world.tick({ "region-silent/west": "page", "unprotected/orders": "page" }, 70);
+  assert.deepEqual(world.to("pager"), ["opened"]);
+  // It stays when the region is back: then it is a trouble of its own.
+  delete world.within["unprotected/orders"];
+  world.tick({ "unprotected/orders": "page" }, 70);
+  world.tick({ "unprotected/orders": "page", "unprotected/users": "page" }, 70);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+});
+
+test("a message names the writes that a failover has lost, whatever its receiver wants to hear of", () => {
+  const loss = { id: "4-pg-west", epoch: 4, member: "pg-west", region: "west", text: "writes may be lost" };
+  const store = { name: "orders", members: [], losses: [loss], phase: "committed", holding: "" };
+  const primary = { member: "pg-east", region: "east" };
+  const condition = alerting("region-silent/west", "page", "west is silent");
+  const { due } = nextAlertStep(null, {
+    ...{ now: 9, self: "east", standing: [{ condition, since: 1 }], notifiers: [pager], link: "" },
+    view: { ...statusView, dataStores: [{ ...store, primary } as unknown as DataStoreView] },
+  });
+  assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: bring back pg-west/m);
+});
+
+test("what a lost region brings with it is no new alert, once somebody has taken it on", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  assert.ok(world.record);
+  world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
+  world.stoodMs = 5_000;
+  world.tick({ "region-silent/west": "page", "unprotected/orders": "page" }, 70);
+  assert.equal(world.record?.acknowledged?.by, "lead");
+  assert.equal(world.sent.at(-1)?.alert, undefined);
+  // The list of conditions of this world's view is empty: customers are served.
+  assert.match(world.sent.at(-1)?.title ?? "", /^shop: customers are served: unprotected\/orders is wrong/);
+});
+
+test("an alarm that nobody acknowledges is told again, and one that somebody has is not", () => {
+  const world = new World();
+  const hours = (count: number, standing: Parameters<World["tick"]>[0]) => world.tick(standing, 3600 * count);
+  hours(5, { "disk/pg-west": "page" });
+  assert.deepEqual(world.to("pager"), ["opened", "opened"]);
+  assert.match(world.sent.at(-1)?.title ?? "", /^shop: not acknowledged: disk\/pg-west is wrong/);
+  assert.equal(new Set(world.sent.map(({ id }) => id)).size, world.sent.length);
+  assert.ok(world.record);
+  world.record = { ...world.record, acknowledged: { by: "lead", at: world.now } };
+  hours(5, { "disk/pg-west": "page" });
+  assert.deepEqual(world.to("pager"), ["opened", "opened", "acknowledged"]);
+  const hurt = new World();
+  hurt.tick({ "writes-stopped/orders": "page" }, 3700);
+  assert.deepEqual(hurt.to("pager"), ["opened", "opened"]);
+});
+
+test("a lost region with forty services is one line", () => {
+  const down = Array.from({ length: 40 }, (_, at) =>
+    alerting(`service-down/s${at}/east`, "look", `s${at} is down in east`, "east"),
+  );
+  const silent = diagnostic("region-silent", "east", "error", "silent", "look");
+  const linesFor = (conditions: readonly Diagnostic[]) =>
+    nextAlertStep(null, {
+      ...{ now: 9, self: "west", notifiers: [chat], link: "", view: statusView },
+      standing: conditions.map((condition) => ({ condition, since: 1 })),
+    }).due[0]?.notice.lines.slice(2);
+  assert.deepEqual(linesFor([silent, ...down]), [
+    "east is lost: its agent is silent: look (40 more problems result from it from it)",
+  ]);
+  assert.deepEqual(linesFor(down), [
+    "40 problems in east, although its agent is alive: s0 is down in east, and 39 more",
+  ]);
+  const apart = down.map((one, at) => alerting(`link/${at}`, "look", one.text));
+  assert.equal(linesFor(apart)?.length, 10);
+});
+
+test("what is not urgent enough for anybody opens no alarm", () => {
+  const world = new World();
+  world.tick({ "pending/pg-west": "note" }, 5);
+  assert.deepEqual([world.record, world.sent], [null, []]);
+});
+
+test("what hurts customers is an alarm without notifiers too, and ends", () => {
+  const world = new World();
+  world.notifiers = [];
+  const stateAfter = (standing: Parameters<World["tick"]>[0], seconds: number) => {
+    world.tick(standing, seconds);
+    return world.record === null ? "none" : world.record.closedAt === null ? "open" : "over";
+  };
+  assert.equal(stateAfter({ "degraded/orders": "look" }, 5), "none");
+  assert.equal(stateAfter({ "writes-stopped/orders": "page" }, 5), "open");
+  assert.equal(stateAfter({}, 130), "over");
+  assert.deepEqual(world.sent, []);
+});
+
+test("what began before the first message, and was worth one only afterwards, is told too", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" });
+  world.stoodMs = 3000;
+  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 70);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  assert.match(world.sent.at(-1)?.title ?? "", /writes-stopped\/orders is wrong/);
+});
+
+test("the end of an alarm is sent again until it arrives", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.isLost = true;
+  world.tick({}, 125);
+  world.isLost = false;
+  world.tick({}, 60);
+  assert.deepEqual(world.to("pager"), ["opened", "over", "over"]);
+  assert.equal(new Set(world.sent.map(({ id }) => id)).size, 4);
+});
+
+test("a fault that comes again wakes people, although something less urgent has stood all the time", () => {
+  const world = new World();
+  const link = { "link/west/east": "look" } as const;
+  world.tick({ ...link, "region-silent/west": "page" }, 5);
+  world.tick(link, 130);
+  assert.deepEqual(world.to("pager"), ["opened", "over"]);
+  world.tick({ ...link, "region-silent/west": "page" }, 5);
+  assert.deepEqual(world.to("pager"), ["opened", "over", "opened"]);
+  assert.deepEqual(world.to("chat"), ["opened", "worse"]);
+});
+
+test("a clock that is set back by an hour keeps no message back", () => {
+  const world = new World();
+  world.now += 3_600_000;
+  world.tick({ "region-silent/west": "page" });
+  world.now -= 3_600_000;
+  world.tick({ "region-silent/west": "page", "region-silent/east": "page" }, 70);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  world.tick({}, 130);
+  assert.deepEqual(world.to("pager"), ["opened", "worse", "over"]);
+});
+
+test("an acknowledgement by an agent with a wrong clock covers what stands, and nothing that comes later", () => {
+  const standing = { "writes-stopped/orders": "page" } as const;
+  for (const aheadMs of [-600_000, 0, 600_000]) {
+    const world = new World();
+    world.tick(standing, 5);
+    world.record = withAcknowledgement(world.record as AlertRecord, "lead", world.now + aheadMs);
+    world.tick(standing, 5);
+    assert.equal(world.record?.acknowledged?.by, "lead", `${aheadMs}`);
+    world.tick({ ...standing, "writes-stopped/users": "page" }, 5);
+    assert.equal(world.record?.acknowledged, null, `${aheadMs}`);
+    assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"], `${aheadMs}`);
+  }
+});
+
+test("an alarm is named after what stands, and after the worst of all once it is over", () => {
+  const world = new World();
+  const headline = () => headlineOf(world.record as AlertRecord);
+  world.tick({ "link/a/b": "look" });
+  world.tick({ "writes-stopped/orders": "page", "link/a/b": "look" });
+  assert.equal(headline(), "writes-stopped/orders is wrong");
+  assert.equal(headOf(world.record as AlertRecord)?.since, world.now);
+  world.tick({ "link/a/b": "look" });
+  assert.equal(headline(), "link/a/b is wrong");
+  world.tick({}, 200);
+  assert.equal(headline(), "writes-stopped/orders is wrong");
+});
+
+test("writes that stop again after an acknowledgement wake people at once", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 5);
+  world.record = withAcknowledgement(world.record as AlertRecord, "on-call", world.now);
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({ "region-silent/west": "page", "disk/pg-east": "page" }, 5);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse"]);
+  world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" });
+  assert.equal(world.record?.acknowledged, null);
+  assert.deepEqual(world.to("pager"), ["opened", "acknowledged", "worse", "worse"]);
+  assert.equal(world.sent.findLast(({ id }) => id.includes("-pager-"))?.alert, 2);
+});
+
+test("the first message names the approval that writes will wait for", () => {
+  const world = new World();
+  world.view = {
+    ...whole,
+    regions: regions.map((one) =>
+      one.name === "east" ? { ...one, agentAlive: false, beatMsAgo: 4000 } : one,
+    ),
+    dataStores: [{ ...led, takeover: { region: "north", needs: "approval", text: "north, once approved" } }],
+  };
+  world.tick({ "region-silent/east": "page" });
+  assert.deepEqual(world.sent[0]?.lines.slice(1, 3), [
+    "An operator must act now",
+    "unless east responds again, writes to orders will wait for your approval: holdfast approve orders",
+  ]);
+});
+
+test("the title of an end says so if customers are still not served", () => {
+  const world = new World();
+  world.view = { ...whole, dataStores: [{ ...led, primary: null }] };
+  world.tick({ "control-store-silent/west": "page" });
+  world.tick({}, 130);
+  assert.match(world.sent.at(-1)?.title ?? "", /: over: .*; writes to orders are not served$/);
+});
+
+test("a disk that has become full is no longer called nearly full, and that wakes nobody again", () => {
+  const world = new World();
+  world.tick({ "disk/pg-west": "page" });
+  world.says = "is full";
+  world.tick({ "disk/pg-west": "page" }, 70);
+  assert.equal(world.record && headView(world.record).text, "disk/pg-west is full");
+  // PagerDuty names the alarm by its first title when somebody acknowledges it there.
+  assert.equal(world.record?.conditions["disk/pg-west"]?.text, "disk/pg-west is wrong");
+  assert.deepEqual(world.to("pager"), ["opened"]);
+});
+
+test("a title that waited for its minute says what the disk has become, and keeps the words that PagerDuty knows", () => {
+  const world = new World();
+  world.tick({ "region-silent/east": "page" });
+  world.tick({ "disk/pg-west": "page" }, 20);
+  world.says = "is full";
+  world.tick({ "disk/pg-west": "page" }, 50);
+  assert.match(world.sent.at(-1)?.title ?? "", /: disk\/pg-west is full \(before: disk\/pg-west is wrong\)/);
+});
+
+test("no message calls over what has become worse", () => {
+  const world = new World();
+  world.tick({ "service-down/shop/west": "look", "writes-lost/4-pg-west": "look" }, 70);
+  const loss = { id: "3-2026", epoch: 3, member: "pg-west", region: "west", text: "2 transactions lost" };
+  world.view = { ...whole, dataStores: [{ ...led, losses: [loss] }], services: [{ ...shop, isDown: true }] };
+  world.tick({ "service-down/shop": "page", "writes-lost/3-2026": "look" });
+  assert.deepEqual(world.to("chat"), ["opened", "worse"]);
+  assert.deepEqual(
+    world.sent.flatMap(({ lines }) => lines.filter((line) => line.startsWith("over: "))),
+    [],
+  );
+});
+
+test("an agent that has lost the control store calls nothing over: it may stand again, or still", () => {
+  const world = new World();
+  world.tick({ "region-silent/east": "page" }, 70);
+  world.view = { ...whole, isStoreLost: true };
+  world.tick({ "control-store-silent/west": "page" });
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  assert.doesNotMatch(world.sent.flatMap(({ lines }) => lines).join("\n"), /^over: /m);
+});
+
+test("ALARM-3: that customers begin to feel it is told at once, however lately the last message came", () => {
+  const world = new World();
+  const silent = { "region-silent/north": "page" } as const;
+  world.tick(silent, 20);
+  world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  world.tick({ ...silent, "writes-stopped/orders": "page", "writes-stopped/carts": "page" }, 20);
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+});
+
+test("ALARM-5: who has acknowledged a small trouble has not acknowledged a great one that follows at once", () => {
+  const world = new World();
+  world.tick({ "replay-held/pg-east": "look" }, 5);
+  world.record = withAcknowledgement(world.record as AlertRecord, "ana", world.now);
+  world.tick({ "replay-held/pg-east": "look" }, 5);
+  world.tick({ "replay-held/pg-east": "look", "region-silent/north": "page" }, 2);
+  assert.equal(world.record?.acknowledged, null);
+});
+
+test("what is over is told without the command that it called for", () => {
+  const world = new World();
+  world.says = "stands; to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
+  world.tick({ "writes-stopped/orders": "page" }, 2);
+  world.tick({}, 130);
+  assert.equal(world.sent.at(-1)?.about, "over");
+  assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /allow-data-loss/);
+});
+
+test("a message offers to accept a loss only after the way that loses nothing", () => {
+  const world = new World();
+  const order = "to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
+  const asks = { kind: "loss", awaits: ["west"] } as const;
+  world.says = `stands; ${order}`;
+  world.view = { ...whole, servedBy: `nobody; ${order}`, dataStores: [{ ...led, primary: null, asks }] };
+  world.tick({ [`writes-stopped/${led.name}`]: "page" }, 2);
+  const { title = "", lines = [] } = world.sent[0] ?? {};
+  const offers = [title, ...lines].filter((line) => line.includes("--allow-data-loss"));
+  assert.equal(offers.length, 1);
+  assert.match(offers[0] ?? "", /, and nothing is lost; if that is impossible: holdfast failover/);
+});
+
+test("ALARM-7: who heard that customers feel it hears once that they are served again, and what is left", () => {
+  const world = new World();
+  const silent = { "region-silent/west": "page" } as const;
+  const unled = { ...whole, dataStores: [{ ...led, primary: null }] };
+  for (let flap = 0; flap < 3; flap++) {
+    world.view = unled;
+    world.tick({ ...silent, "writes-stopped/orders": "page" }, 5);
+    world.view = whole;
+    world.tick(silent, 70);
+  }
+  assert.deepEqual(world.to("pager"), ["opened", "worse"]);
+  const { title, alert } = world.sent.at(-1) as NotificationMessage;
+  assert.match(title, /: customers are served: region-silent\/west/);
+  assert.equal(alert, undefined);
+});
+
+test("nothing is told as over that stands again, and has only not lasted yet", () => {
+  const world = new World();
+  const unprotected = { [`unprotected/${led.name}`]: "page" } as const;
+  world.view = whole;
+  world.tick(unprotected, 70);
+  world.tick({}, 5);
+  world.view = lost;
+  world.tick({ "region-silent/west": "page" }, 2);
+  assert.equal(world.sent.at(-1)?.about, "worse");
+  assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /over: unprotected/);
+});
+
+test("the headline of an alarm names each region that was silent in it, in their order", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({}, 10);
+  world.tick({ "region-silent/east": "page" }, 5);
+  const both = "region-silent/west is wrong; then region-silent/east is wrong";
+  assert.equal(headlineOf(world.record as AlertRecord), both);
+  world.tick({}, 200);
+  assert.equal(headlineOf(world.record as AlertRecord), both);
+});
+
+test("the headline of an alarm does not claim its beginning for a later trouble", () => {
+  const world = new World();
+  world.says = "nearly full";
+  world.tick({ "disk/pg-east": "page" }, 5);
+  world.tick({}, 40);
+  world.says = "full";
+  world.tick({ "disk/pg-east": "page" }, 5);
+  assert.equal(headlineOf(world.record as AlertRecord), "disk/pg-east nearly full");
+  world.tick({ "region-silent/west": "page" }, 5);
+  assert.match(headlineOf(world.record as AlertRecord), /^after other problems: region-silent/);
+});
+
+test("ALARM-5: an acknowledgement covers writes that had stopped before it, and join the alarm later", () => {
+  const world = new World();
+  const silent = { "region-silent/west": "page" } as const;
+  world.tick(silent, 5);
+  world.record = withAcknowledgement(world.record as AlertRecord, "ana", world.now);
+  world.stoodMs = 3000;
+  world.tick({ ...silent, "writes-stopped/orders": "page" }, 2);
+  assert.equal(world.record?.acknowledged?.by, "ana");
+});
+
+test("the time in which customers were served between two outages of one alarm is no outage, and none is forgotten", () => {
+  for (const calmS of [60, 300]) {
+    const world = new World();
+    const silent = { "region-silent/west": "page" } as const;
+    for (const seconds of [20, 10]) {
+      world.tick({ ...silent, "writes-stopped/orders": "page" }, seconds);
+      world.tick(silent, calmS);
+    }
+    const alarm = world.record as AlertRecord;
+    assert.equal(impactMsOf(alarm, [], world.now), 30_000);
+    const evidence = [{ schema: 1, region: "west", alarm, changes: [], requests: null }] as const;
+    const review = reviewOf({ id: "a", evidence, incidents: [], record: null, regions: [], now: world.now });
+    assert.equal(review?.summary?.[0], "Writes stopped 2 times, for about 20 s at the longest.");
+  }
+});

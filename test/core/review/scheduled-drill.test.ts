@@ -1,0 +1,121 @@
+/** Holdfast moves a primary by itself only while one more loss would stop nothing, and says what came of it. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { RequestRecord } from "../../../src/core/model/record.ts";
+import type { OutlookView } from "../../../src/core/model/review/recent.ts";
+import type { Run } from "../../../src/core/model/run.ts";
+import type { SituationView } from "../../../src/core/model/situation.ts";
+import type { StatusView } from "../../../src/core/model/status.ts";
+import { emptyChronicle, type IncidentRecord } from "../../../src/core/review/incident.ts";
+import {
+  drillOfRun,
+  isQuietHour,
+  isScheduledDrillDue,
+  scheduledDrillRefusal,
+} from "../../../src/core/review/scheduled-drill.ts";
+import { drillPlanName, expandPlan } from "../../../src/features/plans/decisions/expand.ts";
+import { type Seen, seen, topology } from "../../features/plans/decisions/seen.ts";
+
+const day = 86_400_000;
+const policy = { hour: 3, everyMs: 30 * day };
+const now = Date.parse("2026-12-23T03:10:00Z");
+
+test("it is due in its hour, a month after any change of primary", () => {
+  const moved = (...days: readonly number[]) =>
+    isScheduledDrillDue(
+      policy,
+      days.map((ago) => ({ impactAt: now - ago * day })),
+      now,
+    );
+  assert.deepEqual([moved(31), moved(90, 31), moved(90, 29), moved()], [true, true, false, false]);
+  assert.deepEqual(
+    [now, now + 3_600_000, now + day].map((at) => isQuietHour(policy, at)),
+    [true, false, true],
+  );
+});
+
+const well: SituationView = {
+  customers: { tone: "good", text: "Customers are served", served: "yes" },
+  ...{ you: "rest", now: [], byItself: [], byMorning: [], until: "" },
+};
+const fine: OutlookView = {
+  regions: [
+    { region: "west", severity: "pause", writesWithinMs: 2000, effects: ["writes pause"] },
+    { region: "east", severity: "fine", writesWithinMs: null, effects: [] },
+  ],
+};
+
+test("it begins while all is well, and not while one more loss would matter", () => {
+  const why = (
+    sight: Seen = {},
+    account: Partial<SituationView> = {},
+    severity: "fine" | "down" = "fine",
+    more: Partial<StatusView> = {},
+  ) =>
+    scheduledDrillRefusal(
+      { ...seen(sight), ...more },
+      { ...well, ...account },
+      {
+        regions: [
+          ...fine.regions,
+          { region: "central", severity, writesWithinMs: null, effects: ["writes stop"] },
+        ],
+      },
+    );
+  assert.equal(why(), "");
+  const todo = { key: "x", text: "a copy is missing", advice: "" };
+  assert.equal(why({}, { byMorning: [todo] }), "a copy is missing");
+  assert.equal(why({ drained: { east: 1 } }), "east is drained");
+  assert.equal(why({}, {}, "down"), "if central failed, writes stop");
+  assert.equal(why({}, {}, "fine", { mode: "approve" }), "the mode is approve");
+  const open = { id: "x", plan: "leave west", by: "ada", at: 1, now: "planned", asks: [] } as const;
+  assert.equal(why({}, {}, "fine", { runs: [open] }), "the plan leave west is in progress");
+  const restart = { kind: "restart", dataStore: "shop-db" } as RequestRecord;
+  assert.equal(why({}, {}, "fine", { requests: [restart] }), "a restart of shop-db is in progress");
+  const parts = seen({}).dataStores.map((store) => ({ ...store, partOf: "shop-db" }));
+  assert.equal(why({}, {}, "fine", { dataStores: parts }), "all data stores are active-active");
+});
+
+test("each primary goes away and comes back to where it was, and the drill has the longest pause", () => {
+  const facts = {
+    topology: { ...topology, rehearse: policy },
+    view: seen({ leader: "central" }),
+    past: {},
+    whyNoDrain: () => "",
+  };
+  const steps = expandPlan(facts, drillPlanName)?.steps ?? [];
+  assert.deepEqual(
+    steps.map(({ act }) => (act.kind === "failback" ? `back to ${act.toRegion}` : act.kind)),
+    ["switchover", "wait", "back to central", "wait"],
+  );
+  assert.equal(expandPlan({ ...facts, topology }, drillPlanName), null, "nobody wants it");
+  const done = { state: "done", by: "west/1", tries: 1, at: now, endedAt: now + 900, because: "" } as const;
+  const run: Run = {
+    ...{
+      schema: 1,
+      id: "r",
+      request: "r",
+      writes: 9,
+      plan: drillPlanName,
+      region: null,
+      now: "planned",
+      by: "holdfast",
+      why: "",
+      at: now,
+    },
+    ...{ steps, progress: Object.fromEntries(steps.map(({ id }) => [id, done])), answers: [], isBack: false },
+    ended: { how: "done", at: now + 5000, because: "customers are served" },
+  };
+  const change = (impactAt: number, t5Writable: number) =>
+    ({ impactAt, chronicle: { ...emptyChronicle, t5Writable } }) as IncidentRecord;
+  const incidents = [change(now + 100, 300), change(now + 2000, 450), change(now - 40 * day, 9000)];
+  const drill = drillOfRun(run, incidents, { rtoMs: 5000, version: "0.3.0" });
+  assert.deepEqual([drill.outcome, drill.recoveredMs, drill.failure], ["met", 450, "switchover"]);
+  assert.equal(drillOfRun(run, incidents, { rtoMs: 400, version: "0.3.0" }).outcome, "missed");
+  const sqlAlone = drillOfRun(run, incidents, { rtoMs: Math.min(), version: "0.3.0" });
+  assert.deepEqual([sqlAlone.outcome, sqlAlone.objectives], ["met", []], "no service has an objective");
+  const stopped: Run = { ...run, ended: { how: "taken-back", at: now + 5000, because: "central hangs" } };
+  assert.deepEqual(drillOfRun(stopped, incidents, { rtoMs: 5000, version: "0.3.0" }).problems, [
+    "central hangs",
+  ]);
+});

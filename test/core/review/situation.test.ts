@@ -1,0 +1,357 @@
+/** What a person who was woken has to do: nothing that waits until morning is told as urgent, and nobody is sent to bed for nothing. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
+import { operatorActionText, summarizeSituation } from "../../../src/core/review/situation.ts";
+import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
+
+test("while all is well there is nothing to say, and nobody asks what a loss would mean", () => {
+  const account = summarizeSituation(whole, () => assert.fail("asked"));
+  assert.deepEqual(account, {
+    customers: { tone: "good", text: "Customers are served", served: "yes", basis: "health-checks" },
+    writes: ["Writes to orders go to east. If it fails now, north takes over"],
+    ...{ you: "rest", now: [], byItself: [], byMorning: [], whenYouLike: [], until: "" },
+  });
+});
+
+test("a region is lost and another one serves: the host can wait until morning, and the next loss is named", () => {
+  const { you, now, byItself, byMorning, until } = about(lost);
+  // That nobody could take over follows from the host.
+  assert.deepEqual([you, now, byMorning.length], ["rest", [], 1]);
+  assert.deepEqual(byItself, ["west rejoins once its agent runs and is reachable"]);
+  assert.match(byMorning[0]?.advice ?? "", /its host, west\.example/);
+  assert.equal(until, "if east failed too, writes to orders stop");
+});
+
+test("what comes back with a lost region is no matter of its own, unless something else is missing too", () => {
+  const keysOf = (view: StatusView) => about(view).byMorning.map(({ key }) => key);
+  assert.deepEqual(keysOf(lost), ["region-silent/west"]);
+  const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, streaming: false } : one));
+  const dataStores = lost.dataStores.map((one) => ({ ...one, members }));
+  assert.deepEqual(keysOf({ ...lost, dataStores }), [
+    "unprotected/orders",
+    "region-silent/west",
+    "not-streaming/pg-north",
+  ]);
+});
+
+test("a disk that fills up does not wait until morning, although customers are served", () => {
+  const remarks = [{ key: "disk", urgency: "page", text: "its disk has 3 % left" }] as const;
+  const members = [member("pg-east", "east", { role: "primary", state: "primary", remarks })];
+  const { you, now } = about({ ...whole, dataStores: [{ ...store, members }] });
+  assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["disk/pg-east"]]);
+});
+
+test("a primary that hands over because its disk is full wakes nobody to do what happens by itself", () => {
+  const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
+  const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
+  const full = { ...led, members, stalled: "the disk of pg-east is full" };
+  const { you, now, byMorning } = about({ ...whole, dataStores: [full] });
+  assert.deepEqual([you, now, byMorning.map(({ key }) => key)], ["wait", [], ["disk/pg-east"]]);
+  assert.equal(about({ ...whole, dataStores: [{ ...full, takeover: unprotected }] }).you, "act");
+});
+
+test("a copy whose disk is full waits until morning, because writes go on without it", () => {
+  const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
+  const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, remarks } : one));
+  const { you, now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
+  assert.deepEqual([you, now, byMorning.map(({ key }) => key)], ["rest", [], ["disk/pg-north"]]);
+});
+
+test("while another region takes over nobody has to act, and nobody may go", () => {
+  const holding = "waiting for pg-north to report which writes it has";
+  const dataStores = [{ ...store, primary: null, holding }];
+  const { you, now, byItself } = about({ ...lost, dataStores });
+  assert.deepEqual([you, now], ["wait", []]);
+  assert.equal(byItself[0], `another region takes over writes to orders if it can: ${holding}`);
+});
+
+test("what only a person can decide is the first thing to do, with the way that loses nothing before the other", () => {
+  const withAsk = (asks: DataStoreView["asks"]) => {
+    const { you, now } = about({ ...lost, dataStores: [{ ...store, primary: null, ...(asks && { asks }) }] });
+    assert.equal(you, "act");
+    return now.map(({ text, advice }) => `${text}: ${advice}`);
+  };
+  assert.deepEqual(withAsk({ kind: "approval", awaits: [] }), [
+    "writes to orders wait for your approval: holdfast approve orders",
+  ]);
+  assert.deepEqual(withAsk({ kind: "loss", awaits: ["west"] }), [
+    "writes to orders wait for west, which may have the latest commits: bring back its host, and nothing is lost; if that is impossible: holdfast failover orders --allow-data-loss",
+    "the agent of west is silent: check that its host, west.example, runs and reaches the other regions; there: systemctl status holdfast-agent",
+  ]);
+});
+
+test("a person who has to approve a takeover hears so with the first message, before the lease has ended", () => {
+  const takeover = { region: "north", needs: "approval", text: "" } as const;
+  const silent = {
+    ...whole,
+    regions: [region("east", { isGone: true })],
+    dataStores: [{ ...led, takeover }],
+  };
+  const { you, now } = about(silent);
+  assert.deepEqual([you, now.map(({ advice }) => advice)], ["act", ["holdfast approve orders"]]);
+});
+
+test("an agent that cannot know sends nobody to bed", () => {
+  const isolated = { ...whole, isStoreLost: true, dataStores: [{ ...store, primary: null }] };
+  assert.equal(about({ ...isolated, storeSeenMsAgo: 30_000 }).you, "act");
+  // The store may have lost its leader a moment ago.
+  assert.equal(about({ ...isolated, storeSeenMsAgo: 2000 }).you, "wait");
+  const silent = { ...whole, regions: [region("east", { isGone: true })] };
+  assert.notEqual(about(silent).you, "rest");
+  assert.notEqual(about({ ...whole, storeSeenMsAgo: null }).you, "rest");
+});
+
+const primaryWith = (more: Partial<MemberView>) => ({
+  dataStores: [
+    { ...led, members: [member("pg-east", "east", { role: "primary", state: "primary", ...more })] },
+  ],
+});
+const hour = 3_600_000;
+
+test("nobody is sent to bed before what would hurt customers in the night", () => {
+  const needs = { service: "shop", name: "bank", region: "east", at: 1, tookMs: 9, failed: 0, problem: "" };
+  const archive = {
+    dataStore: "orders",
+    place: "s3",
+    by: "east",
+    behindMs: 300_000,
+    problem: "no space",
+    restoreMs: null,
+  };
+  const list = (lateMs: number) => ({ revocationLists: [{ authority: "ca", endsAt: 1, lateMs }] });
+  const worlds: Readonly<Record<string, Partial<StatusView>>> = {
+    "revocation-list/ca": list(3 * hour),
+    "certificate-ends/shop/bank": { dependencies: [{ ...needs, certificateEndsAt: 1 + 3 * hour }] as never },
+    "archive/orders/s3": { archives: [archive] as never },
+    "connections/pg-east": primaryWith({
+      ...{ connectionsTaken: 100, connectionsMax: 100, connections: "all 100 connections are taken" },
+    }),
+    "table-unpublished": { unpublished: "etcd: database space exceeded" },
+    "messages-lost": { unsent: ["messages to on-call are not delivered: 404"], isMute: true },
+  };
+  for (const [key, world] of Object.entries(worlds)) {
+    const { you, now } = about({ ...whole, ...world });
+    assert.deepEqual([you, now.map((todo) => todo.key)], ["act", [key]]);
+  }
+  assert.equal(about({ ...whole, archives: [{ ...archive, behindMs: 9000 }] as never }).you, "wait");
+  const refusing = { ...archive, behindMs: 16_000, isPlaceFault: true };
+  assert.equal(about({ ...whole, archives: [refusing] as never }).you, "act");
+  assert.equal(about({ ...whole, ...list(90 * hour) }).you, "rest");
+  assert.equal(about({ ...whole, unsent: ["messages to chat are not delivered: 404"] }).you, "rest");
+});
+
+test("a strict data store goes on only with its copies, so their host is brought back now", () => {
+  const stalled = "each commit waits for 1 of pg-north, and none of them is known to stream";
+  const silent = regions.map((one) => (one.name === "north" ? { ...one, agentAlive: false } : one));
+  const youWith = (isStrict: boolean) => {
+    const { you, now } = about({ ...whole, regions: silent, dataStores: [{ ...led, stalled, isStrict }] });
+    return [you, ...now.map(({ key }) => key)];
+  };
+  assert.deepEqual(youWith(true), ["act", "writes-stalled/orders", "region-silent/north"]);
+  assert.deepEqual(youWith(false), ["wait"]);
+});
+
+test("where nobody can take over, or has for a minute, a person has to act: the hosts to bring back are named", () => {
+  const unled = { ...led, primary: null, holding: "1 of 3 regions voted" };
+  const gone = (...names: string[]) =>
+    regions.map((one) => (names.includes(one.name) ? { ...one, agentAlive: false, beatMsAgo: 9000 } : one));
+  const worlds = [
+    { regions: gone("west", "east"), dataStores: [unled] },
+    { regions: gone("east"), dataStores: [{ ...unled, unledMs: 61_000 }] },
+  ];
+  for (const world of worlds) {
+    const { you, now, byItself, byMorning } = about({ ...whole, ...world });
+    assert.deepEqual([you, byMorning, now[0]?.key], ["act", [], "writes-stopped/orders"]);
+    assert.match(now[0]?.advice ?? "", /holdfast status --agent REGION/);
+    assert.match(now.at(-1)?.advice ?? "", /its host, east\.example/);
+    assert.ok(!byItself.some((text) => /takes over writes to orders/.test(text)));
+  }
+  // A moment ago it was on its way.
+  const soon = about({ ...whole, regions: gone("east"), dataStores: [{ ...unled, unledMs: 2000 }] });
+  assert.deepEqual([soon.you, soon.now], ["wait", []]);
+});
+
+test("what has failed, or waits for a person, does not happen by itself", () => {
+  const because = "rejoin of pg-north failed: the disk of pg-north has failed";
+  const members = [
+    led.members[0] as MemberView,
+    member("pg-north", "north", { streaming: false, because, isFailing: true }),
+  ];
+  const withHolding = (holding: string, state: MemberView["state"] = "absent") =>
+    about({
+      ...whole,
+      dataStores: [
+        { ...led, holding, members: members.map((one, at) => (at === 1 ? { ...one, state } : one)) },
+      ],
+    });
+  assert.deepEqual(withHolding(because).byItself, []);
+  assert.deepEqual(withHolding("", "rejoining").byItself, []);
+  const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
+  const full = member("pg-north", "north", { state: "rejoining", streaming: false, remarks });
+  const waits = about({ ...whole, dataStores: [{ ...led, members: [led.members[0] as MemberView, full] }] });
+  assert.deepEqual(waits.byItself, []);
+  assert.equal(withHolding("").byMorning[0]?.advice, because);
+  const asked = "pg-west gets its role back when an operator requests it: 3 automatic failbacks in 24 hours";
+  assert.deepEqual(withHolding(asked).byItself, []);
+  const returns = "pg-west gets its role back when nothing has been degraded for 600 s";
+  assert.deepEqual(withHolding(returns).byItself, [returns]);
+});
+
+test("a region that hears too few others may be the one that is cut off, and says no more than it knows", () => {
+  const alone = regions.map((one) => (one.name === "east" ? one : { ...one, agentAlive: false }));
+  const unled = { ...led, primary: null };
+  const { customers } = about({ ...whole, region: "east", regions: alone, dataStores: [unled] });
+  assert.equal(customers.text, "Writes to orders are not served, as far as east can tell");
+  assert.equal(customers.served, "unknown");
+});
+
+test("nobody is asked to do what nobody can, and each advice fits what is wrong", () => {
+  // The lease is renewed, or another region takes over.
+  const held = about({ ...whole, dataStores: [{ ...led, frozen: true }] });
+  assert.deepEqual([held.you, held.now], ["wait", []]);
+  const durable = { acknowledgements: 0, standbys: [] };
+  const behind = about({ ...whole, dataStores: [{ ...led, frozen: true, durable }] });
+  assert.match(behind.now[0]?.advice ?? "", /^bring back its standbys/);
+  const lostStore = { isStoreLost: true, storeSeenMsAgo: 30_000 };
+  const away = about({ ...whole, ...lostStore, dataStores: [{ ...led, takeover: unprotected }] });
+  assert.deepEqual(
+    away.now.map(({ key }) => key),
+    ["control-store-silent/eu-west"],
+  );
+  const loss = { id: "7-pg-west", epoch: 7, member: "pg-west", region: "west", text: "writes may be lost" };
+  const { byMorning } = about({ ...whole, dataStores: [{ ...led, losses: [loss] }] });
+  assert.match(byMorning[0]?.advice ?? "", /^bring back pg-west; .* for good: holdfast incident settle/);
+});
+
+test("a process that is refused because its certificate has ended does not wait until morning", () => {
+  const ended = { process: "edge edge-west", endsAt: 1, hasEnded: true } as const;
+  assert.equal(about({ ...whole, certificates: [ended] }).you, "act");
+});
+
+test("a region without the control store does not call people in the name of all, and names whom it misses", () => {
+  const hidden = regions.map((one) =>
+    one.name === "east" ? one : { ...one, agentAlive: false, isHidden: true },
+  );
+  const alone = { ...whole, region: "east", regions: hidden, isStoreLost: true, storeSeenMsAgo: 30_000 };
+  assert.equal(operatorActionText(alone, "act"), "An operator must act now, as far as east can tell");
+  assert.equal(operatorActionText(lost, "rest"), "No action is needed before morning");
+  assert.match(about(alone).now[0]?.advice ?? "", /if none answers, bring back the hosts of west and north$/);
+});
+
+test("nobody is sent for a host that runs: what it lacks is its copy", () => {
+  const asks = { kind: "loss", awaits: ["west", "east"] } as const;
+  const { now } = about({ ...lost, dataStores: [{ ...store, primary: null, asks }] });
+  assert.match(
+    now[0]?.advice ?? "",
+    /^bring back the host of west or the standby in east, and nothing is lost; /,
+  );
+});
+
+test("nobody is sent to bed while a pause lets reads get older and older", () => {
+  const heldBy = (why: string) => {
+    const replayHeldBy = `replay is blocked by ${why}`;
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, replayHeldBy } : one));
+    const { customers, you } = about({ ...whole, dataStores: [{ ...led, members }] });
+    return [customers.text, you];
+  };
+  assert.deepEqual(heldBy("a manual pause"), [
+    "Customers are served, but reads from pg-north are increasingly stale",
+    "act",
+  ]);
+  assert.deepEqual(heldBy("a reader: pid 7"), ["Customers are served", "rest"]);
+});
+
+test("what is wrong with a member is told apart from what to do, and old reads are named", () => {
+  const todo = (more: Partial<MemberView>) => {
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
+    const { now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
+    const [first] = [...now, ...byMorning];
+    return [first?.text, first?.advice];
+  };
+  assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [
+    "pg-north: reads from it return old data: replay is blocked by a manual pause",
+    'do not wait if a service reads from it; a "conflict with recovery" error from the next command is harmless; to end it, run: resume',
+  ]);
+  assert.deepEqual(todo({ disk: "disk nearly full: 3 % free; make room on the disk of /srv" }), [
+    "pg-north: disk nearly full: 3 % free",
+    "make room on the disk of /srv",
+  ]);
+});
+
+test("nobody is sent to bed while clients get a certificate that has ended, or ends before morning", () => {
+  const endingIn = (hours: number) => {
+    const clientCertificates = [{ edge: "edge-west", file: "/etc/shop.pem", endsAt: hours * 3_600_000 }];
+    const { customers, you, byMorning } = about({
+      ...whole,
+      dataStores: [led],
+      saidAt: 0,
+      clientCertificates,
+    });
+    return [customers.served, you, byMorning.length];
+  };
+  assert.deepEqual([-1, 3, 20, 48].map(endingIn), [
+    ["unknown", "act", 0],
+    ["yes", "act", 0],
+    ["yes", "rest", 1],
+    ["yes", "rest", 0],
+  ]);
+});
+
+test("when the majority has just come back, the takeover gets its time before somebody is asked to act", () => {
+  const rejoining = led.members.map((one) => ({ ...one, state: "rejoining" as const }));
+  const dataStores = [{ ...led, primary: null, unledMs: 100_000, members: rejoining }];
+  const [west, east, north] = lost.regions as [RegionView, RegionView, RegionView];
+  assert.equal(about({ ...lost, dataStores }).you, "act");
+  const { you, byItself } = about({
+    ...lost,
+    dataStores,
+    regions: [west, east, { ...north, isJustBack: true }],
+  });
+  assert.equal(you, "wait");
+  assert.doesNotMatch(byItself.join(), /becomes a standby/);
+});
+
+test("a primary that wrote alone falls silent: nobody is told to wait for a takeover that cannot come", () => {
+  const silent = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
+  const alone = { ...led, durable: { acknowledgements: 0, standbys: [] }, takeover: unprotected };
+  assert.equal(about({ ...whole, regions: silent }).you, "wait");
+  const { you, now } = about({ ...whole, regions: silent, dataStores: [alone] });
+  assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["region-silent/east"]]);
+});
+
+test("a primary that hands over because its gate is gone wakes nobody to do what happens by itself", () => {
+  const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
+  const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
+  const shut = { ...led, members, stalled: "the gate of pg-east does not answer" };
+  assert.equal(about({ ...whole, dataStores: [shut] }).you, "wait");
+  assert.equal(about({ ...whole, dataStores: [{ ...shut, takeover: unprotected }] }).you, "act");
+});
+
+test("of two data stores, each sentence on writes says of which it is true", () => {
+  const other = { ...led, name: "billing" };
+  const writes = (...dataStores: (typeof led)[]) => about({ ...whole, dataStores }).writes ?? [];
+  assert.equal(writes({ ...led, primary: null }, other)[0], "No member accepts writes to orders");
+  const losing = {
+    region: "north",
+    needs: "nothing",
+    text: "north takes over, and loses at most 5 s",
+  } as const;
+  assert.match(writes(led, { ...other, takeover: losing })[1] ?? "", /billing .* loses at most/);
+});
+
+test("the seconds without protection after a switchover are nobody's work, unless another copy is missing too", () => {
+  const former = member("pg-west", "west", { state: "stopped", role: "none", streaming: false, epoch: 2 });
+  const after = (others: typeof led.members) =>
+    about({ ...whole, dataStores: [{ ...led, takeover: unprotected, members: [former, ...others] }] });
+  const { byMorning, byItself } = after(led.members);
+  assert.deepEqual(byMorning, []);
+  assert.match(byItself.join(), /pg-west becomes a standby again.*; meanwhile orders is not protected/);
+  const worse = after(led.members.map((one) => ({ ...one, streaming: false })));
+  assert.ok(worse.byMorning.some(({ key }) => key === "unprotected/orders"));
+});
+
+test("where a takeover needs a person, none is said to come without one", () => {
+  const dataStores = [{ ...led, primary: null, unledMs: 2000 }];
+  assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and an operator approves/);
+});

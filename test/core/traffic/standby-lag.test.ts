@@ -1,0 +1,42 @@
+/** How old what clients read from a standby may be. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  freshAt,
+  type ObservedPosition,
+  readTerms,
+  recordPosition,
+} from "../../../src/core/traffic/standby-lag.ts";
+
+const heard: readonly ObservedPosition[] = [
+  [1000, 10],
+  [2000, 20],
+  [3000, 20],
+  [4000, 30],
+];
+
+test("a standby is as new as the newest word of its primary that it has replayed", () => {
+  for (const [replayed, expected] of [
+    [9, null],
+    [10, 1000],
+    [19, 1000],
+    [20, 3000],
+    [35, 4000],
+  ] as const)
+    assert.equal(freshAt(heard, replayed), expected, `replayed up to ${replayed}`);
+});
+
+test("without news of its primary a standby ages, although it has replayed all that it has", () => {
+  assert.deepEqual(readTerms(freshAt(heard, 30), 10_000, 5000), { until: 14_000, leave: false });
+  assert.deepEqual(readTerms(freshAt(heard, 30), 10_000, 12_001), { until: 14_000, leave: true });
+  assert.equal(readTerms(freshAt(heard, 30), 10_000, 14_000), null);
+  assert.equal(readTerms(null, 10_000, 0), null);
+});
+
+test("a record that was seen already counts once, and old ones are dropped", () => {
+  assert.equal(recordPosition(heard, [4000, 30]), heard);
+  let track: readonly ObservedPosition[] = [];
+  for (let at = 0; at < 1000; at++) track = recordPosition(track, [at, at]);
+  assert.ok(track.length < 1000);
+  assert.equal(freshAt(track, 5000), 999);
+});

@@ -1,0 +1,30 @@
+/** Questions to name servers that are not there. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { findParentServer, queryDnsServer } from "../../../../src/adapters/adapters.ts";
+import { missing, startKnot } from "../../../edge/dns/parts/peers.ts";
+import { folder } from "../../../edge/parts/edges.ts";
+
+test("a name server that no datagram can be sent to is silent, with the reason", async () => {
+  // No such host can exist, so nobody is asked for it.
+  const server = { host: "a..b", port: 53 };
+  const told = await queryDnsServer({ server, name: "example.com", type: "A" });
+  assert.equal(told.kind, "silent");
+  assert.match(told.kind === "silent" ? told.because : "", /^its host name (is unknown|cannot be resolved)$/);
+});
+
+test("a resolver leads to a name server of the zone above a domain", { skip: missing("knotd") }, async () => {
+  using dir = folder();
+  const text = "@ 60 SOA ns hostmaster 1 60 60 60 60\n@ 60 NS gone\n@ 60 NS ns\nns 60 AAAA 2001:db8::53\n";
+  writeFileSync(join(dir.path, "example.zone"), text);
+  const zones = "zone:\n  - domain: example\n    file: example.zone\n";
+  await using knot = await startKnot(dir.path, zones, "example");
+  const resolver = { host: "127.0.0.1", port: knot.port };
+  const expected = { host: "2001:db8::53", port: 53 };
+  // Between the two there may be names that are no zones.
+  for (const domain of ["shop.example", "shop.eu.example"])
+    assert.deepEqual(await findParentServer(resolver, domain), expected);
+  assert.equal(await findParentServer(resolver, "shop.test"), null);
+});
