@@ -21,3 +21,20 @@ test("PREPARED-1: a parameter type that PostgreSQL has inferred is declared in t
   });
   assert.deepEqual(step?.messages[0], message("P", `it\0${text}\0`, 1, int4));
 });
+
+test("PREPARED-1: a PREPARE that was never executed moves only if it returns no columns of a table", () => {
+  for (const [query, description, expected] of [
+    ["select * from items", "T", "failed"],
+    ["delete from items returning *", "T", "failed"],
+    ["delete from items", "n", "done"],
+    ["select 1", "T", "done"],
+  ] as const) {
+    const [, step] = restoreSteps({
+      settings: [],
+      statements: [{ name: "", text: `prepare it as ${query}`, types: [] }],
+      unnamed: null,
+      expected: new PreparedStatements().expectations(false),
+    });
+    assert.equal(step?.check([{ type: description, body: Buffer.alloc(2) }]).kind, expected, query);
+  }
+});

@@ -35,6 +35,8 @@ const unknown: Expectation = {
 };
 /** SQLSTATE classes with which PostgreSQL rejects a statement after a schema change. */
 const invalidStatement = ["42", "3F", "22", "0A"];
+/** Without these, no result column comes from a table. */
+const tableWords = ["from", "table", "returning"];
 
 export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
   const { settings, defaults = [], statements, unnamed, commands = "", expected } = state;
@@ -91,13 +93,20 @@ function prepare(statement: PreparedStatement, expectation: Expectation): Restor
 function runCommand(command: PreparedStatement, expectationOf: Expectations["of"]): RestoreStep {
   const { text, parameterTypes: parameters } = command;
   const messages = [parse(command), bind, execute];
-  const name = effectsOf(text).commands[0]?.name;
+  const { commands, words } = effectsOf(text);
+  const name = commands[0]?.name;
   if (name === undefined) return required(...messages);
-  return verified(
-    messages,
-    { name, text, types: parameters ?? [] },
-    { ...expectationOf(name, text), parameters: parameters ?? null },
-  );
+  const expectation = { ...expectationOf(name, text), parameters: parameters ?? null };
+  const step = verified(messages, { name, text, types: parameters ?? [] }, expectation);
+  if (expectation.columns !== null || !tableWords.some((word) => words.has(word))) return step;
+  // PREPARED-1. Only an EXECUTE shows the columns that PREPARE has fixed, and a migration may have changed them since.
+  return {
+    messages: step.messages,
+    check: (response) =>
+      response.some(({ type }) => type === "T")
+        ? failed(`the columns of the statement "${name}" are unknown, because it was never executed`)
+        : step.check(response),
+  };
 }
 
 /** PREPARED-1. Drivers keep many statements that they never use again, so a stale one does not cost the session. */
