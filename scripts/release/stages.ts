@@ -1,0 +1,61 @@
+/** What a release must pass, and the artifacts that it builds. */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { version } from "../../src/core/model/version.ts";
+import type { Stage } from "./progress.ts";
+
+/** The commit of 0.4.0. */
+const lastRelease = "1e052eff";
+export const root = join(import.meta.dirname, "../..");
+/** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
+const env = { ...process.env, CI: "true", PATH: `${process.env.PATH}${delimiter}/opt/holdfast-parts/bin` };
+
+/** Reports and artifacts go to `directory`. */
+export function releaseStages(directory: string): readonly Stage[] {
+  const script = (name: string, summary: string, command: string, ...args: readonly string[]): Stage => ({
+    name,
+    summary,
+    run: () => run(root, "npm", "run", command, "--", ...args),
+  });
+  const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
+    const reports = ["--json", join(directory, `${name}.json`), "--logs", join(directory, name)];
+    return script(name, summary, "holdfast", "lab", "chaos", ...args, ...reports);
+  };
+  return [
+    script("checks", "types, style and unused code", "check"),
+    script("tests", "the full tier", "test:full"),
+    script("sim-mutants", "bugs injected into the state machine", "sim:mutants"),
+    script("edge-mutants", "bugs injected into the SQL path", "edge:mutants"),
+    chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
+    chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
+    script("upgrade", "from the last release and back", "bench", "upgrade", "--from", lastRelease),
+    {
+      name: "artifacts",
+      summary: "npm and Debian packages, the chart, an SBOM and checksums",
+      run: () => buildArtifacts(join(directory, "artifacts")),
+    },
+  ];
+}
+
+function buildArtifacts(directory: string): void {
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory);
+  run(directory, "helm", "package", join(root, "charts/holdfast"));
+  // The npm package has the same name.
+  renameSync(join(directory, `holdfast-${version}.tgz`), join(directory, `holdfast-chart-${version}.tgz`));
+  run(root, "npm", "pack", "--loglevel=error", "--pack-destination", directory);
+  run(directory, process.execPath, join(root, "scripts/sdk.mjs"));
+  run(directory, process.execPath, join(root, "scripts/package.ts"));
+  const sbom = outputOf(root, "npm", "sbom", "--sbom-format=cyclonedx", "--package-lock-only", "--omit=dev");
+  writeFileSync(join(directory, `holdfast-${version}.cdx.json`), sbom);
+  writeFileSync(join(directory, "SHA256SUMS"), outputOf(directory, "sha256sum", ...readdirSync(directory)));
+}
+
+function run(cwd: string, program: string, ...args: readonly string[]): void {
+  execFileSync(program, args, { cwd, env, stdio: ["ignore", "inherit", "inherit"] });
+}
+
+export function outputOf(cwd: string, program: string, ...args: readonly string[]): string {
+  return execFileSync(program, args, { cwd, env, encoding: "utf8", maxBuffer: 2 ** 26 });
+}
