@@ -43,7 +43,8 @@ const beginMessages = own(ownStatement("begin"));
 const barrier = own([closeStatement(ownName), sync]);
 const rollbackMessages = own(ownStatement("rollback"));
 /** A syntax error. PostgreSQL aborts the transaction, and skips all messages up to the next Sync. */
-export const failingParse = parse(ownName, "holdfast: transaction aborted by a failover");
+const failingText = "holdfast: transaction aborted by a failover";
+export const failingParse = parse(ownName, failingText);
 const reportMessages = own([
   closeStatement(ownName),
   parse(ownName, `-- ${reportRequest}`),
@@ -302,9 +303,11 @@ export class Tracker {
     if (first?.kind === "commit" || !this.execution.transaction.isInBlock) this.#abortError = null;
     // A COMMIT that fails ends the transaction.
     if (first?.kind === "commit") this.#send(rollbackMessages, "own", request);
-    this.#send(own([failingParse]), { error }, request);
-    // PostgreSQL skips the request up to a Sync, which Query and FunctionCall do not have.
     const last = request.messages.at(-1)?.type;
+    // A Query removes the unnamed statement even if it fails, and so does a Parse of that statement.
+    if (last === "Q") this.execution.state.prepare("");
+    this.#send(own([last === "Q" ? parse("", failingText) : failingParse]), { error }, request);
+    // PostgreSQL skips the request up to a Sync, which Query and FunctionCall do not have.
     if (last !== "Q" && last !== "F") this.#sendUnchanged(request);
     else {
       this.#dropsTail = true;

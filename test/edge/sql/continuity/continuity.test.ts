@@ -360,6 +360,13 @@ test("CONTINUITY-10: no COMMIT of a lost transaction reaches PostgreSQL, even in
   assert.equal(received.match(/C40001/g)?.length, 2);
 });
 
+test("CONTINUITY-10: a Query that the edge fails removes the unnamed statement, as any Query does", () => {
+  const { session, exchange } = startLocked();
+  recover(session, {}, noFindings, ownResponse("BEGIN") + ready("T"));
+  const sent = exchange(query("select 1"), failure("42601") + ready("E"));
+  assert.deepEqual([typesOf(sent), sent[5]], ["PS", "\0"]);
+});
+
 test("CONTINUITY-10: a lost transaction ends with any rollback of all of it", () => {
   for (const [sql, status] of [
     ["abort", "I"],
