@@ -3,6 +3,7 @@ import { isMap, parseDocument, stringify } from "yaml";
 import { readSecretsBundleFor } from "../../agent/process/join/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { secretSeparator } from "../container/volume.ts";
+import { defaultConfigDir, filesIn } from "../setup/host.ts";
 import type { Pod } from "./pods.ts";
 
 interface RegionValues {
@@ -57,9 +58,9 @@ const edgeSecrets = /^(token|holdfast\.pub|acme\.key|trust\/.*)$/;
 
 export function secretValues(topology: Topology, pods: readonly Pod[], secretsDir: string): string {
   const files = pods.flatMap(({ name, values }) =>
-    Object.entries(readSecretsBundleFor(topology, name, secretsDir)).filter(
-      ([file]) => "agent" in values.ports || edgeSecrets.test(file),
-    ),
+    Object.entries(
+      readSecretsBundleFor(topology, name, secretsDir, filesIn(defaultConfigDir).secrets),
+    ).filter(([file]) => "agent" in values.ports || edgeSecrets.test(file)),
   );
   const secrets = Object.fromEntries(
     files.map(([file, text]) => [file.replaceAll("/", secretSeparator), text]),

@@ -86,6 +86,21 @@ test("the application's password is only in the private files of regions with a 
   assert.equal(statSync(join(shop, "west.secrets.yaml")).mode & 0o777, 0o600);
 });
 
+test("the witness gets no secret of an archive, whether its path is absolute or relative", async () => {
+  const directory = copyOfShop();
+  const names = ["archive-s3", "archive.key"];
+  for (const name of names) writeFileSync(join(directory, "secrets", name), "secret");
+  const s3 =
+    "{ bucket: archive, region: eu-central-1, jurisdiction: eu, credentialsFile: /etc/holdfast/secrets/archive-s3 }";
+  const archive = `archive: { places: [{ name: far, to: { s3: ${s3} } }], keyFile: secrets/archive.key }`;
+  const topology = read(shop, "holdfast.yaml").replace("walCopy:", `${archive}\n  $&`);
+  writeFileSync(join(directory, "holdfast.yaml"), topology);
+  await holdfast("kubernetes", directory);
+  const givenTo = (region: string) =>
+    names.filter((name) => name in parse(read(directory, `${region}.secrets.yaml`)).secrets);
+  assert.deepEqual([givenTo("west"), givenTo("north")], [names, []]);
+});
+
 test("a changed topology keeps the operator's values and the secrets, and restarts no pod", {
   skip,
 }, async () => {

@@ -31,16 +31,20 @@ export function readSecretsBundle(secretsDir: string): Readonly<Record<string, s
   return Object.fromEntries(wanted.map((name) => [name, readTextFile(join(secretsDir, name))]));
 }
 
-/** For the host of `region`. A witness gets neither the passwords nor the keys and credentials of archives. */
+/**
+ * For the host of `region`. A witness gets neither the passwords nor the keys and credentials of archives.
+ * `installedDir`: where the hosts keep these files, and so where the topology's absolute paths point.
+ */
 export function readSecretsBundleFor(
   topology: Topology,
   region: RegionName,
   secretsDir: string,
+  installedDir = secretsDir,
 ): Readonly<Record<string, string>> {
   const all = readSecretsBundle(secretsDir);
   if (!isWitness(topology, region)) return all;
-  const ofArchives = filesNamedIn(topology.dataStores.map(({ archive }) => archive)).map((path) =>
-    relative(secretsDir, path),
+  const ofArchives = filesNamedIn(topology.dataStores.map(({ archive }) => archive)).flatMap((path) =>
+    [secretsDir, installedDir].map((directory) => relative(directory, path)),
   );
   const hides = hasPasswordsKey(secretsDir);
   const withheld = [...ofArchives, ...(hides ? [rolesFile, passwordsKeyFile] : [])];
