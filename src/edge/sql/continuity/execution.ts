@@ -95,7 +95,7 @@ export class Execution {
       if (this.#portals.size >= portalsMax) this.#portals.clear();
       this.#portals.set(nameAt(text, 5), { parse: this.state.prepared(boundStatement(text)), bind: text });
     } else if (type === "C") {
-      if (text[5] === "S") this.state.prepare(nameAt(text, 6));
+      if (text[5] === "S") this.state.close(nameAt(text, 6));
       else this.#portals.set(nameAt(text, 6), undefined);
     } else if (type === "E") {
       const portal = this.#portals.get(nameAt(text, 5));

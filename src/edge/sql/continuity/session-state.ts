@@ -6,6 +6,7 @@
 import type { PreparedStatement, RestorableState } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
 import { ownName } from "../protocol/message-cutter.ts";
+import { cachedEffects } from "../text/effects.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
 import { closeStatement, parseIn, sync } from "./wire.ts";
 
@@ -75,6 +76,14 @@ export class SessionState {
     if (parse === undefined) this.#prepared.delete(name);
     else this.#prepared.set(name, parse);
     this.#grow((parse?.text.length ?? 0) - (before?.text.length ?? 0));
+  }
+
+  /** A Close message also removes a statement of SQL's PREPARE, which the report would create again. */
+  close(name: string): void {
+    const isReported = ({ text }: PreparedStatement) =>
+      cachedEffects.ofStatement(text).commands[0]?.name === name;
+    if (this.#report.statements.some(isReported)) this.isKnown = false;
+    this.prepare(name);
   }
 
   /** An empty name removes all. Statements of SQL's PREPARE are known only by their text. */
