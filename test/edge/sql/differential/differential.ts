@@ -6,7 +6,7 @@ import { type Fault, judge, type Sandbox } from "./oracle.ts";
 import { Relay } from "./relay.ts";
 import { type Phase, type Script, smallerScripts } from "./script.ts";
 import { Session } from "./session.ts";
-import { rowsQuery, sessionSchema, setters, sharedSchema } from "./statements.ts";
+import { dateConstants, rowsQuery, sessionSchema, setters, sharedSchema } from "./statements.ts";
 import { describeEntry, type Entry, isComplete, lostError, type Violation } from "./transcript.ts";
 
 export interface Result {
@@ -55,13 +55,16 @@ export class Differential implements AsyncDisposable {
     await (fault === "none"
       ? Promise.all(players.map((player) => play(player, "during", "after")))
       : this.#interrupt(players, fault));
-    return Promise.all(
-      players.map(async ({ script, sandbox, entries }) => {
-        await sandbox.session.close();
-        const violation = await judge(sandbox, entries, fault, () => this.#open(world.primaryPort, script));
-        return { script, fault, entries, outcome: outcomeOf(entries), violation };
-      }),
-    );
+    const resultOf = async ({ script, sandbox, entries }: Player): Promise<Result> => {
+      await sandbox.session.close();
+      const violation = await judge(sandbox, entries, fault, () => this.#open(world.primaryPort, script));
+      return { script, fault, entries, outcome: outcomeOf(entries), violation };
+    };
+    // Creating or dropping a sandbox makes every session analyze its prepared statements again, so these direct runs need the server alone.
+    const alone = players.filter(({ script }) => JSON.stringify(script).includes(`"sql":"${dateConstants}`));
+    const results = await Promise.all(players.filter((player) => !alone.includes(player)).map(resultOf));
+    for (const player of alone) results.splice(players.indexOf(player), 0, await resultOf(player));
+    return results;
   }
 
   /** Returns the smallest script that still has the same violation. Each round costs one fault. */

@@ -50,6 +50,8 @@ export const migrations = [
 
 export const commits = ["commit", "END", "commit and chain"];
 export const rollbacks = ["rollback", "abort", "rollback and chain"];
+/** PostgreSQL reads these by the settings at the time when it last analyzed the statement. */
+export const dateConstants = "select '01/02/2026'::date, extract(epoch from '2026-01-01'::timestamptz)";
 export const copyIn = "copy notes (n) from stdin";
 
 /** Each locks a table or an existing row until its transaction ends. */
@@ -113,7 +115,7 @@ export const groups: readonly (readonly string[])[] = [
   [
     "set time zone 'Asia/Tokyo'",
     "set datestyle = 'ISO, DMY'",
-    "select '01/02/2026'::date, extract(epoch from '2026-01-01'::timestamptz)",
+    dateConstants,
     "set client_min_messages = error",
     "reset all",
   ],
