@@ -35,6 +35,10 @@ test("PREPARED-1: a PREPARE that was never executed moves only if it returns no 
       unnamed: null,
       expected: new PreparedStatements().expectations(false),
     });
-    assert.equal(step?.check([{ type: description, body: Buffer.alloc(2) }]).kind, expected, query);
+    assert.equal(
+      step?.check([{ type: description, body: Buffer.alloc(2), bytes: message(description, 0) }]).kind,
+      expected,
+      query,
+    );
   }
 });
