@@ -33,17 +33,15 @@ const listAsk = fc.oneof(
 );
 const bankAsk = fc.oneof(
   fc.constant<Invocation>({ kind: "balances", key }),
-  fc
-    .tuple(fc.nat(2), fc.integer({ min: 1, max: 2 }), fc.integer({ min: 1, max: 40 }))
-    .map(
-      ([from, further, amount]): Invocation => ({
-        kind: "transfer",
-        key,
-        from,
-        to: (from + further) % 3,
-        amount,
-      }),
-    ),
+  fc.tuple(fc.nat(2), fc.integer({ min: 1, max: 2 }), fc.integer({ min: 1, max: 40 })).map(
+    ([from, further, amount]): Invocation => ({
+      kind: "transfer",
+      key,
+      from,
+      to: (from + further) % 3,
+      amount,
+    }),
+  ),
 );
 
 function wishesOf(ask: fc.Arbitrary<Invocation>, most: number): fc.Arbitrary<readonly Wish[]> {
