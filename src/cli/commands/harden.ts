@@ -63,7 +63,7 @@ function run({ configDir, undo, ...given }: Options): void {
     );
   if (serviceUserOf(host.stateDir) === null || places.user === "root")
     return refuse([
-      `Holdfast runs as root here: give ${host.stateDir}, ${configDir} and the units to another user`,
+      `Holdfast runs as root here: make a non-root user the owner of ${host.stateDir} and ${configDir}, and set User= to that user in the systemd units`,
     ]);
 
   const { user = "holdfast" } = places;

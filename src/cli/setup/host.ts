@@ -37,7 +37,7 @@ export const defaultConfigDir = "/etc/holdfast";
 
 export const hostOptions = {
   configDir: () =>
-    new Option("--config-dir <dir>", "directory for holdfast.yaml, the region and the secrets of this host")
+    new Option("--config-dir <dir>", "directory for holdfast.yaml and this host's region name and secrets")
       .argParser(absolutePath)
       .default(defaultConfigDir),
   stateDir: () =>

@@ -39,13 +39,13 @@ export function dueFailback(
 ): Omit<RequestRecord, "id"> | null {
   const { failback, mode } = turn.state.topology;
   const { dataStore, tenure } = draft;
-  const home = dataStore.members.find(({ promotable }) => promotable);
-  if (failback.mode !== "auto" || mode !== "auto" || !tenure || !home) return null;
+  const preferred = dataStore.members.find(({ promotable }) => promotable);
+  if (failback.mode !== "auto" || mode !== "auto" || !tenure || !preferred) return null;
   // FAILBACK-1.
-  if (home.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
-  const trouble = whyDegraded(turn, draft, record, home);
-  if (trouble !== "") {
-    draft.holding = `${home.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${trouble}`;
+  if (preferred.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
+  const degradedReason = whyDegraded(turn, draft, record, preferred);
+  if (degradedReason !== "") {
+    draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`;
     if (tenure.calmSince !== null) patchTenure(draft, { calmSince: null });
     return null;
   }
@@ -53,20 +53,20 @@ export function dueFailback(
   if (tenure.calmSince === null) patchTenure(draft, { calmSince });
   const dueAt = calmSince + failback.stableForMs;
   if (turn.at < dueAt) {
-    draft.holding = `${home.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
+    draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
     wakeBy(draft, dueAt);
     return null;
   }
-  const begun = countToday(turn, dataStore.name);
-  if (failback.perDayMax <= begun) {
-    draft.holding = `${home.name} gets its role back when an operator requests it: ${begun} automatic failbacks in 24 hours, at most ${failback.perDayMax}`;
+  const failbackCount = countRecentFailbacks(turn, dataStore.name);
+  if (failback.perDayMax <= failbackCount) {
+    draft.holding = `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks in 24 hours, at most ${failback.perDayMax}`;
     return null;
   }
   return {
     schema: 1,
     kind: "failback",
     dataStore: dataStore.name,
-    toRegion: home.region,
+    toRegion: preferred.region,
     ifEpoch: record.epoch,
     by: automaticRequester,
     why: `nothing has been degraded for ${failback.stableForMs / 1000} s`,
@@ -77,7 +77,7 @@ export function dueFailback(
 }
 
 /** FAILBACK-3. */
-function countToday({ at, state }: Transition, dataStore: string): number {
+function countRecentFailbacks({ at, state }: Transition, dataStore: string): number {
   return Object.values(state.requests).filter(
     ({ record, seenAt = at }) =>
       record.kind === "failback" &&
@@ -88,11 +88,16 @@ function countToday({ at, state }: Transition, dataStore: string): number {
 }
 
 /** Returns the first unmet condition of FAILBACK-2, or an empty string. */
-function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, home: Member): string {
+function whyDegraded(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  preferred: Member,
+): string {
   const { dataStores, levels, routing, topology } = turn.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
   if (!everyAgentReads(turn.state, "open-records")) return "not every agent is of this version";
-  if (isInAnyScope(drainedRegions(turn.state), home)) return `${hostOf(home)} is drained`;
+  if (isInAnyScope(drainedRegions(turn.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(turn, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
   if (draft.tenure?.frozen !== "") return "writes are held";
@@ -116,10 +121,10 @@ function whyDegraded(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     if (!dataStores.includes(draft.dataStore.name)) continue;
     const level = levels[name];
     if (level && orderedLevel(level.record) > 0) return `${name} is at level ${orderedLevel(level.record)}`;
-    const runsThere = endpoints.some(({ region }) => region === home.region);
+    const runsThere = endpoints.some(({ region }) => region === preferred.region);
     const targets = routing.signed?.table.services[name]?.targets ?? [];
-    if (runsThere && !targets.some(({ region }) => region === home.region))
-      return `${name} does not answer in ${home.region}`;
+    if (runsThere && !targets.some(({ region }) => region === preferred.region))
+      return `${name} does not answer in ${preferred.region}`;
   }
   return "";
 }

@@ -37,12 +37,13 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   if (lease.record.phase === "unknown" || lease.record.phase === "released")
     return handleUnmanagedLease(turn, draft, lease);
   if (advanceCutover(turn, draft, lease)) return;
-  const over = lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
-  if (!over) {
+  const isLeaseOver =
+    lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
+  if (!isLeaseOver) {
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
     wakeBy(draft, expiresAt(lease, turn.state.topology.profile) + 0.001);
     draft.overSince = null;
-    const heldBefore = draft.holding;
+    const previousHoldReason = draft.holding;
     draft.holding = "";
     if (killIfPrimary(turn, draft)) return;
     const basis = reportedStopBasis(draft, lease);
@@ -50,7 +51,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
       return sealLocalMember(turn, draft, lease, local.sight, basis);
     if (lease.record.phase === "committed") return followPrimary(turn, draft, lease);
     draft.holding = `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`;
-    if (draft.holding !== heldBefore) expectPrimary(turn, draft, lease);
+    if (draft.holding !== previousHoldReason) expectPrimary(turn, draft, lease);
     return;
   }
   draft.overSince ??= turn.at;
@@ -93,9 +94,10 @@ function handleUnmanagedLease(turn: Transition, draft: DataStoreDraft, lease: Se
     ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
     : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`;
   // `holdfast release` shuts the primary down cleanly, so that its original service can start it without crash recovery.
-  const isOurs = isReleased && record.holder === draft.member && draft.local.sight?.state === "primary";
+  const isLocalPrimary =
+    isReleased && record.holder === draft.member && draft.local.sight?.state === "primary";
   const until = (draft.overSince ?? turn.at) + turn.state.timing.releaseWithinMs;
-  if (isOurs && turn.at < until) return wakeBy(draft, until);
+  if (isLocalPrimary && turn.at < until) return wakeBy(draft, until);
   if (!killIfPrimary(turn, draft) && isReleased) adoptAgain(turn, draft, lease);
 }
 
@@ -106,8 +108,8 @@ function handleUnmanagedLease(turn: Transition, draft: DataStoreDraft, lease: Se
 function hasOtherCopy(turn: Transition, draft: DataStoreDraft): boolean {
   const reports = reportsOf(turn, draft);
   return draft.dataStore.members.some(
-    ({ name, ...place }) =>
-      name !== draft.member && !(isAlive(turn, hostOf(place)) && reports.get(name)?.state === "absent"),
+    ({ name, ...location }) =>
+      name !== draft.member && !(isAlive(turn, hostOf(location)) && reports.get(name)?.state === "absent"),
   );
 }
 
@@ -118,12 +120,12 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 
 /** The basis from the holder's direct report that its primary has stopped (FOLLOWER-6), or null. */
 function reportedStopBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision | null {
-  const isMeant =
+  const matchesLease =
     toldEnd !== null &&
     record.phase === "committed" &&
     record.epoch === toldEnd.epoch &&
     record.stamp.startsWith(`${toldEnd.boot}/`);
-  return isMeant ? toldEnd.basis : null;
+  return matchesLease ? toldEnd.basis : null;
 }
 
 /** FOLLOWER-4. */
@@ -134,9 +136,9 @@ function whyCannotVote(turn: Transition, draft: DataStoreDraft, lease: SeenLease
     wakeBy(draft, draft.promisedUntil);
     return `this agent has promised ${lease.record.holder} to wait another ${Math.ceil(draft.promisedUntil - turn.at)} ms`;
   }
-  const unheardMs = turn.at - turn.state.storeHeardAt;
-  if (unheardMs > turn.state.timing.storeLostMs)
-    return `the control store has not answered the agent of ${turn.state.self} for ${describeSpan(unheardMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
+  const storeSilenceMs = turn.at - turn.state.storeHeardAt;
+  if (storeSilenceMs > turn.state.timing.storeLostMs)
+    return `the control store has not answered the agent of ${turn.state.self} for ${describeSpan(storeSilenceMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
   return "";
 }
 

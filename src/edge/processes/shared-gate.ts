@@ -21,7 +21,7 @@ import type {
   GateConfig,
   GateControl,
   GateCounts,
-  GateNews,
+  GateUpdate,
   ReadersOrder,
 } from "../sql/gate/gate-control.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -123,7 +123,7 @@ export class SharedGate implements GateControl {
     return (await this.#callAll("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
   }
 
-  share(from: WorkerProcess, news: GateNews): void {
+  share(from: WorkerProcess, news: GateUpdate): void {
     this.#broadcast("learn", [news], from);
   }
 

@@ -6,7 +6,7 @@ import type { WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
 import type { GateOrders } from "../sql/gate/gate.ts";
-import type { GateConfig, GateNews } from "../sql/gate/gate-control.ts";
+import type { GateConfig, GateUpdate } from "../sql/gate/gate-control.ts";
 import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
@@ -83,7 +83,7 @@ export type CancelMessage =
 
 /** Messages that the main process relays to the other workers. */
 export type ToSiblings =
-  | { readonly kind: "gate-news"; readonly member: string; readonly news: GateNews }
+  | { readonly kind: "gate-news"; readonly member: string; readonly news: GateUpdate }
   /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {
       readonly kind: "find-session";

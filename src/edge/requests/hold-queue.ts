@@ -21,23 +21,23 @@ interface Waiter {
 type Queue = Map<object, Waiter>;
 
 export class HoldQueue {
-  /** Each row is ordered by arrival, the longest wait first. */
+  /** Each queue is ordered by arrival, the longest wait first. */
   readonly #queues: Readonly<Record<Priority, Queue>> = {
     critical: new Map(),
     standard: new Map(),
     sheddable: new Map(),
   };
 
-  readonly #part: WorkerShare;
+  readonly #share: WorkerShare;
 
-  constructor(metrics: Metrics, part: WorkerShare = fullShare) {
-    this.#part = part;
+  constructor(metrics: Metrics, share: WorkerShare = fullShare) {
+    this.#share = share;
     metrics.gauge("holdfast_edge_held", {}, () => this.held);
   }
 
   /** This worker's share of the edge's queue slots for a service. */
   slotsOf(holdMaxCount: number): number {
-    return shareOfLimit(holdMaxCount, this.#part);
+    return shareOfLimit(holdMaxCount, this.#share);
   }
 
   get held(): number {
@@ -86,7 +86,7 @@ export class HoldQueue {
   }
 }
 
-/** Removes up to `count` waiters from the row and cancels their timers. */
+/** Removes up to `count` waiters from the queue and cancels their timers. */
 function dequeue(queue: Queue, count: number): readonly Waiter[] {
   const taken: Waiter[] = [];
   for (const [key, waiter] of queue) {

@@ -1,12 +1,11 @@
 /**
- * How a gate knows that a region's edges are there: each edge with sessions at a gate elsewhere tells it so each second.
+ * Heartbeats from edges to gates. An edge that has sessions at a remote gate sends that gate a heartbeat every second.
  *
- * Agents say when a region is lost. An agent alone may be gone, or restart, while its region's edges serve: the gate ends the
- * sessions of a lost region only when it hears no edge of that region either. In a region with several hosts, all of this holds for
- * each host, under its name.
+ * Agents report lost regions, but a region's edges may still serve while its agent is down. So the gate closes the sessions of a lost
+ * region only when its heartbeats have stopped too. In a region with several hosts, this applies to each host, by host name.
  *
- * - The first byte is no start-up packet's, whose length begins with zeros: a gate that does not know heartbeats closes the
- *   connection, and is tried again after longer and longer pauses.
+ * A heartbeat is not a valid startup packet, which begins with a zero byte. An older gate therefore closes the connection, and the edge
+ * reconnects with exponential backoff.
  */
 
 import type { Socket } from "node:net";
@@ -23,7 +22,7 @@ const silentMs: SpanMs = 3000;
 const longestPauseMs: SpanMs = 30_000;
 const greeting = "HOLDFAST-EDGE";
 const greetingLine = new RegExp(`^${greeting} ([a-z0-9-]{1,63})\n`);
-/** More than there are regions: names that nobody has cannot pile up. */
+/** Bounds the memory used if peers send invalid region names. */
 const regionsMax = 1000;
 
 /** An edge's side: one connection to the gate that its sessions go to. */
@@ -35,18 +34,18 @@ export class EdgeHeartbeat {
   #gate: Address | null = null;
   #socket: Socket | null = null;
   #isRelayed = false;
-  #answeredAt: InstantMs = 0;
+  #respondedAt: InstantMs = 0;
   #pauseMs = beatEveryMs;
   #retryAt: InstantMs = 0;
 
-  /** `gateOf`: where to be heard now; null: nowhere. */
+  /** `gateOf`: returns the gate that needs heartbeats now, or null if none does. */
   constructor(region: RegionName, dialer: GateDialer, gateOf: () => Address | null) {
     this.#dialer = dialer;
     this.#line = `${greeting} ${region}\n`;
     this.#gateOf = gateOf;
   }
 
-  /** To be called when there may be a gate to be heard by; it ends by itself when there is none. */
+  /** Starts sending heartbeats if a gate needs them. They stop automatically when none does. */
   start(): void {
     if (this.#timer !== null || this.#gateOf() === null) return;
     this.#timer = setInterval(() => this.#beat(), beatEveryMs);
@@ -71,20 +70,20 @@ export class EdgeHeartbeat {
       this.#pauseMs = beatEveryMs;
       this.#retryAt = now;
     }
-    if (this.#socket !== null && this.#answeredAt + silentMs < now) this.#drop();
+    if (this.#socket !== null && this.#respondedAt + silentMs < now) this.#drop();
     if (this.#socket !== null) this.#socket.write(this.#line);
     else if (this.#retryAt <= now) this.#connect(gate, now);
   }
 
   #connect(gate: Address, now: InstantMs): void {
-    this.#answeredAt = now;
+    this.#respondedAt = now;
     this.#retryAt = now + this.#pauseMs;
     this.#pauseMs = Math.min(2 * this.#pauseMs, longestPauseMs);
     const socket = this.#dialer.connectPlain(gate);
     this.#socket = socket;
     socket
       .on("data", () => {
-        this.#answeredAt = monotonicNow();
+        this.#respondedAt = monotonicNow();
         this.#pauseMs = beatEveryMs;
       })
       .on("error", () => undefined)
@@ -100,9 +99,9 @@ export class EdgeHeartbeat {
   }
 }
 
-/** A gate's side. */
-export class HeardEdges {
-  readonly #heardAt = new Map<RegionName, InstantMs>();
+/** The gate's side: records when each region's last heartbeat arrived. */
+export class EdgeLiveness {
+  readonly #lastHeartbeatAt = new Map<RegionName, InstantMs>();
   readonly #sockets = new Set<Socket>();
   readonly #share: (region: RegionName) => void;
 
@@ -111,37 +110,38 @@ export class HeardEdges {
     this.#share = share;
   }
 
-  hear(region: RegionName): void {
+  recordHeartbeat(region: RegionName): void {
     // Every new session counts as a beat, and there can be thousands in a second.
-    if (monotonicNow() < (this.#heardAt.get(region) ?? Number.NEGATIVE_INFINITY) + beatEveryMs / 10) return;
-    this.learn(region);
+    if (monotonicNow() < (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + beatEveryMs / 10)
+      return;
+    this.recordLocally(region);
     this.#share(region);
   }
 
-  learn(region: RegionName): void {
-    if (this.#heardAt.size < regionsMax || this.#heardAt.has(region))
-      this.#heardAt.set(region, monotonicNow());
+  recordLocally(region: RegionName): void {
+    if (this.#lastHeartbeatAt.size < regionsMax || this.#lastHeartbeatAt.has(region))
+      this.#lastHeartbeatAt.set(region, monotonicNow());
   }
 
   isSilent(region: RegionName): boolean {
-    return (this.#heardAt.get(region) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
+    return (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
   }
 
-  /** Takes over a connection on which `first` came and nothing was said yet. False: it is no edge. */
-  attend(socket: Socket, first: Buffer): boolean {
+  /** Takes over a connection whose first bytes are `first`. Returns false if they are not a heartbeat. */
+  tryAccept(socket: Socket, first: Buffer): boolean {
     const region = greetingLine.exec(first.toString("latin1"))?.[1];
     if (region === undefined) return false;
-    const answer = () => {
-      this.hear(region);
-      // An edge that reads no answers gets none: they would pile up here.
+    const respond = () => {
+      this.recordHeartbeat(region);
+      // Skip the response if the edge is not reading, so that the write buffer stays bounded.
       if (socket.writableLength === 0) socket.write("\n");
     };
     this.#sockets.add(socket);
     socket
-      .on("data", answer)
+      .on("data", respond)
       .on("end", () => socket.destroy())
       .on("close", () => this.#sockets.delete(socket));
-    answer();
+    respond();
     return true;
   }
 

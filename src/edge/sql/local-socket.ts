@@ -21,8 +21,8 @@ let isDeliveryDue = false;
 
 export class LocalSocket extends Socket {
   #peer: LocalSocket = this;
-  /** Completes the peer's write that waits for room here. */
-  #onRoom: (() => void) | null = null;
+  /** Completes the peer's write that waits for buffer space here. */
+  #onDrain: (() => void) | null = null;
   #isReset = false;
 
   static pair(): readonly [LocalSocket, LocalSocket] {
@@ -59,10 +59,10 @@ export class LocalSocket extends Socket {
   }
 
   override _read(): void {
-    const onRoom = this.#onRoom;
-    if (onRoom === null) return;
-    this.#onRoom = null;
-    process.nextTick(onRoom);
+    const onDrain = this.#onDrain;
+    if (onDrain === null) return;
+    this.#onDrain = null;
+    process.nextTick(onDrain);
   }
 
   override _write(chunk: Buffer | string, encoding: BufferEncoding, onDone: () => void): void {
@@ -75,7 +75,7 @@ export class LocalSocket extends Socket {
       if (chunk.length > 0) enqueue(peer, typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
     // LOCAL-2.
     if (peer.destroyed || peer.readableLength < peer.readableHighWaterMark) onDone();
-    else peer.#onRoom = onDone;
+    else peer.#onDrain = onDone;
   }
 
   override _final(onDone: () => void): void {

@@ -34,7 +34,7 @@ async function beginProof(t: TestContext) {
     t.mock.restoreAll();
     syncBuiltinESMExports();
   });
-  const edges = { hear: () => undefined, attend: () => false };
+  const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const target = { host: "postgres", port: 5432 };
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
   const side = new GateSide({ ...common, isForReaders: false });

@@ -70,7 +70,7 @@ export async function startQueriedGate({
   const postgres = await startWireServer();
   const asked: string[] = [];
   const target = { host: "127.0.0.1", port: postgres.port };
-  const edges = { hear: () => undefined, attend: () => false };
+  const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
   const side = new GateSide({ ...common, isForReaders });
   const order: QueriedGate["order"] = (mode) => {

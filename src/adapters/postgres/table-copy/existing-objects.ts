@@ -65,7 +65,7 @@ export async function findConflict(
   for (const was of (await source.query<Extension>(extensions, [schema])).rows) {
     const moved = present.find((one) => one.name === was.name && one.schema !== was.schema);
     if (moved)
-      return `the extension ${was.name} is now in the schema ${moved.schema}. Move it back as a superuser, into a schema ${was.schema} of the same owner: alter extension ${was.name} set schema ${was.schema}`;
+      return `the extension ${was.name} is now in the schema ${moved.schema}. As a superuser, create the schema ${was.schema} with its original owner if it is missing, then move the extension back: alter extension ${was.name} set schema ${was.schema}`;
   }
   if (schema !== null) return null;
   const { rows } = await target.query(

@@ -351,8 +351,8 @@ function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonl
         "store-fast-but-far",
         subject,
         "warning",
-        `the profile fast pauses writes after ${profile.freezeMs} ms without a renewal, but one write to the store takes ${describeSpan(roundTripMs)}: a single slow election would pause writes`,
-        "use leaseProfile: fitted, or a control store within 100 ms",
+        `the lease profile "fast" pauses writes after ${profile.freezeMs} ms without a lease renewal, but one write to the control store takes ${describeSpan(roundTripMs)}: a single slow election would pause writes`,
+        "use leaseProfile: fitted, or a control store with a round-trip time of at most 100 ms",
         { roundTripMs, freezeMs: profile.freezeMs, renewMs: profile.renewMs },
       ),
     );

@@ -6,11 +6,11 @@ export interface DemandRecord {
   readonly schema: 1;
   /** The Holdfast version and the topology's digest. `since` is 0 if no change is known. */
   readonly runs: { readonly version: string; readonly topology: string; readonly since: WallMs };
-  /** When `runs` changed before `since`, the oldest first. Absent: never. */
+  /** Times of earlier version or topology changes, oldest first. Absent if there were none. */
   readonly changedAt?: readonly WallMs[];
   /** The last known size in bytes of each data store whose primary has been in this region. */
   readonly holds: Readonly<Record<StoreName, number>>;
-  /** The oldest first, four weeks at most. Hours without a request are there too. */
+  /** Hourly load for up to four weeks, oldest first, including hours without requests. */
   readonly hours: readonly DemandHour[];
   /** Daily summaries for 13 months, oldest first. */
   readonly days?: readonly DemandDay[];
@@ -31,7 +31,7 @@ export interface DemandHour {
   readonly at: WallMs;
   /** Regions that were silent or drained, joined by commas: the hour has one entry for each such set. Absent: none. */
   readonly away?: string;
-  /** Requests of clients, at the edges of the region. */
+  /** Client requests received by the region's edges. */
   readonly asked: number;
   /** Successful responses, by the region that served them. */
   readonly carried: Readonly<Record<RegionName, number>>;

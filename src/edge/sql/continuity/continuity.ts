@@ -238,7 +238,7 @@ export class Continuity {
     if (sequences !== null) sequences.isCarried = true;
     if (this.#lost === null) return;
     for (const [name, value] of parameters)
-      if ((this.#parameters.get(name) ?? value) !== value) this.#aside(wire("S", `${name}\0${value}\0`));
+      if ((this.#parameters.get(name) ?? value) !== value) this.#outOfBand(wire("S", `${name}\0${value}\0`));
     this.#recovery = new Recovery(this.#lost, this.#tracker, failover, (text) => {
       this.#toServer += text;
     });
@@ -273,14 +273,14 @@ export class Continuity {
         if (this.#recovery === null) this.#toClient += text;
         else this.#recovery.responded(text);
       },
-      aside: (text) => this.#aside(text),
+      outOfBand: (text) => this.#outOfBand(text),
       takesTickets: () => this.#owner.isProtected(),
     };
     return new Tracker(new Execution(state, this.#owner.budget, this.#owner.sequenceUse), output);
   }
 
   /** The client has already received the notices of a replay. */
-  #aside(text: string): void {
+  #outOfBand(text: string): void {
     this.#isWarned ||= text[0] === "N" && text.includes(crashWarning);
     const isParameter = text[0] === "S" && uint32At(text, 1) === text.length - 1;
     if (isParameter) {

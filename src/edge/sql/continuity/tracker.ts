@@ -1,5 +1,5 @@
 /**
- * Follows one session between a client and PostgreSQL, and takes a commit ticket before each commit of a write. Without sockets or timers.
+ * Tracks one session between a client and PostgreSQL, and takes a commit ticket before each commit of a write. It does no I/O.
  *
  * - CONTINUITY-3. A request is changed only while no other request is in flight, since only then is the transaction's state certain.
  *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN failed,
@@ -24,28 +24,28 @@ export interface TrackerOutput {
   /** A part of the response to a request. */
   toClient(text: string): void;
   /** Notices, notifications, changed parameters and fatal errors: no part of a result. */
-  aside(text: string): void;
+  outOfBand(text: string): void;
   /** Whether commit tickets are taken. */
   takesTickets(): boolean;
 }
 
-/** Each probe interrupts a pipeline. After so many writes that gave no lasting ticket, the next probe precedes the COMMIT. */
+/** Each probe interrupts a pipeline. After this many without a ticket that stays valid, the next probe is deferred until the COMMIT. */
 const probesInBlockMax = 3;
 /** With more in flight, the rest of a pipeline waits. This exceeds what the buffers of a direct connection hold. */
 const pendingMaxBytes = 8 * 1024 * 1024;
 /** The gate reports the session's state after it has seen this text. An older gate ignores it. */
 export const reportRequest = "holdfast: report the session";
 
-const own = (texts: readonly string[]) => texts.map((text) => clientMessage(text));
+const toMessages = (texts: readonly string[]) => texts.map((text) => clientMessage(text));
 const syncMessage = clientMessage(sync);
 /** In the extended protocol, so that PostgreSQL skips the client's query if one of them fails. */
-const beginMessages = own(ownStatement("begin"));
-const barrier = own([closeStatement(ownName), sync]);
-const rollbackMessages = own(ownStatement("rollback"));
+const beginMessages = toMessages(ownStatement("begin"));
+const barrier = toMessages([closeStatement(ownName), sync]);
+const rollbackMessages = toMessages(ownStatement("rollback"));
 /** A syntax error. PostgreSQL aborts the transaction, and skips all messages up to the next Sync. */
 const failingText = "holdfast: transaction aborted by a failover";
 export const failingParse = parse(ownName, failingText);
-const reportMessages = own([
+const reportMessages = toMessages([
   closeStatement(ownName),
   parse(ownName, `-- ${reportRequest}`),
   closeStatement(ownName),
@@ -174,8 +174,8 @@ export class Tracker {
       // PostgreSQL buffers its responses until a Sync or Flush.
       if (this.#isPipelineFull || this.#awaitsTurn) return this.#output.toServer(flush);
       if (this.#surplus === "possible" && isStatementMessage(request)) this.#sendBarrier();
-      const isAlone = this.pending.size === 0 && this.#isInStep && !this.#hasFailed;
-      const statements = isAlone ? this.#statementsOf(request) : [];
+      const isOnlyRequest = this.pending.size === 0 && this.#isInStep && !this.#hasFailed;
+      const statements = isOnlyRequest ? this.#statementsOf(request) : [];
       const takesTicket = statements.length > 0 && this.#abortError === null && this.#wantsTicket(request);
       if (this.#checkBeforeCommit(statements, takesTicket)) return;
       this.queue.take();
@@ -216,9 +216,9 @@ export class Tracker {
     const { transaction, state } = this.execution;
     const last = messages.at(-1)?.type;
     const isComplete = last === "S" || (last === "Q" && messages.length === 1);
-    const isOfUse =
+    const isUseful =
       !transaction.hasLastingTicket && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
-    return isComplete && isRepeatable && isOfUse && this.#mayTakeTickets && this.#output.takesTickets();
+    return isComplete && isRepeatable && isUseful && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
   /** CONTINUITY-2, CONTINUITY-7. True: the request is a COMMIT, and waits for queries of the edge. */
@@ -271,7 +271,7 @@ export class Tracker {
     this.steps.add(syncMessage, role, request);
   }
 
-  /** CONTINUITY-7. `statements`: none unless the request is alone. */
+  /** CONTINUITY-7. `statements`: empty if another request is in flight. */
   #sendPlain(request: Request, statements: readonly Statement[]): void {
     const { state, transaction } = this.execution;
     const { sequences } = state;
@@ -306,7 +306,7 @@ export class Tracker {
     const last = request.messages.at(-1)?.type;
     // A Query removes the unnamed statement even if it fails, and so does a Parse of that statement.
     if (last === "Q") this.execution.state.prepare("");
-    this.#send(own([last === "Q" ? parse("", failingText) : failingParse]), { error }, request);
+    this.#send(toMessages([last === "Q" ? parse("", failingText) : failingParse]), { error }, request);
     // PostgreSQL skips the request up to a Sync, which Query and FunctionCall do not have.
     if (last !== "Q" && last !== "F") this.#sendUnchanged(request);
     else {
@@ -321,7 +321,7 @@ export class Tracker {
       this.steps.add(message, role, request);
       // PREPARED-1. The client may know the statement's columns from another connection, as behind a pooler.
       if (role === "client" && isNamedParse(message))
-        this.#send(own([wire("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
+        this.#send(toMessages([wire("D", `S${nameAt(message.text, 5)}\0`)]), "description", request);
     }
   }
 
@@ -329,14 +329,14 @@ export class Tracker {
     if (piece === "tail") return this.#tail?.(text);
     const step = this.steps.first;
     if (type === "N" && step?.role === "probe" && this.#guard?.recordValue(text)) return;
-    const isAside = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
+    const isOutOfBand = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
     const isFatal = type === "E" && /\0V(?:FATAL|PANIC)\0/.test(text);
     if (isFatal && this.#guard?.expires(text)) return;
     const isUnexpected = step === undefined || (type === "Z" && !"SQF".includes(step.message.type));
-    if (!isAside && (isFatal || type === "W" || isUnexpected)) this.#isInStep = false;
-    if (isAside || step === undefined || !this.#isInStep) {
-      this.#tail = (rest) => this.#output.aside(rest);
-      return this.#output.aside(text);
+    if (!isOutOfBand && (isFatal || type === "W" || isUnexpected)) this.#isInStep = false;
+    if (isOutOfBand || step === undefined || !this.#isInStep) {
+      this.#tail = (rest) => this.#output.outOfBand(rest);
+      return this.#output.outOfBand(text);
     }
     if (piece === "head") this.#tail = (rest) => this.#deliver(step, rest);
     if (type === "E") this.#failed(step, text);
@@ -417,7 +417,7 @@ export class Tracker {
     this.execution.ready((guard && request.messages.at(-1)) ?? message, status);
   }
 
-  /** False: the exchange goes on. */
+  /** Returns false while the guard still awaits responses. */
   #finishGuard(guard: Guard, status: string): boolean {
     if (this.steps.first !== undefined) return false;
     const next = guard.next(status);

@@ -18,12 +18,12 @@ const greetingMax = 1000;
 
 export class EarlyEntry {
   readonly #side: GateSide;
-  readonly #attendTls: (socket: Socket, first: Buffer) => boolean;
+  readonly #tryAcceptTls: (socket: Socket, first: Buffer) => boolean;
   readonly #greeting = new Set<Socket>();
 
-  constructor(options: GateSideOptions, attendTls: (socket: Socket, first: Buffer) => boolean) {
+  constructor(options: GateSideOptions, tryAcceptTls: (socket: Socket, first: Buffer) => boolean) {
     this.#side = new GateSide(options);
-    this.#attendTls = attendTls;
+    this.#tryAcceptTls = tryAcceptTls;
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
     this.#side.order({ epoch: 0, mode: "login", ...forEver });
   }
@@ -43,12 +43,12 @@ export class EarlyEntry {
       .once("close", settle)
       .once("data", (first: Buffer) => {
         settle();
-        if (!this.attend(client, first, carrier) && !this.#attendTls(client, first)) reset(carrier);
+        if (!this.tryAccept(client, first, carrier) && !this.#tryAcceptTls(client, first)) reset(carrier);
       });
   }
 
   /** Takes over a connection that began with `first`. False: that is not the greeting of an early login. */
-  attend(client: Socket, first: Buffer, carrier: Socket): boolean {
+  tryAccept(client: Socket, first: Buffer, carrier: Socket): boolean {
     if (!first.subarray(0, earlyGreeting.length).equals(earlyGreeting)) return false;
     client.pause().removeAllListeners("data").removeAllListeners("end");
     const session = this.#side.admit(client, carrier);

@@ -8,12 +8,12 @@ import { reset } from "../../clients/reset.ts";
 import { handshakeIn, retiredForMs } from "../gate-dialer.ts";
 import { closeInOrder, fatal } from "../session-end.ts";
 
-/** Concurrent handshakes; a stalled one lasts 10 s. An edge that is reset retries. Fewer: a burst of connections takes longer. */
+/** Limit on concurrent handshakes, each of up to 10 s. Further connections are reset and retried, so a lower limit slows down bursts. */
 const handshakesMax = 1000;
 
 export class EdgeTls {
   readonly #trust: LiveTrust;
-  readonly #onEdge: (client: TLSSocket, carrier: Socket) => void;
+  readonly #onEdge: (client: TLSSocket, tcpSocket: Socket) => void;
   readonly #onRetired: (clients: ReadonlySet<Socket>) => void;
   readonly #handshakesMax: number;
   /** The TCP connections whose handshake is in progress, by peer address. */
@@ -24,20 +24,20 @@ export class EdgeTls {
   /** `onRetired`: these connections will be closed soon, because their CA was retired (GATETLS-4). */
   constructor(
     trust: LiveTrust,
-    onEdge: (client: TLSSocket, carrier: Socket) => void,
+    onEdge: (client: TLSSocket, tcpSocket: Socket) => void,
     onRetired: (clients: ReadonlySet<Socket>) => void = () => undefined,
-    atOnceMax = handshakesMax,
+    concurrentMax = handshakesMax,
   ) {
     this.#trust = trust;
     this.#onEdge = onEdge;
     this.#onRetired = onRetired;
-    this.#handshakesMax = atOnceMax;
+    this.#handshakesMax = concurrentMax;
     this.#updateAcceptor();
     this.#unsubscribe = trust.onChange(() => this.#updateAcceptor());
   }
 
   /** Takes over a connection that began with `first`. False: that is not an edge's TLS greeting, or this gate has no certificate. */
-  attend(socket: Socket, first: Buffer): boolean {
+  tryAccept(socket: Socket, first: Buffer): boolean {
     const handshake = handshakeIn(first);
     if (handshake === null || this.#acceptor === null) return false;
     if (this.#handshakesMax <= this.#handshakes.size) {
@@ -45,7 +45,7 @@ export class EdgeTls {
       return true;
     }
     socket.pause().removeAllListeners("data");
-    const name = nameOf(socket);
+    const name = peerAddressOf(socket);
     this.#handshakes.set(name, socket);
     socket.once("close", () => {
       if (this.#handshakes.get(name) === socket) this.#handshakes.delete(name);
@@ -57,7 +57,7 @@ export class EdgeTls {
   /** Resets the connections whose handshake is in progress. */
   close(): void {
     this.#unsubscribe();
-    for (const carrier of this.#handshakes.values()) reset(carrier);
+    for (const tcpSocket of this.#handshakes.values()) reset(tcpSocket);
   }
 
   #updateAcceptor(): void {
@@ -79,14 +79,14 @@ export class EdgeTls {
   }
 
   #verify(client: TLSSocket): void {
-    const name = nameOf(client);
-    const carrier = this.#handshakes.get(name) ?? client;
+    const name = peerAddressOf(client);
+    const tcpSocket = this.#handshakes.get(name) ?? client;
     this.#handshakes.delete(name);
     const peer = peerOf(client);
     const topology = this.#trust.credentials?.identity.topology ?? "";
     const because =
       peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, { topology, roles: ["edge"] });
-    if (because === "") return this.#onEdge(client, carrier);
+    if (because === "") return this.#onEdge(client, tcpSocket);
     client.on("error", () => undefined);
     client.write(
       fatal(
@@ -99,6 +99,6 @@ export class EdgeTls {
   }
 }
 
-function nameOf({ remoteAddress, remotePort }: Socket): string {
+function peerAddressOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
 }

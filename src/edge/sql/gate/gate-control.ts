@@ -52,13 +52,13 @@ export interface GateControl {
 }
 
 /** What one process of a gate has learned, and the others need. */
-export type GateNews =
+export type GateUpdate =
   | { readonly kind: "edge-heard"; readonly region: RegionName }
   | { readonly kind: "functions-changed"; readonly database: string };
 
 /** The other processes that run the same gate. */
 export interface GateSiblings {
-  share(news: GateNews): void;
+  share(news: GateUpdate): void;
   /** SHAREDGATE-3. Resolves with the cancel request for PostgreSQL; null: it must not be forwarded. */
   redirect(cancelRequest: Buffer): Promise<Buffer | null>;
 }

@@ -319,7 +319,7 @@ export class GateSession implements ReportedSession, RespondingSession {
       const { bytes } = this.#client.opening;
       // Only a PostgreSQL client gets a connection to PostgreSQL. This may be the greeting of an edge.
       if (!this.#client.speaksPostgres) {
-        if (this.#owner.attend(this.#client.socket, bytes, this.#client.carrier)) this.#end();
+        if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.carrier)) this.#end();
         else this.destroy();
         return;
       }

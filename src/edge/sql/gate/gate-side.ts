@@ -23,7 +23,7 @@ import { Waiters } from "../../../host/waiters.ts";
 import { reset } from "../../clients/reset.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
-import type { HeardEdges } from "../edge-heartbeat.ts";
+import type { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
 import { CatalogCache } from "./catalog-cache.ts";
@@ -47,8 +47,8 @@ export interface GateSideOptions {
   readonly target: Address;
   /** null: clients are served in plain text. */
   readonly tls: SqlTls | null;
-  readonly edges: Pick<HeardEdges, "hear"> & {
-    attend(socket: Socket, first: Buffer, carrier: Socket): boolean;
+  readonly edges: Pick<EdgeLiveness, "recordHeartbeat"> & {
+    tryAccept(socket: Socket, first: Buffer, carrier: Socket): boolean;
   };
   readonly metrics: Metrics;
   /** Whether its clients only read, from a standby. */
@@ -227,12 +227,12 @@ export class GateSide implements SessionOwner<GateSession> {
     return mode === "closed" ? Number.NEGATIVE_INFINITY : Math.min(holdAt, cutAt);
   }
 
-  attend(socket: Socket, first: Buffer, carrier: Socket): boolean {
-    return this.#options.edges.attend(socket, first, carrier);
+  tryAccept(socket: Socket, first: Buffer, carrier: Socket): boolean {
+    return this.#options.edges.tryAccept(socket, first, carrier);
   }
 
   edgeConnected(region: string): void {
-    this.#options.edges.hear(region);
+    this.#options.edges.recordHeartbeat(region);
   }
 
   mayEnter(session: GateSession): boolean {

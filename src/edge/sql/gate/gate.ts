@@ -17,7 +17,7 @@ import { monotonicNow } from "../../../host/monotonic.ts";
 import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
-import { HeardEdges } from "../edge-heartbeat.ts";
+import { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { EarlyEntry } from "./early-entry.ts";
 import { EdgeTls } from "./edge-tls.ts";
@@ -25,8 +25,8 @@ import type {
   GateConfig,
   GateControl,
   GateCounts,
-  GateNews,
   GateSiblings,
+  GateUpdate,
   ReadersOrder,
 } from "./gate-control.ts";
 import { GateSide } from "./gate-side.ts";
@@ -47,7 +47,7 @@ export interface GateOrders {
 export class MemberGate implements GateControl {
   readonly config: GateConfig;
   readonly #server: Server;
-  readonly #edges: HeardEdges;
+  readonly #edges: EdgeLiveness;
   /** The sessions that use the member as a primary. */
   readonly writers: GateSide;
   readonly #readers: GateSide;
@@ -68,7 +68,7 @@ export class MemberGate implements GateControl {
     trust = new LiveTrust(null),
     siblings?: GateSiblings,
   ) {
-    this.#edges = new HeardEdges((region) => siblings?.share({ kind: "edge-heard", region }));
+    this.#edges = new EdgeLiveness((region) => siblings?.share({ kind: "edge-heard", region }));
     this.config = config;
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
@@ -79,16 +79,16 @@ export class MemberGate implements GateControl {
       },
     );
     const edges = {
-      hear: (region: RegionName) => this.#edges.hear(region),
-      attend: (socket: Socket, first: Buffer, carrier: Socket) =>
-        edgeTls.attend(socket, first) ||
-        this.#edges.attend(socket, first) ||
-        (!this.#isPrimary && this.#early.attend(socket, first, carrier)),
+      recordHeartbeat: (region: RegionName) => this.#edges.recordHeartbeat(region),
+      tryAccept: (socket: Socket, first: Buffer, carrier: Socket) =>
+        edgeTls.tryAccept(socket, first) ||
+        this.#edges.tryAccept(socket, first) ||
+        (!this.#isPrimary && this.#early.tryAccept(socket, first, carrier)),
     };
     this.#edgeTls = edgeTls;
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
     this.#early = new EarlyEntry({ ...common, isForReaders: false, isEarly: true }, (socket, first) =>
-      edgeTls.attend(socket, first),
+      edgeTls.tryAccept(socket, first),
     );
     this.writers = new GateSide({ ...common, isForReaders: false, onState: () => this.#followLogin() });
     this.#readers = new GateSide({ ...common, isForReaders: true });
@@ -162,8 +162,8 @@ export class MemberGate implements GateControl {
     return this.writers.cancel(request) ?? this.#readers.cancel(request);
   }
 
-  learn(news: GateNews): void {
-    if (news.kind === "edge-heard") this.#edges.learn(news.region);
+  learn(news: GateUpdate): void {
+    if (news.kind === "edge-heard") this.#edges.recordLocally(news.region);
     else for (const side of [this.writers, this.#readers]) side.catalogOf(news.database).invalidate();
   }
 

@@ -21,7 +21,7 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** The lease's deadline for sending anything to a client. */
   sendDeadline(): InstantMs;
   /** Takes over a connection that begins with an edge's greeting; false: it does not. `carrier`: the TCP connection below it. */
-  attend(socket: Socket, first: Buffer, carrier: Socket): boolean;
+  tryAccept(socket: Socket, first: Buffer, carrier: Socket): boolean;
   /** An edge of this region has just connected. */
   edgeConnected(region: RegionName): void;
   /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */

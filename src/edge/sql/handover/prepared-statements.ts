@@ -1,7 +1,7 @@
 /**
  * Records how PostgreSQL has described the prepared statements of a session, by matching its responses with the requests.
  *
- * - PREPARED-1. Drivers describe a statement once, and decode all later rows by that. So a statement runs in the next session only if it has
+ * - PREPARED-1. Drivers describe a statement once, and decode all later rows with the result. So a statement runs in the next session only if it has
  *   the same parameter types and result columns there, and no setting that was applied to its text has changed.
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
@@ -34,7 +34,7 @@ export interface Expectations {
 interface Prepared {
   /** null: it was made by PREPARE, or is no longer needed. */
   source: PreparedStatement | null;
-  /** null: it has none that matter here. */
+  /** null if the statement affects neither settings nor other prepared statements. */
   readonly effects: TextEffects | null;
   settingsVersion: number;
   parameters: string | null;
@@ -47,13 +47,13 @@ interface Pending {
   /** The name of a statement, of a portal, or of both. */
   readonly statement: string | null;
   readonly portal: string | null;
-  /** Of a Parse or a Query. */
+  /** The statement in a Parse or Query message; null for other messages. */
   readonly parsed: Prepared | null;
 }
 
-/** Five times what a session may have when it moves. */
+/** Limit on tracked statements: five times the number that a session can move to another primary. */
 const statementsMax = 5000;
-/** With these, a text can succeed without running its assignments. */
+/** SQL that contains one of these keywords can succeed without executing its setting assignments. */
 const conditionalWords = ["do", "create", "explain", "declare", "from", "where", "case", "coalesce"];
 /** The client messages that each response can belong to. */
 const requestTypes: Readonly<Record<string, string>> = {
@@ -82,7 +82,7 @@ export class PreparedStatements {
   readonly #statements = new Map<string, Prepared>();
   #unnamed: Prepared | undefined;
   readonly #portals = new Map<string, Prepared | undefined>();
-  /** What the names meant when the open transaction began. */
+  /** The statement that each changed name referred to when the open transaction began. */
   readonly #replaced = new Map<string, Prepared | undefined>();
   #unnamedBefore: Prepared | undefined;
   #interrupted = new Map<string, Prepared>();
@@ -209,7 +209,7 @@ export class PreparedStatements {
     this.#isSkipping = false;
     this.#completed = 0;
     if (isIdle) this.#endTransaction(false);
-    // A pipeline may never be empty.
+    // Drop completed entries periodically, because a busy pipeline might never drain.
     if (this.#next < 1000 || 2 * this.#next < this.#pending.length) return;
     this.#pending = this.#pending.slice(this.#next);
     this.#next = 0;

@@ -1,6 +1,6 @@
 /**
- * One SQL client's session at an edge. It relays bytes between the client and a gate, and decides whether the session continues when that
- * gate is left or lost. `gate-link.ts` makes the connections.
+ * One SQL client's session at an edge. It relays bytes between the client and a gate, and decides whether the session continues after a
+ * switchover or the loss of that gate. `gate-link.ts` makes the connections.
  *
  * - SESSIONMOVE-1. Before a switchover the gate may offer the session's state (OFFER-1). The client then keeps its connection, and the bytes
  *   that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without an offer.
@@ -39,7 +39,7 @@ import type { CancelTarget, SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
 
-/** While no gate serves the client. Six times PostgreSQL's longest startup packet. */
+/** Limit on client bytes buffered while no gate is connected: six times PostgreSQL's longest startup packet. */
 const bufferedMaxBytes = 64 * 1024;
 
 export class TcpSession implements SqlClientOwner, GateLinkOwner {
@@ -56,7 +56,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   #isCancel = false;
   /** The beginning of an offer whose rest has not arrived. */
   #partialOffer: Buffer | null = null;
-  /** All bytes pass through it, in both directions; null: they are relayed unchanged. */
+  /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
   #continuity: ContinuityLink | null = null;
   readonly #storedKeyOf = (role: string): Buffer | null => this.#host.storedKeyOf(role);
 
@@ -276,7 +276,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
 
   // --- Moving to another member ---
 
-  /** Only while the session's state is known: it is new, or its gate has just reported it. */
+  /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
     if (this.#continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
     const { user, database, isReplication } = startOf(this.#startup);
@@ -318,10 +318,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
 
   /** EARLY-1. Not for a read-only client, which may continue at a replica. */
   #logInEarly(next: NextPrimary): void {
-    const again = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
-    if (again === null || this.#host.copies !== null) return;
-    const startup = withOrigin(this.#startup, this.#origin, { firstKey: again.login.key });
-    this.#link.logInEarly(next, new Login(again.clientKey), startup);
+    const credentials = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
+    if (credentials === null || this.#host.copies !== null) return;
+    const startup = withOrigin(this.#startup, this.#origin, { firstKey: credentials.login.key });
+    this.#link.logInEarly(next, new Login(credentials.clientKey), startup);
   }
 
   /** SESSIONMOVE-2. True: the session waits for the next primary, or another replica. `finalMessage`: from the lost gate. */
@@ -340,11 +340,12 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   #recover(continuity: ContinuityLink, epoch: Epoch, finalMessage: Buffer | null): boolean {
     // A fatal error of PostgreSQL is not a failover.
     if (this.#memory.isAtEnd && !this.isRecovering && !continuity.hasExpired) return false;
-    const again = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
-    if (again === null && !this.#memory.isLeaving) this.#logNotMoved("the edge cannot log in for its client");
-    const restore = again && continuity.interrupt(epoch, finalMessage);
-    if (again === null || restore === null) return false;
-    this.#link.connect(this.#memory.moveWith(restore, again), null);
+    const credentials = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
+    if (credentials === null && !this.#memory.isLeaving)
+      this.#logNotMoved("the edge cannot log in for its client");
+    const restore = credentials && continuity.interrupt(epoch, finalMessage);
+    if (credentials === null || restore === null) return false;
+    this.#link.connect(this.#memory.moveWith(restore, credentials), null);
     return true;
   }
 

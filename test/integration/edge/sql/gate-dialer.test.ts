@@ -39,7 +39,7 @@ async function startGate(trust: LiveTrust) {
   const edges = new EdgeTls(trust, (client) => void open.push(client.on("error", () => undefined).resume()));
   const server = createServer((socket) => {
     open.push(socket);
-    socket.once("data", (first) => edges.attend(socket, first));
+    socket.once("data", (first) => edges.tryAccept(socket, first));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   open.push({ destroy: () => server.close() });

@@ -44,7 +44,7 @@ test("a gate limits concurrent handshakes, and completed ones do not count", asy
       .on("error", () => undefined)
       .once("data", (first) => {
         carriers.push(socket);
-        assert.ok(tls.attend(socket, first));
+        assert.ok(tls.tryAccept(socket, first));
       });
   });
   using silent = startWireClient(server.port, greeting);
@@ -104,7 +104,7 @@ test("a gate closes at once despite incomplete or abandoned handshakes", async (
 test("a standby's gate limits the number of early logins", async () => {
   await using postgres = await startWireServer("next", { asksPassword: true });
   const target = { host: "127.0.0.1", port: postgres.port };
-  const edges = { hear: () => undefined, attend: () => false };
+  const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const options = { member: "next", target, tls: null, edges, metrics: new Metrics() };
   const entry = new EarlyEntry(
     { ...options, isForReaders: false, isEarly: true, sessionsMax: 1 },
