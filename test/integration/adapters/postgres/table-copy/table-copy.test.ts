@@ -191,11 +191,11 @@ test("a table that was renamed keeps its sequence and the names of its indexes",
   await ask(to, "insert into bids values (default); alter table bids rename to bids_old");
   const { remarks, isPartial } = await copy("bids");
   assert.deepEqual([remarks.length, isPartial], [1, undefined]);
-  await ask(to, /alter sequence.*/.exec(remarks.join())?.[0] ?? "");
-  assert.deepEqual(await ask(to, "select pg_get_serial_sequence('bids', 'id')"), ["public.bids_id_seq"]);
   assert.deepEqual(await ask(to, "insert into bids values (default) returning id"), [3]);
   assert.deepEqual(await ask(to, "select pg_get_serial_sequence('bids_old', 'id')"), ["public.bids_id_seq"]);
   assert.deepEqual(await ask(to, "select count(*)::int from pg_indexes where tablename = 'bids'"), [2]);
+  await ask(to, /alter sequence.*/.exec(remarks.join())?.[0] ?? "");
+  assert.deepEqual(await ask(to, "select pg_get_serial_sequence('bids', 'id')"), ["public.bids_id_seq"]);
 });
 
 test("tables that refer to each other come back one after the other", async () => {
