@@ -126,10 +126,15 @@ function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): 
   if (hasHarmed || !facts.doProbesPass)
     return step(before.percent, because, {
       ...done,
-      usual: sumShares([before.outcome.elsewhere, now.elsewhere]),
+      usual: unrelatedFailures(before.outcome.elsewhere, now.elsewhere),
     });
   // In doubt, less traffic is shifted. The next step is judged against the same one, so that small losses cannot add up.
   return relieve(facts, now, memory) ?? wait(done);
+}
+
+/** What the other regions fail at any load. Too high an estimate hides an overload for good, so a few lucky requests cap it. */
+function unrelatedFailures(before: Share, after: Share): Share {
+  return before.bad < 5 && shareOf(before) < shareOf(after) ? before : sumShares([before, after]);
 }
 
 /** SHIFT-1 */
