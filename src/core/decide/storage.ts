@@ -36,7 +36,7 @@ export interface StorageFacts {
   /** Storage and flushed position of the primary. */
   readonly own: StorageReport;
   readonly position: Lsn;
-  /** Reports of the other copies whose agents were heard just now. */
+  /** The reports of the other members and the WAL copy, if their agents have sent a recent heartbeat. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
   /** Whether the other hosts alone have enough votes. */
   readonly hasVotes: boolean;
@@ -59,7 +59,7 @@ export type StorageDecision =
 
 export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | "hold-down" | "daily-limit";
 
-/** Null: the storage of the primary is neither stalled nor slow, and its links are not lossy. */
+/** Returns null if the primary's storage is neither stalled nor slow, and its links are not lossy. */
 export function decideStorage(facts: StorageFacts): StorageDecision | null {
   if (facts.own.condition === "stalled") return decideStalled(facts);
   if (facts.own.condition === "slow") return decideSlow(facts);

@@ -20,7 +20,10 @@ export type AgentEvent = { readonly at: InstantMs; readonly wall: WallMs } & Age
 export type AgentEventBody =
   /** A timer fired: `wakeAt` has passed, or the caller is checking for overdue work. */
   | { readonly kind: "woken" }
-  /** A record as of `revision`; `record` null: it was deleted. For each key, events come in the order of revisions. */
+  /**
+   * A record as of `revision`. `record` is null if the key was deleted. For each key, events come in the order of
+   * revisions.
+   */
   | {
       readonly kind: "record-changed";
       readonly key: string;

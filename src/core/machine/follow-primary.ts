@@ -137,7 +137,7 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspe
   // RESTORE-5
   if (lease.record.restored?.at === lease.record.epoch) return null;
   if (!claim.final && claim.basis !== sight.sealedBasis) return null;
-  // It may have fetched WAL after its seal (PROOF-8).
+  // The member may have fetched WAL after its seal (PROOF-8).
   if (Math.max(sight.position, claim.final ? 0 : sight.sealedPosition) > claim.position) return null;
   // A member that was promoted itself, and gave up before it committed, has a different history under the same seal, perhaps
   // even with the same timeline number.

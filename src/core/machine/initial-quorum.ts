@@ -51,7 +51,7 @@ function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseR
     if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < end)) continue;
     const ended = durable.final && name === primary.member;
     if (!ended && (report.state !== "standby" || name === before?.holder)) continue;
-    // It may have fetched WAL after its seal (PROOF-8).
+    // The member may have fetched WAL after its seal (PROOF-8).
     const isSealed = report.seal?.basis === basis && report.seal.position <= end;
     const isPart = report.position <= end && (durable.final || isSealed);
     if (isPart) (report.damaged ? damaged : intact).push({ member: name, incarnation });

@@ -134,7 +134,7 @@ function applyOperation(
       if (draft.tenure?.over) patchTenure(draft, { ended: true, nextRenewAt: turn.at });
       return;
     case "switch-data":
-      // After a failure, only an inspection can tell which data the member has.
+      // After a failure, only an inspection can determine which data the member has.
       return patchInspection({
         ...(ok ? { state: "stopped", incarnation: op.to } : { state: "unknown", incarnation: null }),
         position: 0,

@@ -92,7 +92,10 @@ export interface AgentState {
   readonly windows: Readonly<Record<string, Window>>;
   /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
   readonly sees: Readonly<Record<string, Observation>>;
-  /** Health of every target of the topology that `sees` does not name. Absent: the agent has not probed all of them yet. */
+  /**
+   * Health of every target of the topology that `sees` does not name. The field is absent if the agent has not probed all
+   * of them yet.
+   */
   readonly unlisted?: "up";
   readonly own: OwnRecord;
   readonly routing: Routing;
@@ -186,6 +189,7 @@ export interface DataStoreState {
    * the lease has a higher revision (TRAP-8).
    */
   readonly doubtful: Revision | null;
+  /** This agent's state as the lease holder of one epoch, or null if it is not the holder. */
   readonly tenure: Tenure | null;
   /** Until when this agent has promised a holder not to vote that its lease has expired (LEASE-6). */
   readonly promisedUntil: InstantMs;
@@ -242,6 +246,7 @@ export interface Tenure {
   readonly frozen: "" | "lease" | "rpo";
   /** Why the holder is giving up the lease, or empty. Once set, it never renews: it kills its member and then writes `vacant`. */
   readonly over: string;
+  /** Whether the member is confirmed to have stopped, so that the holder may vacate the lease. */
   readonly ended: boolean;
   /** Since when this agent has watched for renewals by a cloned host (HOLDER-8). Absent once its member is confirmed as primary. */
   readonly unseenSince?: InstantMs | undefined;
@@ -265,6 +270,7 @@ export interface Tenure {
   } | null;
   /** Revision of the lease that a vacating write was last sent against. */
   readonly vacatedOn: Revision | null;
+  /** The holder's recent lease extension requests, with the hosts that granted each (LEASE-6). */
   readonly asks: readonly PeerAsk[];
   readonly configured: QuorumSet;
   readonly configuredAt: InstantMs;
@@ -277,7 +283,7 @@ export interface Tenure {
   /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;
-  /** Since when nothing has been degraded, if automatic failback is on (FAILBACK-2). */
+  /** The start of the healthy period that automatic failback waits out, or null if none has begun (FAILBACK-2). */
   readonly calmSince: InstantMs | null;
   /** The current step of a rolling restart, and when it began. */
   readonly restart?: { readonly step: string; readonly since: InstantMs };
@@ -308,10 +314,11 @@ export interface PlannedChange {
 
 /** The local member: its last inspection (`sight`) and the operations running on it. */
 export interface Local {
+  /** The last inspection of the member, updated with the results of later operations. It is null before the first one. */
   readonly sight: MemberInspection | null;
   /** When the inspection behind `sight` began. */
   readonly sightAt: InstantMs;
-  /** Absent: the storage is not measured. */
+  /** The observed health of the member's storage. The field is absent if storage is not measured. */
   readonly storage?: StorageWatch | undefined;
   /** While a primary's inspections time out: the last successful one, and when the timeouts began. */
   readonly late?: { readonly sight: MemberInspection; readonly since: InstantMs } | undefined;
@@ -326,6 +333,7 @@ export interface Local {
   readonly failures: number;
   /** Why the last operation failed; empty if it succeeded. */
   readonly problem: string;
+  /** The highest epoch for which the fencer has reported that it fired, or 0. */
   readonly firedEpoch: Epoch;
   /** When to retry saving the publication number to the member's disk. */
   readonly rememberAt: InstantMs;

@@ -51,7 +51,7 @@ export interface ArchiveRecord {
   readonly replaces?: true | undefined;
   /** WAL that was removed before or after it was archived. Recovery from an earlier backup cannot pass this gap. */
   readonly gap?: { readonly at: WallMs; readonly from: Lsn; readonly to: Lsn } | undefined;
-  /** The oldest base backup, the newest, and the first after a gap between them. Absent: none is known. */
+  /** The oldest base backup, the newest, and the first after a gap between them. The field is absent if no backup is known. */
   readonly backups?:
     | {
         readonly first: BackupSummary;
@@ -65,7 +65,10 @@ export interface ArchiveRecord {
   readonly marks?: readonly ArchiveMark[] | undefined;
   /** The result of the last restore test. */
   readonly proof?: ArchiveProof | undefined;
-  /** Absent: nothing was encrypted, or only by 0.3.0. */
+  /**
+   * The history of the encryption keys. The field is absent if nothing was encrypted, or if only version 0.3.0 encrypted
+   * objects.
+   */
   readonly keys?: KeyHistory | undefined;
   /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */
   readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
@@ -92,7 +95,10 @@ export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
   readonly since: WallMs;
   /** Each earlier set of recipients, with the end of its last use. */
   readonly retired: readonly { readonly recipients: readonly string[]; readonly until: WallMs }[];
-  /** Up to this time there are objects from before `since` that no listed key opened. Absent: none was found. */
+  /**
+   * Up to this time there are objects from before `since` that no listed key opened. The field is absent if no such object
+   * was found.
+   */
   readonly unopenedUntil?: WallMs | undefined;
 }
 
@@ -145,7 +151,7 @@ export interface ArchivedBackup {
   readonly member: MemberName;
   /** Number of the timeline in which it began. */
   readonly timeline: number;
-  /** It needs the WAL from `begin` up to `end`, and can be restored to any moment after that. */
+  /** The backup needs the WAL from `begin` up to `end`, and can be restored to any moment after that. */
   readonly begin: Lsn;
   readonly end: Lsn;
   readonly takenAt: WallMs;
@@ -198,7 +204,7 @@ export interface ArchiveView {
   readonly isPlaceFault?: true;
   /** Why the last base backup or restore test could not run. */
   readonly undone?: FailedArchiveTask;
-  /** Which part of the archive no listed key opens, and the fix. Absent: none. */
+  /** Which part of the archive no listed key opens, and the fix. The field is absent if there is no such part. */
   readonly keyless?: string;
   /** A note for operators about the destination itself. */
   readonly note?: string;

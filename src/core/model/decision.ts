@@ -13,11 +13,11 @@ export interface Seen<R> {
 export interface Task<Effect, Report> {
   readonly effect: Effect;
   readonly isRunning: boolean;
-  /** Its latest progress, or its result. Absent: it has reported nothing. */
+  /** The effect's latest progress, or its result. The field is absent if the effect has reported nothing. */
   readonly report?: Report;
 }
 
-/** Empty: wait. With `write`, the other fields apply only if the write succeeded. */
+/** An empty decision means that the caller waits. With `write`, the other fields apply only if the write succeeded. */
 export interface Decision<R, Effect> {
   readonly write?: { readonly key: string; readonly expect: Revision; readonly record: R };
   /** Cancels this task if it runs, and forgets it otherwise. */

@@ -22,7 +22,7 @@ export const severityOf = {
   proven: "info",
 } as const satisfies Record<string, Severity>;
 
-/** In the status, in alerts and in notifications. */
+/** Returns the form of a diagnostic that the status, alerts and notifications use. */
 export function alertJson({ key, severity, text, advice }: Diagnostic) {
   return { key, urgency: severityNames[severity].urgency, text, advice };
 }

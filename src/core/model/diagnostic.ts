@@ -9,13 +9,13 @@ export type Severity = (typeof severities)[number];
 export interface Diagnostic {
   /** The kind of result, such as `service-down`. Rules depend on it, never on `text`. */
   readonly code: string;
-  /** What it concerns, such as `orders/eu-west`; empty: the whole installation. */
+  /** What the diagnostic concerns, such as `orders/eu-west`. An empty string means the whole installation. */
   readonly subject: string;
   /** `code/subject`. Stored alerts are identified by it. */
   readonly key: string;
   readonly severity: Severity;
   readonly text: string;
-  /** What to do; empty: nothing, or the text says it. */
+  /** What the operator should do. The string is empty if no action is needed, or if the text already names it. */
   readonly advice: string;
   readonly params: DiagnosticParams;
 }
@@ -27,7 +27,10 @@ export interface DiagnosticParams {
   readonly variant?: string | undefined;
   /** The region whose loss would explain it. */
   readonly region?: RegionName;
-  /** How long it can be left before clients notice it. Absent: it gets no worse by itself. */
+  /**
+   * How long the problem can remain before clients notice it. The field is absent if the problem does not worsen by
+   * itself.
+   */
   readonly hurtsInMs?: SpanMs;
   /** The values that a measurement should have. */
   readonly wanted?: string;

@@ -7,7 +7,7 @@ import type { DataStore, Topology } from "./topology.ts";
 /** What the data of a data store needs. The topology cannot say it, so the primary's agent records it. */
 export interface DataRequirements {
   readonly major: number;
-  /** Of all databases, including extensions that were created with SQL. */
+  /** The extensions of all databases, including those that were created with SQL. */
   readonly extensions: readonly string[];
 }
 

@@ -3,7 +3,7 @@
 import type { HostName, MemberName, RegionName } from "./id.ts";
 import { copiesIn, type DataStore, type Host, type Placed, type Region } from "./topology.ts";
 
-/** As much of a topology as names its hosts. */
+/** The part of a topology that names its hosts. */
 export interface Regions {
   readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[];
 }

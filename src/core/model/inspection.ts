@@ -6,22 +6,31 @@ import type { MemberName, Revision } from "./id.ts";
 import type { MemberFacts } from "./record.ts";
 
 export interface MemberInspection extends MemberFacts {
-  /** Primary: end of the last record that is written, flushed or not; no acknowledged write is beyond it. Else 0. */
+  /**
+   * On a primary, the end of the last written WAL record, flushed or not. No acknowledged write is beyond it. Other
+   * members report 0.
+   */
   readonly inserted: Lsn;
   /** Whether a freeze is in force. */
   readonly frozen: boolean;
   /** The revision that the member is sealed against, which survives restarts; 0 once it follows a primary again. */
   readonly sealedBasis: Revision;
   readonly sealedPosition: Lsn;
-  /** Primary: standbys that stream from it. */
+  /** The standbys that stream from this member, if it is the primary. */
   readonly replicas: readonly ReplicaInspection[];
-  /** Primary: the standbys that commits wait for. */
+  /** The standbys that commits wait for, if this member is the primary. */
   readonly waitsFor: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] } | null;
-  /** The disk has no free page: writes that need space fail, although PostgreSQL may keep running. Absent: not known. */
+  /**
+   * The disk has no free page: writes that need space fail, although PostgreSQL may keep running. The field is absent if
+   * this is unknown.
+   */
   readonly full?: boolean;
-  /** Usable free space of the disk in whole percent, rounded down: the least, if it has several. Absent or null: not known. */
+  /**
+   * The usable free disk space in whole percent, rounded down. With several disks, the lowest value counts. The field is
+   * absent or null if the value is unknown.
+   */
   readonly freePercent?: number | null;
-  /** Absent: the member does not run, or its storage is not measured. */
+  /** The latest storage measurement. The field is absent if the member is not running, or its storage is not measured. */
   readonly storage?: StorageSample | undefined;
   /** Set if the database's passwords differ from the agent's. Checked periodically. */
   readonly outdated?: true | undefined;

@@ -6,9 +6,9 @@ import type { Urgency } from "./notification.ts";
 export interface MemberDiagnostic {
   /** The code of the diagnostic. */
   readonly key: string;
-  /** Its variant. */
+  /** Identifies the variant of the diagnostic. */
   readonly code?: string | undefined;
-  /** null: it is shown beside the member, and raises no alert. */
+  /** If the urgency is null, the diagnostic is shown beside the member and raises no alert. */
   readonly urgency: Urgency | null;
   /** Includes the advice. */
   readonly text: string;

@@ -46,7 +46,7 @@ export interface AlertRecord {
   readonly acknowledged: Acknowledgement | null;
   /** The first acknowledgement, if a later condition has invalidated it. */
   readonly lapsed?: Acknowledgement;
-  /** null: it is open. */
+  /** When the alert was closed, or null while it is open. */
   readonly closedAt: WallMs | null;
   /** The last notification to each notifier. */
   readonly told: Readonly<Record<NotifierName, SentNotification>>;
@@ -78,9 +78,9 @@ export interface SentNotification {
   readonly about: NotificationMessage["about"];
   readonly by: RegionName;
   readonly at: WallMs;
-  /** False: it is being sent. */
+  /** This is false while the notification is being sent. */
   readonly isDone: boolean;
-  /** Regions that could not deliver it. Absent: none. */
+  /** The regions that could not deliver the notification, if any. */
   readonly failedBy?: readonly RegionName[];
   /** See `Notice.alert`. */
   readonly alert?: number;
@@ -125,7 +125,7 @@ export interface Alert {
   readonly key: string;
   readonly urgency: Urgency;
   readonly text: string;
-  /** What to do; empty: wait, or the text says it. */
+  /** What the operator should do. The string is empty if the operator should wait, or if the text already names the action. */
   readonly advice: string;
   readonly since: WallMs;
   /** Null while the condition is active. */

@@ -6,7 +6,7 @@ export interface TimedOrder {
   readonly number: number;
   readonly by: string;
   readonly why: string;
-  /** Only for display. */
+  /** When the order was given. This time is used only for display. */
   readonly at: WallMs;
   /**
    * The order's duration, or 0 if it lasts until the next order. Each agent counts on its monotonic clock from when it saw

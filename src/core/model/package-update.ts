@@ -6,7 +6,7 @@ export const replacedProgramsKey = "replaced-programs";
 /** `installing`: files changed a moment ago. `unusable`: PostgreSQL would not start with the installed files. */
 export type UpdateState = "installing" | "installed" | "unusable";
 
-/** An `UpdateState`, or one of a later release. Undefined: the member runs the installed files. */
+/** Returns an `UpdateState`, possibly one from a later release, or undefined if the member runs the installed files. */
 export function updateStateOf(report: Pick<MemberReport, "remarks"> | undefined): string | undefined {
   return report?.remarks?.find(({ key }) => key === replacedProgramsKey)?.code;
 }

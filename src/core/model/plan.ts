@@ -40,7 +40,7 @@ export interface DrainAct {
   readonly percent?: number;
   /** Moves requests to this version of the service in the same region, instead of to other regions. */
   readonly version?: string;
-  /** It begins or finishes maintenance. Absent: an ordinary drain. */
+  /** This is set if the step begins or finishes maintenance, and absent for an ordinary drain. */
   readonly maintenance?: { readonly alone: boolean };
 }
 
@@ -71,9 +71,9 @@ export type OutsideAct =
       readonly method: string;
       readonly headers: Readonly<Record<string, string>>;
       readonly body: string | null;
-      /** null: 200 to 299. */
+      /** The expected HTTP status, or null to accept 200 to 299. */
       readonly expectStatus: number | null;
-      /** File on the agents' machines with a bearer token; null: none. */
+      /** File on the agents' machines with a bearer token. The value is null if no token is sent. */
       readonly tokenFile: string | null;
       readonly repeatable: boolean;
     }
@@ -102,7 +102,7 @@ export type Condition =
       readonly worseBy: number;
       readonly forMs: SpanMs;
     }
-  /** Every standby streams. `lagBytesMax` null: however far behind. */
+  /** Every standby streams. If `lagBytesMax` is null, any lag is accepted. */
   | { readonly kind: "copies"; readonly dataStore: StoreName; readonly lagBytesMax: number | null }
   /** The result of a Prometheus query lies within these bounds. */
   | {
@@ -128,7 +128,7 @@ export interface PlanStep {
   readonly act: StepAct;
   /** Steps that must finish before this one starts. */
   readonly after: readonly string[];
-  /** Absent: in both cases. */
+  /** Restricts the step to one case. By default the step runs in both cases. */
   readonly only?: PlanCase;
   /** The timeout, after which an operator must decide. The default depends on the kind (`features/plans/decisions/run.ts`). */
   readonly withinMs?: SpanMs;
@@ -136,7 +136,7 @@ export interface PlanStep {
   readonly until?: Condition;
   /** A rollback action, in addition to the action's built-in one. */
   readonly undo?: OutsideAct;
-  /** When it fails, the whole run is rolled back, or stopped. Absent: an operator is asked. */
+  /** Whether the whole run is rolled back or stopped when the step fails. By default an operator is asked. */
   readonly otherwise?: "undo" | "stop";
 }
 
@@ -201,9 +201,9 @@ export interface PlanStepView extends Pick<PlanStep, "id" | "after" | "only"> {
   /** How the step is rolled back, or null if it needs no rollback. */
   readonly undo: string | null;
   readonly who: readonly Role[];
-  /** null: it was not timed yet. */
+  /** How long the step took in the past, or null if it has not been timed yet. */
   readonly took: PastTime | null;
-  /** Why it would not succeed now; empty: it would, or it is done. */
+  /** Why the step would not succeed now. The string is empty if the step would succeed, or is already done. */
   readonly problem: string;
   /** Whether the step's postcondition already holds. */
   readonly isDone: boolean;
@@ -246,13 +246,13 @@ export interface PlanCheck {
   readonly step: string;
   /** Whose result counts: `all`, `any`, or a region. */
   readonly by: string;
-  /** Why it would fail now; empty: it would not. */
+  /** Why the step would fail now. The string is empty if the step would succeed. */
   readonly because: string;
 }
 
 /** A step that would fail. */
 export interface PlanProblem {
-  /** In the status: without the region that it would be run for. */
+  /** The plan's name. In the status it omits the region that the plan would be run for. */
   readonly plan: string;
   readonly step: string;
   readonly because: string;

@@ -2,7 +2,7 @@
 import { memberDiagnostics } from "./member-diagnostic.ts";
 import type { DataStoreView } from "./status.ts";
 
-/** Sentences; empty: nothing is lost. */
+/** Describes in sentences what a change of primary would lose. The list is empty if nothing is lost. */
 export function lostByChange({ primary, members }: DataStoreView): readonly string[] {
   const leader = members.find(({ name }) => name === primary?.member);
   return leader

@@ -55,7 +55,10 @@ export function isAvoided(
   return isUnfit && dataStore.replication === "synchronous";
 }
 
-/** CLAIM-3, CLAIM-4. 0: in the region of the last primary. 1: in another one. 2: in one that lacks capacity, or is too far away. */
+/**
+ * Ranks a member's location (CLAIM-3, CLAIM-4). The rank is 0 in the region of the last primary, 1 in another region, and
+ * 2 in a region that lacks capacity or is too far away.
+ */
 export function placeRank(
   dataStore: DataStore,
   { primary }: { readonly primary: { readonly member: MemberName } | null },

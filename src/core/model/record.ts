@@ -68,17 +68,26 @@ export interface LeaseRecord {
   readonly voters?: readonly string[] | undefined;
   /** The lease duration that the holder relies on (LEASE-8). Absent in 0.1.0; each agent then uses its own profile. */
   readonly leaseMs?: SpanMs | undefined;
-  /** The last epoch that may have begun without some acknowledged writes. Absent: none, or an older version dropped it. */
+  /**
+   * The last epoch that may have begun without some acknowledged writes. The field is absent if there is no such epoch, or
+   * an older version dropped the field.
+   */
   readonly lossAt?: Epoch | undefined;
   /** The maximum age of those lost writes, if known. */
   readonly lossMaxMs?: SpanMs | undefined;
   /** The last epoch whose timeline may have the same number as that of the primary before it (PROOF-9). */
   readonly timelineReusedAt?: Epoch | undefined;
-  /** The last epoch that was claimed with restored data, and the request for it (RESTORE-4). Absent: none, or that claim was given up. */
+  /**
+   * The last epoch that was claimed with restored data, and the request for it (RESTORE-4). The field is absent if there
+   * was no such claim, or the claim was abandoned.
+   */
   readonly restored?: { readonly at: Epoch; readonly request: string } | undefined;
-  /** The last replacement of all data directories. Absent: there was none. */
+  /** The last replacement of all data directories, if there was one. */
   readonly cutover?: Cutover | undefined;
-  /** Moves because of stalled or slow storage in the last 24 hours. Absent: none, or version 0.1.0 dropped them. */
+  /**
+   * Moves because of stalled or slow storage in the last 24 hours. The field is absent if there were no moves, or version
+   * 0.1.0 dropped them.
+   */
   readonly storageMoves?: readonly StorageMove[] | undefined;
   /** One sentence that explains the last change other than a renewal. */
   readonly because: string;
@@ -100,15 +109,21 @@ export interface DurableSet {
    * was restored from an older backup. Absent for the first publication.
    */
   readonly publication?: number | undefined;
-  /** Members that have streamed in this epoch, and that commits do not wait for (SURVIVE-2). Absent: none is published. */
+  /**
+   * Members that have streamed in this epoch, and that commits do not wait for (SURVIVE-2). The field is absent if no
+   * follower is published.
+   */
   readonly followers?: readonly CopyRef[] | undefined;
-  /** SURVIVE-3. Absent: synchronous replication sets no limit on what a follower lacks. */
+  /**
+   * Bounds the writes that a follower may lack (SURVIVE-3). The field is absent if synchronous replication sets no such
+   * limit.
+   */
   readonly rpo?: RpoBound | undefined;
   /** The WAL that the promotion itself wrote (PROOF-9). */
   readonly promotion?: { readonly from: Lsn; readonly to: Lsn } | undefined;
 }
 
-/** A copy that has reached `position` lacks at most `maxMs` of acknowledged writes. */
+/** A standby that has reached `position` lacks at most `maxMs` of acknowledged writes. */
 export interface RpoBound {
   readonly position: Lsn;
   readonly maxMs: SpanMs;
@@ -134,9 +149,15 @@ export interface Cutover {
   /** The last epoch of the replaced data. */
   readonly epoch: Epoch;
   readonly members: Readonly<Record<MemberName, { readonly from: Incarnation; readonly to: Incarnation }>>;
-  /** The first epoch after the last cutover that lost writes, or its first timeline; 0: none has. */
+  /**
+   * The first epoch after the last cutover that lost writes, or its first timeline. The value is 0 if no cutover has lost
+   * writes.
+   */
   readonly intactSince: Epoch;
-  /** What the lease said of the replaced data. Absent: it has returned to that data, and `reverted` says why (CUTOVER-3). */
+  /**
+   * What the lease recorded about the replaced data. The field is absent if the cutover was rolled back, and `reverted`
+   * then has the reason (CUTOVER-3).
+   */
   readonly before?: { readonly incarnation: Incarnation; readonly durable: DurableSet } | undefined;
   readonly reverted?: string | undefined;
 }
@@ -160,7 +181,7 @@ export interface DirectReport {
 /** An agent's heartbeat, with its votes and its reports on local members. Also rewritten after urgent changes. */
 export interface AgentRecord {
   readonly schema: 1;
-  /** Its host; the field keeps its released name. */
+  /** The agent's host; the field keeps its released name. */
   readonly region: HostName;
   /** New at each start of the agent. */
   readonly boot: string;
@@ -177,9 +198,15 @@ export interface AgentRecord {
   readonly unlisted?: "up" | undefined;
   /** The generation of the routing table that all local data planes use, or 0. */
   readonly applied: Generation;
-  /** How long the store takes for a write of this agent, in steps of 40 ms. Absent: an older version wrote this. */
+  /**
+   * How long the store takes for a write of this agent, in steps of 40 ms. The field is absent if an older version wrote
+   * the record.
+   */
   readonly storeMs?: SpanMs;
-  /** Round trip to each distant region, in steps of 10 ms. Absent: none was measured, or an older version wrote this. */
+  /**
+   * Round trip to each distant region, in steps of 10 ms. The field is absent if no round trip was measured, or an older
+   * version wrote the record.
+   */
   readonly roundTripMs?: Readonly<Record<RegionName, SpanMs>> | undefined;
   /** The Holdfast version. Absent in 0.1.0. */
   readonly version?: string | undefined;
@@ -207,8 +234,8 @@ export interface MemberFacts {
   readonly incarnation: Incarnation | null;
   readonly timeline: number;
   /**
-   * Primary: end of the last whole record that is flushed. Standby: end of the WAL that is received and flushed, at least what is
-   * replayed. Stopped: last known position, else 0.
+   * A primary reports the end of its last whole flushed WAL record. A standby reports the end of the WAL that it has
+   * received and flushed, which is at least what it has replayed. A stopped member reports its last known position, or 0.
    */
   readonly position: Lsn;
   /** The epoch in which the member is primary, or whose primary it follows; 0 if neither. */
@@ -224,7 +251,10 @@ export interface MemberFacts {
   readonly connections?: ConnectionCount | undefined;
   /** Checksum failures, reported until the member is reseeded. */
   readonly damaged?: Damage | undefined;
-  /** Standby: WAL that is received but not replayed. Absent: none, and nothing blocks the replay. */
+  /**
+   * The WAL that a standby has received but not replayed. The field is absent if there is no such WAL and nothing blocks
+   * the replay.
+   */
   readonly replay?: ReplayLag | undefined;
   /** Digest of the passwords that its agent has. */
   readonly passwords?: string | undefined;
@@ -241,7 +271,7 @@ export interface MemberFacts {
   readonly remarks?: readonly MemberDiagnostic[] | undefined;
   /** The progress of active-active replication. */
   readonly shared?: SharedReport | undefined;
-  /** Logical replication slots that are on this member alone, ten at most. Absent: none is known. */
+  /** Logical replication slots that are on this member alone, ten at most. The field is absent if no such slot is known. */
   readonly slots?: readonly string[] | undefined;
   /** Logical slots that were dropped when this member lost the primary role. Their consumers cannot resume. */
   readonly lostSlots?: readonly string[] | undefined;
@@ -264,7 +294,10 @@ export interface MemberReport extends MemberFacts {
   readonly seal: Seal | null;
   /** Set if the disk is full. */
   readonly full?: true | undefined;
-  /** Absent: the member does not run, or a version before 0.4.0 wrote this. */
+  /**
+   * The health of the member's storage. The field is absent if the member is not running, or a version before 0.4.0 wrote
+   * the record.
+   */
   readonly storage?: StorageReport | undefined;
   /** On a primary: the standbys that stream from it, if known. */
   readonly streamsTo?: readonly MemberName[] | undefined;
@@ -348,7 +381,7 @@ export interface RequestRecord {
   readonly dataStore: StoreName | null;
   /** The region of the wanted primary, if any. For `reseed`, the region of the standby. */
   readonly toRegion: RegionName | null;
-  /** One of several members in that region. Absent: any. */
+  /** Selects one of several members in the target region. If the field is absent, any of them may be chosen. */
   readonly toMember?: MemberName | undefined;
   /** The request is refused in any other epoch; 0 allows all. */
   readonly ifEpoch: Epoch;
@@ -379,7 +412,7 @@ export interface RestoreTarget {
 export interface RestartProgress {
   readonly members: readonly MemberName[];
   readonly done: readonly MemberName[];
-  /** Null: the next is chosen by the agent of the primary. */
+  /** The current turn of the rolling restart, or null while the primary's agent has yet to choose the next one. */
   readonly turn: RestartTurn | null;
 }
 

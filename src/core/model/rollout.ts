@@ -4,11 +4,14 @@ import type { SpanMs, WallMs } from "./time.ts";
 
 /** A topology as the control store has it. */
 export interface StoredTopology {
-  /** Rises with each `holdfast apply`. 0: a file that was never applied. */
+  /** Rises with each `holdfast apply`. The number is 0 for a file that was never applied. */
   readonly number: number;
   /** The digest of the compiled topology, as agents report it. */
   readonly digest: string;
-  /** Name of its lease profile: `fitted` and `balanced` have the same digest. Absent: written by an agent before 0.3.0. */
+  /**
+   * Name of its lease profile: `fitted` and `balanced` have the same digest. The field is absent if an agent before 0.3.0
+   * wrote the record.
+   */
   readonly profile?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
@@ -58,7 +61,7 @@ export interface RolloutEnd {
 export interface TopologyView {
   readonly region: RegionName;
   readonly digest: string;
-  /** `applied`: by `holdfast apply`. `file`: it comes from the file of the agent's host. */
+  /** Whether the topology comes from `holdfast apply`, or from the file on the agent's host. */
   readonly source: "applied" | "file";
   /** The number of the `holdfast apply` that delivered it, or 0. */
   readonly number: number;
@@ -80,7 +83,7 @@ export interface HostLacks {
 export type RolloutView = Omit<RolloutRecord, "schema" | "next" | "before"> & {
   readonly number: number;
   readonly digest: string;
-  /** Why this agent does not run what it should; empty: it does. */
+  /** Why this agent does not run the topology that it should. The string is empty if there is no problem. */
   readonly problem: string;
 };
 

@@ -36,7 +36,7 @@ export interface RoutingTable {
   readonly services: Readonly<Record<ServiceName, ServiceRoute>>;
   /** The number of each drain order that the table reflects, by `drainName`. */
   readonly drains?: Readonly<Record<string, number>> | undefined;
-  /** Absent: all regions are on one machine, or an agent before 0.5 has published the table. */
+  /** The field is absent if all regions are on one machine, or an agent before 0.5 has published the table. */
   readonly sites?: readonly Site[] | undefined;
 }
 
@@ -63,7 +63,10 @@ export interface StoreRoute {
   readonly changing: boolean;
   /** Edges hold SQL sessions this much longer than usual, for a planned pause. */
   readonly holdMs?: number | undefined;
-  /** Absent: SQL session continuity is off for this data store, or an agent before 0.4 has published the table. */
+  /**
+   * The field is absent if SQL session continuity is off for this data store, or an agent before 0.4 has published the
+   * table.
+   */
   readonly history?: StoreHistory | undefined;
   /** See `DataStore`. Edges before 0.5 ignore it. */
   readonly replayAfterLocks?: boolean | undefined;
@@ -80,17 +83,20 @@ export interface StoreHistory {
 export interface ServiceRoute {
   readonly mode: ServiceMode;
   readonly dataStores: readonly StoreName[];
-  /** In the order of the failover plan. Never a region outside `allow`, forbidden or fenced (TABLE-2). */
+  /**
+   * The targets in the order of the failover plan. They never include a region that is outside `allow`, forbidden or
+   * fenced (TABLE-2).
+   */
   readonly targets: readonly Target[];
   /** Hard limit (SAFE-14). */
   readonly allow: readonly RegionName[];
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;
-  /** Absent: each edge prefers its own region. */
+  /** If this field is absent, each edge prefers its own region. */
   readonly prefer?: Preference;
   /** This and the following fields are absent unless the topology configures them. */
   readonly grpc?: GrpcMethods;
-  /** Absent: requests select the service by its name. */
+  /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
   readonly relayed?: readonly Target[];
@@ -98,7 +104,10 @@ export interface ServiceRoute {
   readonly levels?: Levels;
   /** The degradation level that an operator set; default 0. An edge may raise it automatically, up to `levels.automatic`. */
   readonly level?: number;
-  /** What the regions can carry of this service; absent: not declared, or no level is taken automatically. */
+  /**
+   * Each region's capacity for this service. The field is absent if capacity is not declared, or no degradation level is
+   * set automatically.
+   */
   readonly capacity?: readonly RegionCapacity[];
 }
 
@@ -106,7 +115,7 @@ export interface ServiceRoute {
 export interface Preference {
   /** An edge in one of them tries its own first; other edges use this order. */
   readonly regions: readonly RegionName[];
-  /** Only requests with unsafe methods go there. */
+  /** Whether the preference applies only to requests with unsafe methods. */
   readonly writesOnly?: boolean | undefined;
   /** Regions whose edges ignore the preference while they measure that serving locally is faster. */
   readonly optionalIn?: readonly RegionName[] | undefined;
@@ -122,7 +131,7 @@ export interface RegionCapacity {
 
 export interface Target extends InstanceGroup {
   readonly region: RegionName;
-  /** With `instances`: only for edges before 0.4 (INSTANCE-1). */
+  /** If `instances` is set, only edges before 0.4 use this URL (INSTANCE-1). */
   readonly url: string;
   readonly healthPath: string;
   /** 0 or more; relative. */

@@ -13,7 +13,7 @@ export interface Run {
   readonly writes: number;
   /** `leave eu-west` */
   readonly plan: string;
-  /** The region that it is about; null: none. */
+  /** The region that the run concerns, or null if it concerns no region. */
   readonly region: RegionName | null;
   readonly now: PlanCase;
   readonly by: string;
@@ -21,7 +21,7 @@ export interface Run {
   readonly at: WallMs;
   /** The plan's steps when the run started, and their rollback steps. */
   readonly steps: readonly PlanStep[];
-  /** By id of a step. Absent: it has not begun. */
+  /** The progress of each step, by step ID. A step that has not begun has no entry. */
   readonly progress: Readonly<Record<string, StepProgress>>;
   /** Operators' responses, oldest first. */
   readonly answers: readonly GivenAnswer[];
@@ -48,7 +48,7 @@ export interface StepProgress {
   /** The attempt number, from 1. A retry after an unknown outcome keeps its number, and so its idempotency key. */
   readonly tries: number;
   readonly at: WallMs;
-  /** Absent: it is not over. */
+  /** When the run finished. The field is absent until then. */
   readonly endedAt?: WallMs | undefined;
   /** The step's result, or the question for the operator. */
   readonly because: string;

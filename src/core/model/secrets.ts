@@ -52,7 +52,7 @@ export interface SecretsBody {
   readonly act: "rotate" | "retire" | "revoke";
   /** For `revoke` this is `authority`, the CA that signs the revocation list. */
   readonly name: SecretName;
-  /** Only for `revoke`. */
+  /** The certificates to revoke. Only `revoke` sets this field. */
   readonly certificates?: readonly RevokedCertificate[] | undefined;
   /** Must equal the number of the last change, so that one of two concurrent requests fails. */
   readonly after: number;
@@ -64,7 +64,7 @@ export interface SecretMetadata {
   readonly name: SecretName;
   /** Lets regions compare the secret without revealing it. */
   readonly digest: string;
-  /** When it was changed last, or its file written; null: not known. */
+  /** When the secret was last changed or its file was written, or null if that is unknown. */
   readonly changedAt: WallMs | null;
 }
 
@@ -95,7 +95,10 @@ export interface SecretsView {
   readonly secrets: readonly SecretMetadata[];
   /** The login role that services should use. */
   readonly login: AppLogin;
-  /** Role of the topology -> the login that services should use. Absent: the agent has a version that does not rotate them. */
+  /**
+   * Maps each role of the topology to the login that services should use. The field is absent if the agent's version does
+   * not rotate logins.
+   */
   readonly roles?: Readonly<Record<string, string>>;
   /** Secrets whose previous value is still accepted. */
   readonly alsoBefore: readonly SecretName[];
@@ -109,8 +112,8 @@ export interface SecretsView {
 }
 
 /**
- * The tokens and keys that an agent tells an edge to accept. It must be signed with a key that the edge already trusts, so
- * that the token alone cannot grant the right to sign tables.
+ * The tokens and keys that an agent instructs an edge to accept. The notice must be signed with a key that the edge
+ * already trusts, so that the token alone cannot grant the right to sign tables.
  */
 export interface TrustNotice {
   /** The number of the secrets change. An edge rejects older ones. */
@@ -155,7 +158,7 @@ export interface Rotation {
   /** When a command last changed each secret. */
   readonly changedAt: Readonly<Partial<Record<SecretName, WallMs>>>;
   readonly login: AppLogin;
-  /** Role of the topology -> the login in use. Absent: the role itself. */
+  /** Maps each role of the topology to the login in use. A role without an entry is its own login. */
   readonly logins: Readonly<Record<string, string>>;
   readonly alsoBefore: readonly SecretName[];
   /** New values that are accepted, but not used yet. */

@@ -8,7 +8,7 @@ export interface SessionInfo {
   readonly address: string;
   /** The region of the edge that forwarded the session, or null if unknown. */
   readonly region: RegionName | null;
-  /** As in `pg_stat_activity.pid`; null before authentication. */
+  /** The backend's process ID, as in `pg_stat_activity.pid`, or null before authentication. */
   readonly backendPid: number | null;
   /** Inside a transaction, or a statement is under way. */
   readonly busy: boolean;

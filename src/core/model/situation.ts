@@ -14,7 +14,7 @@ export interface SituationView {
   readonly byMorning: readonly Todo[];
   /** Tasks without a deadline. Absent from older agents. */
   readonly whenYouLike?: readonly Todo[];
-  /** What the loss of one more region would mean; empty: no more than a pause. */
+  /** What the loss of one more region would mean. The string is empty if that loss would cause at most a pause. */
   readonly until: string;
 }
 
@@ -31,11 +31,11 @@ export interface Todo {
   /** The key of the underlying diagnostic. */
   readonly key: string;
   readonly text: string;
-  /** What to do, and where; empty: the text says it. */
+  /** What the operator should do, and where. The string is empty if the text already says so. */
   readonly advice: string;
   /** Absent from older agents. */
   readonly urgency?: Urgency;
-  /** Conditions that follow from it. Absent: none. */
+  /** The conditions that this one causes, if any. */
   readonly effects?: readonly {
     readonly key: string;
     readonly text: string;

@@ -42,7 +42,10 @@ export interface StatusView {
   readonly storeSeenMsAgo: SpanMs | null;
   /** Whether the control store counts as unreachable. */
   readonly isStoreLost?: boolean;
-  /** With `isStoreLost`: why it refuses writes, such as that it is full. Absent: it gives no reason. */
+  /**
+   * Why the control store refuses writes, for example because it is full. This is set only with `isStoreLost`, and only if
+   * the store gives a reason.
+   */
   readonly storeRefusal?: string;
   /** Control store members that do not respond to this agent. */
   readonly silentStoreMembers?: readonly string[];
@@ -54,7 +57,7 @@ export interface StatusView {
   readonly dataStores: readonly DataStoreView[];
   readonly regions: readonly RegionView[];
   readonly services: readonly ServiceView[];
-  /** null: no table yet. */
+  /** The current routing table, or null if there is none yet. */
   readonly routing: {
     readonly generation: Generation;
     readonly epoch: Epoch;
@@ -100,9 +103,9 @@ export interface StatusView {
   readonly traffic?: TrafficView;
   /** The state of each archive destination. */
   readonly archives?: readonly ArchiveView[];
-  /** Plans that are being carried out. Absent: none. */
+  /** The plans that are running, if any. */
   readonly runs?: readonly RunBrief[];
-  /** The live drill that is running. Absent: none. */
+  /** The live drill that is running, if any. */
   readonly drill?: Pick<FaultOrder, "id" | "fault" | "region" | "by" | "why" | "at">;
   /** When the agent produced this status, by its wall clock. */
   readonly saidAt?: WallMs;
@@ -112,7 +115,7 @@ export interface StatusView {
   readonly planTroubles?: readonly PlanProblem[];
   /** Absent, like `hostChecks`: the agent is older than 0.5.0. */
   readonly requirements?: RequirementsByStore;
-  /** Of the hosts whose agent runs. */
+  /** The check results of the hosts whose agent is running. */
   readonly hostChecks?: readonly HostCheck[];
   /** Pending and running requests. */
   readonly requests: readonly RequestRecord[];
@@ -125,7 +128,7 @@ export interface JourneyView {
   readonly tookMs: SpanMs;
   /** The number of consecutive failures. */
   readonly failed: number;
-  /** Why it failed; empty: it passed. */
+  /** Why the synthetic check failed. The string is empty if the check passed. */
   readonly problem: string;
 }
 
@@ -190,7 +193,7 @@ export interface DataStoreView {
   readonly phase: "none" | LeaseRecord["phase"];
   readonly primary: ({ readonly member: MemberName } & Placed) | null;
   readonly holder: MemberName | null;
-  /** By this agent's clock. Null if the lease has no holder, or was not timed yet. */
+  /** The remaining lease time by this agent's clock, or null if the lease has no holder or has not been timed yet. */
   readonly leaseLeftMs: SpanMs | null;
   /** The current length of a fitted lease, and the reason for it. */
   readonly fitted?: { readonly leaseMs: SpanMs; readonly because: string };
@@ -206,7 +209,10 @@ export interface DataStoreView {
   readonly isStrict?: boolean;
   readonly frozen: boolean;
   readonly durable: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] };
-  /** What the loss of the primary's host, zone and region would cost now. Absent: no region has members on several hosts, or there is no primary. */
+  /**
+   * What the loss of the primary's host, zone and region would cost now. The field is absent if no region has members on
+   * several hosts, or there is no primary.
+   */
   readonly survival?: readonly SurvivalView[];
   readonly members: readonly MemberView[];
   /** The witness's WAL copy, which is never promoted. */
@@ -247,16 +253,19 @@ export interface SurvivalView extends TakeoverView {
   readonly scope: "host" | "zone" | "region";
   /** The name of the host, zone or region. */
   readonly name: string;
-  /** Longest pause of writes with the current lease; null: it lasts until an operator acts. */
+  /** Longest pause of writes with the current lease. The value is null if the pause lasts until an operator acts. */
   readonly downtimeMs: SpanMs | null;
 }
 
 export interface TakeoverView {
-  /** The member that is likely to take over. Absent: none can, or each region has only one. */
+  /**
+   * The member that is likely to take over. The field is absent if no member can take over, or each region has only one
+   * member.
+   */
   readonly member?: MemberName;
-  /** With `member`: how much of the latest acknowledged writes it may lack. Absent: only `text` can say. */
+  /** How much of the latest acknowledged writes `member` may lack. If the field is absent, only `text` describes the loss. */
   readonly lossMaxMs?: SpanMs;
-  /** The region that takes over; null: none can. */
+  /** The region that takes over, or null if no region can. */
   readonly region: RegionName | null;
   /** Regions that take over instead if their standby has more WAL at the failure. */
   readonly alternatives?: readonly RegionName[];
@@ -283,7 +292,10 @@ export interface MemberView extends DiagnosticFields, Placed {
   readonly remarks?: readonly MemberDiagnostic[];
   /** Usable free disk space, 0 to 100, or null if unknown. */
   readonly freePercent: number | null;
-  /** Average time of a sync on its WAL volume. Absent: it does not run, or a version before 0.4.0 reports it. */
+  /**
+   * The average sync time on the member's WAL volume. The field is absent if the member is not running, or its agent is
+   * older than 0.4.0.
+   */
   readonly syncMs?: SpanMs;
   readonly connectionsTaken?: number;
   /** The limit for ordinary clients, without the slots reserved for superusers. */
@@ -304,7 +316,10 @@ export interface RegionView {
   readonly agentAlive: boolean;
   /** Whether the region only votes, and serves no requests. */
   readonly isWitness?: boolean;
-  /** False: it serves without an agent, and so without a vote. Absent: it has one. */
+  /**
+   * This is false if the region serves without an agent, and so without a vote. The field is absent if the region has an
+   * agent.
+   */
   readonly hasAgent?: boolean;
   /** Whether the agent was alive until the control store, which carries heartbeats, became unreachable. */
   readonly isHidden?: boolean;
@@ -320,7 +335,7 @@ export interface RegionView {
   readonly isGone?: boolean;
   /** Whether the next heartbeat is overdue, so that the last report may be stale. */
   readonly isLate?: boolean;
-  /** True: its agent has come back within the last half minute. */
+  /** Whether the agent has come back within the last half minute. */
   readonly isJustBack?: boolean;
   /** Whether only one stored heartbeat was read, which may be older than `beatMsAgo`. */
   readonly isAgeUnknown?: boolean;
@@ -352,7 +367,7 @@ export function hostViews({ regions }: Pick<StatusView, "regions">): readonly Ho
 export interface DrainView extends Omit<DrainOrder, "ended"> {
   /** The maintenance of one host. A host also lists the drains of its region. */
   readonly isOfHost?: true;
-  /** null: all services of the region. */
+  /** The service to drain, or null for all services of the region. */
   readonly service: ServiceName | null;
   /** Services that stay in the drained region, because no other region can or may serve them. */
   readonly staying: readonly ServiceName[];
@@ -365,13 +380,13 @@ export interface ServiceView {
   readonly mode: "rw" | "ro" | "static" | "off";
   /** The degradation level in the routing table; 0 is full service. */
   readonly level: number;
-  /** What the topology calls it; empty: level 0. */
+  /** The level's name in the topology, which is empty for level 0. */
   readonly levelName: string;
   /** How many levels there are besides 0. */
   readonly levels: number;
   /** The operator's active degradation order, or null. */
   readonly order: LevelOrder | null;
-  /** In the order of the failover plan. */
+  /** The target regions, in the order of the failover plan. */
   readonly targets: readonly RegionName[];
   /** Whether the service is down in every region. */
   readonly isDown?: boolean;
@@ -384,19 +399,22 @@ export interface ServiceView {
   }[];
   /** The service's data stores that have no known primary, regardless of `mode`. */
   readonly unled?: readonly StoreName[];
-  /** Absent: the service has no single primary, or all its regions are near it. */
+  /** The field is absent if the service has no single primary, or all its regions are near the primary. */
   readonly placement?: PlacementView;
 }
 
 /** Whether requests are served beside their primary, and why. */
 export interface PlacementView {
-  /** The regions that edges try first; empty: each edge tries its own. */
+  /** The regions that edges try first. If the list is empty, each edge tries its own region first. */
   readonly regions: readonly RegionName[];
   readonly reason: "faster" | "configured" | "observe" | "read-replicas" | "capacity" | "no-target";
   readonly text: string;
 }
 
-/** Why a service fails its health check, in `region` if it does there; undefined: this agent has not seen it fail. */
+/**
+ * Why a service fails its health check, in `region` if it does there. Returns undefined if this agent has not seen the
+ * check fail.
+ */
 export function healthProblemOf({ down = [] }: ServiceView, region: RegionName): string | undefined {
   const known = down.filter(({ problem }) => problem !== undefined);
   return (known.find((place) => place.region === region) ?? known[0])?.problem;
@@ -415,7 +433,7 @@ export interface RequestBody {
   readonly kind: RequestRecord["kind"];
   readonly dataStore: StoreName | null;
   readonly toRegion: RegionName | null;
-  /** One of several members in that region. Absent: any. */
+  /** Selects one of several members in the target region. If the field is absent, any of them may be chosen. */
   readonly toMember?: MemberName | undefined;
   readonly ifEpoch: Epoch;
   readonly by: string;
@@ -434,7 +452,7 @@ export interface LevelBody {
 
 /** An operator's drain order. The agent adds the number and time. */
 export interface DrainBody {
-  /** null: all services of the region. */
+  /** The service to drain, or null for all services of the region. */
   readonly service: ServiceName | null;
   /** 1 to 100; 0 ends the drain. */
   readonly percent: number;

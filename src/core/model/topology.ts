@@ -33,11 +33,11 @@ export interface Topology {
   readonly profile: LeaseProfile;
   readonly store: ControlStore;
   readonly failback: FailbackPolicy;
-  /** Absent: `defaultStoragePolicy`. */
+  /** The default is `defaultStoragePolicy`. */
   readonly storageFailover?: StoragePolicy;
   /** Scheduled switchover drills, if configured. */
   readonly rehearse?: RehearsePolicy;
-  /** Absent: no traces. */
+  /** If this field is absent, tracing is off. */
   readonly tracing?: {
     /** `http://10.1.0.9:4318` */
     readonly collector: string;
@@ -88,7 +88,7 @@ export interface Region {
   readonly role: "active" | "standby" | "witness";
   /** Kind of failure domain -> its name, such as `power: grid-north`. Two regions with the same pair fail together. */
   readonly failureDomains: Readonly<Record<string, string>>;
-  /** Requests per second that the region can serve; 0: not declared. */
+  /** The requests per second that the region can serve, or 0 if that is not declared. */
   readonly capacityRps: number;
   /** The region's declared disaster recovery tier. */
   readonly standby?: {
@@ -97,11 +97,17 @@ export interface Region {
     readonly plan?: string;
     readonly withinMs?: SpanMs;
   };
-  /** In any currency. Absent: not declared. */
+  /** The region's monthly price in any currency, if it is declared. */
   readonly pricePerMonth?: number;
-  /** Where its agent listens (API, console, peers). Absent: it has none, and so serves without a vote (`voters.ts`). */
+  /**
+   * Where the region's agent listens (API, console, peers). The field is absent if the region has no agent, and so serves
+   * without a vote (`voters.ts`).
+   */
   readonly agent?: Address;
-  /** Read them with `hostsOf`; `agent` is then that of the first. Absent: the region is one host. */
+  /**
+   * The region's hosts; read them with `hostsOf`. `agent` is then the address of the first host. The field is absent if
+   * the region is a single host.
+   */
   readonly hosts?: readonly Omit<Host, "region">[];
 }
 
@@ -116,7 +122,7 @@ export interface Host {
 /** The location of a component that runs on one host. */
 export interface Placed {
   readonly region: RegionName;
-  /** Read it with `hostOf`. Absent: the host with the name of the region. */
+  /** The host's name; read it with `hostOf`. The default is the host that is named after the region. */
   readonly hostName?: HostName;
 }
 
@@ -129,35 +135,38 @@ export interface DataStore extends PostgresConfig {
   readonly acknowledgements: number;
   /** Whether writes stop when fewer standbys than that are left (`true`), or redundancy is given up, recorded and announced (`false`). */
   readonly strict: boolean;
-  /** Synchronous only: commits wait for another zone of the primary's region. Absent: for another region. */
+  /**
+   * With synchronous replication, `zone` makes commits wait for another zone of the primary's region. By default they wait
+   * for another region.
+   */
   readonly survive?: "zone";
   /** Asynchronous, or surviving a zone: how old the newest transaction on the best standby of another region may be before writes wait. */
   readonly rpoMs: SpanMs;
-  /** Jurisdictions that its rows may be in; empty: any (SAFE-14). */
+  /** The jurisdictions where the data store's rows may be kept. An empty list allows all jurisdictions (SAFE-14). */
   readonly jurisdictions: readonly string[];
   /** The rate limit for seeding a standby, in 10^6 bytes per second. Unlimited if absent. */
   readonly seedMegabytesPerSecondMax?: number;
   /** The maximum staleness of reads from a standby. Default: `readLagMaxMs` in `core/traffic/standby-lag.ts`. */
   readonly readLagMaxMs?: SpanMs;
-  /** Absent: busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
+  /** If this field is absent, busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
-  /** Absent: a transaction is not replayed once its client has seen it lock a table or an existing row. */
+  /** If this field is absent, a transaction is not replayed once its client has seen it lock a table or an existing row. */
   readonly replayAfterLocks?: true;
-  /** Absent: in mode `auto`, agents restart members whose programs were replaced. */
+  /** If this field is absent and the mode is `auto`, agents restart members whose programs were replaced. */
   readonly restartAfterUpdate?: false;
   readonly backups?: BackupPolicy;
   readonly archive?: ArchivePolicy;
   readonly walCopy?: WalCopy;
-  /** Commands that run only on the host of the primary. Absent: none. */
+  /** Commands that run only on the host of the primary. */
   readonly singletons?: readonly Singleton[];
-  /** Commands that each member's host runs when the primary changes. Absent: none. */
+  /** Commands that each member's host runs when the primary changes. */
   readonly onRoleChange?: readonly string[];
   readonly tcpRoutes?: readonly TcpRoute[];
   /** Named queries that validate the data at the end of a plan. */
   readonly checks?: Readonly<Record<string, DataCheck>>;
   /** Set if this is one region's part of an active-active data store. */
   readonly shared?: SharedPart;
-  /** In the order of preference; the first is made the first primary. */
+  /** The members in order of preference. The first one becomes the initial primary. */
   readonly members: readonly Member[];
 }
 
@@ -222,13 +231,13 @@ export interface BackupPolicy extends Placed {
 export interface ArchivePolicy {
   /** The hour of the day in UTC, 0 to 23. */
   readonly backupHour: number;
-  /** Interval between base backups. Absent: a day. */
+  /** Interval between base backups. The default is one day. */
   readonly backupEveryMs?: SpanMs;
   readonly keepMs: SpanMs;
   readonly proveEveryMs: SpanMs;
   /** The restore time objective, if any. */
   readonly restoreWithinMs?: SpanMs;
-  /** Absolute path. Absent: nothing is encrypted. */
+  /** The absolute path of the key file. If this field is absent, nothing is encrypted. */
   readonly keyFile?: string;
   /** The archive destinations; at least one. */
   readonly places: readonly ArchiveDestination[];
@@ -257,9 +266,9 @@ export interface ArchiveBucket {
   /** The object store's region, used to sign requests. */
   readonly region: string;
   readonly jurisdiction: string;
-  /** Whether the bucket is named in the path or in the host name. Absent: `path`. */
+  /** Whether the bucket is named in the path or in the host name. The default is `path`. */
   readonly addressing?: "path" | "virtual-hosted";
-  /** Absolute path. Absent: the default credential chain of the AWS SDK. */
+  /** The absolute path of the credentials file. Without it, the default credential chain of the AWS SDK is used. */
   readonly credentialsFile?: string;
 }
 
@@ -331,7 +340,7 @@ export interface Service {
   readonly dataStores: readonly StoreName[];
   /** Regions that may serve it, as compiled from allowed regions and jurisdictions: a hard limit (SAFE-14). */
   readonly allow: readonly RegionName[];
-  /** Requests per second that it needs at its peak; 0: not declared. */
+  /** The service's peak demand in requests per second, or 0 if it is not declared. */
   readonly demandRps: number;
   /** The active endpoints, one per region. */
   readonly endpoints: readonly Endpoint[];
@@ -339,7 +348,7 @@ export interface Service {
   readonly versions?: readonly Endpoint[];
   /** Present only for a gRPC service. */
   readonly grpc?: GrpcMethods;
-  /** Absent: requests select the service by its name. */
+  /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
   readonly journeys: readonly Journey[];
   readonly dependencies?: readonly Dependency[];
@@ -354,7 +363,7 @@ export interface Objectives {
   readonly availability: number;
   /** Recovery time objective. */
   readonly rtoMs: SpanMs;
-  /** Recovery point objective; 0: nothing acknowledged may be lost. */
+  /** The recovery point objective. A value of 0 means that no acknowledged write may be lost. */
   readonly rpoMs: SpanMs;
 }
 
@@ -513,7 +522,7 @@ export interface NearRule {
 
 /** A third-party secondary DNS server for the zone. */
 export interface Secondary {
-  /** Its name in an NS record. If absent, it is not advertised. */
+  /** The server's name in an NS record. Without a name, the server is not advertised. */
   readonly name?: string;
   /** The address that receives NOTIFY messages and may transfer the zone. */
   readonly address: Address;
@@ -534,11 +543,11 @@ export interface UpdatedServer {
 /** A zone at a provider with an HTTP interface of its own. */
 export interface DnsProvider {
   readonly kind: "route53" | "cloudflare";
-  /** As the provider names the zone. */
+  /** The provider's identifier for the zone. */
   readonly zoneId: string;
   /** Absolute path. */
   readonly credentialsFile: string;
-  /** Absent: the provider's own address. */
+  /** The URL of the API. The default is the provider's own address. */
   readonly url?: string;
   /** Edges that write there. */
   readonly edges: readonly EdgeName[];

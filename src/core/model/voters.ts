@@ -29,7 +29,7 @@ type Voter = Pick<Region, "name" | "agent">;
 
 export type VotingRegion<R extends Voter = Region> = R & Required<Pick<Voter, "agent">>;
 
-/** In the order of the failover plan. */
+/** Returns the regions that vote, in the order of the failover plan. */
 export function votingRegions<R extends Voter>({
   regions,
 }: {
@@ -90,7 +90,7 @@ export function isPromiseQuorum(voters: Electorate, promises: (host: HostName) =
   return majorityOf(voters) <= regions.length;
 }
 
-/** VOTER-4. null: the regions of the topology vote. */
+/** Returns the only voter on the lease (VOTER-4), or null if the regions of the topology vote. */
 export function loneVoterOf(
   { shared, members }: Pick<DataStore, "shared" | "members">,
   { holder, durable }: Pick<LeaseRecord, "holder" | "durable">,

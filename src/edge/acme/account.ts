@@ -28,7 +28,7 @@ export class Challenges {
       .digest("base64url");
   }
 
-  /** null: this edge orders no certificates. */
+  /** Returns null if this edge orders no certificates. */
   static of({
     tls,
     tcpTls,

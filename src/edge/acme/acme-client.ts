@@ -31,7 +31,7 @@ const directoryHint = "compare the address in acme.directory with the one that t
 interface OrderOptions extends AcmeOrder {
   /** Private key of the account, PEM. */
   readonly account: string;
-  /** The root certificate of a private CA, in PEM. Absent: the public roots. */
+  /** The root certificate of a private CA, in PEM. By default the public roots are trusted. */
   readonly root?: string | undefined;
 }
 
@@ -122,8 +122,8 @@ class AcmeClient {
   }
 
   /**
-   * null: another edge has finalized the order, for its own key. All edges share one account, and Let's Encrypt returns the same open order
-   * to each that asks for the same names.
+   * Returns null if another edge has finalized the order, for its own key. All edges share one account, and Let's Encrypt
+   * returns the same open order to each that asks for the same names.
    */
   async #orderOnce(newOrder: string, names: readonly string[], key: KeyObject): Promise<string | null> {
     this.#deadline = performance.now() + orderTimeoutMs;
@@ -188,7 +188,7 @@ class AcmeClient {
     }
   }
 
-  /** `payload`: null to read a resource. */
+  /** A null `payload` reads the resource. */
   async #post(url: string, payload: object | null, tries = 1): Promise<AcmeResponse> {
     if (this.#nonce === "") await this.#send("HEAD", this.#newNonce);
     const keyHeader =

@@ -31,8 +31,8 @@ const afterStartPauseMs = 60_000;
 type Listeners = Pick<EdgeConfig, "stateDir" | "tls" | "tcpTls">;
 
 /**
- * The certificate file that this edge writes for a listener; undefined: none. Listeners with the same order share one. A SQL listener
- * without any certificate gets the edge's own.
+ * The certificate file that this edge writes for a listener, or undefined if it writes none. Listeners with the same order
+ * share one. A SQL listener without any certificate gets the edge's own.
  */
 export function managedCertificateFile(
   { stateDir, tls, tcpTls }: Listeners,
@@ -59,7 +59,7 @@ export function renewalAt({ certificate }: CertificateValidity, issuedAt: number
 interface Order {
   readonly settings: AcmeOrder;
   readonly file: string;
-  /** Wall-clock time of the next attempt, like the dates of certificates; 0: at once. */
+  /** Wall-clock time of the next attempt, like the dates of certificates. A value of 0 means immediately. */
   nextAt: number;
   failures: number;
 }

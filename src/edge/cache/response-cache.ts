@@ -40,13 +40,13 @@ const sharedDirectives = ["public", "s-maxage", "must-revalidate"];
 
 export interface CacheEntry {
   readonly status: number;
-  /** Without the `Age` field. */
+  /** The response headers, without the `Age` field. */
   readonly headers: readonly string[];
   readonly body: Buffer | null;
   readonly region: string;
-  /** How long the response may replace an error; null: never. */
+  /** How long the response may replace an error, or null if it never may. */
   readonly stalePolicy: StalePolicy | null;
-  /** How long the response counts as fresh; null: never. */
+  /** How long the response counts as fresh, or null if it is never fresh. */
   readonly freshness: Freshness | null;
   readonly storedAt: number;
   /** Whether requests with `Authorization` get it too. By default they do not, because their response may differ. */
@@ -76,7 +76,7 @@ export type CacheLookup =
       readonly kind: "answer";
       readonly region: string;
       readonly response: CacheHit;
-      /** Not null: refresh the response in the background with these conditions. */
+      /** If this is not null, the caller refreshes the response in the background with these conditions. */
       readonly refresh: Revalidation | null;
     }
   /** Send the request with these conditions added, to revalidate the cached response. */
@@ -177,7 +177,7 @@ export class ResponseCache {
     };
   }
 
-  /** Finds a response that may replace an error; null: there is none, or it may not be served. */
+  /** Finds a response that may replace an error. Returns null if there is none, or it may not be served. */
   findStale(request: CacheRequest, staleMaxMs: number, because: string): CacheHit | null {
     const entry = this.#lookUp(request);
     if (!entry?.stalePolicy) return null;
@@ -187,7 +187,7 @@ export class ResponseCache {
     return this.#toHit(entry, verdict, "hit", `; detail="${because.replaceAll('"', "'")}"`);
   }
 
-  /** Finds a response to use while the service is healthy; null: send the request as usual. */
+  /** Finds a response to use while the service is healthy. Returns null if the request must be sent as usual. */
   reuse(request: CacheRequest): CacheLookup | null {
     const entry = this.#servesFresh ? this.#lookUp(request) : null;
     if (!entry?.freshness) return null;
@@ -229,7 +229,7 @@ export class ResponseCache {
     return this.#toHit({ ...entry, headers: without(updated, "age") }, timing, "fwd=stale; fwd-status=304");
   }
 
-  /** False: a refresh of this response is already running. */
+  /** Returns false if a refresh of this response is already running. */
   beginRefresh(entry: CacheEntry): boolean {
     if (this.#refreshing.has(entry)) return false;
     this.#refreshing.add(entry);

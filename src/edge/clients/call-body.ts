@@ -25,7 +25,7 @@ export class CallBody {
   #sink: Writable | null = null;
   /** CALL-1 */
   isReplayable = true;
-  /** When the client sent its last message; null: it may send more. */
+  /** When the client sent its last message, or null if it may send more. */
   completeAt: InstantMs | null = null;
   onComplete: (() => void) | null = null;
 

@@ -50,7 +50,7 @@ export class Certificates {
   readonly #files: readonly CertificateFiles[];
   /** The loaded certificates; null for an ACME certificate that has not been issued yet. */
   readonly #loaded: (LoadedCertificate | null)[];
-  /** Digest of the files that could not be used; empty: the certificate on disk is in use. */
+  /** Digest of the files that could not be used. An entry is empty if the certificate on disk is in use. */
   readonly #rejectedDigests: string[];
   readonly #byName = new Map<string, SecureContext>();
   readonly #loggedNames = new Set<string>();
@@ -96,7 +96,7 @@ export class Certificates {
     return { ...(first && { cert: first.cert, key: first.key }), minVersion: this.#options.minVersion };
   }
 
-  /** undefined: there is no certificate yet. */
+  /** Returns undefined if there is no certificate yet. */
   contextFor(name: string): SecureContext | undefined {
     const found = this.#byName.get(name);
     if (found) return found;

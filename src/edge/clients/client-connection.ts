@@ -89,7 +89,7 @@ export class ClientConnection implements Responder {
   #isLingering = false;
   #lingersUntil = 0;
   #isFirstRequest = true;
-  /** Not null: the connection carries a WebSocket. */
+  /** This is set only while the connection carries a WebSocket. */
   #webSocket: WebSocketEnd | null = null;
 
   constructor(accepted: Socket, peer: ClientPeer, owner: RequestOwner) {
@@ -273,7 +273,7 @@ export class ClientConnection implements Responder {
     } else if (bufferedBodyMaxBytes < (this.#body?.bytes ?? 0)) this.#startStream();
   }
 
-  /** Returns the part of the body in `bytes`. Bytes after its end stay unread. null: the request was refused. */
+  /** Returns the part of the body in `bytes`. Bytes after its end stay unread. Returns null if the request was refused. */
   #decodeBody(bytes: Buffer): Buffer | null {
     const reader = this.#body as BodyReader;
     const body = reader.read(bytes);
@@ -338,7 +338,7 @@ export class ClientConnection implements Responder {
 
   // --- the response ---
 
-  /** Not for HTTP/1.0 clients (RFC 9110 section 15.2). */
+  /** Sends an interim response, except to HTTP/1.0 clients (RFC 9110 section 15.2). */
   interim(status: number, headers: readonly string[]): void {
     if (!this.#isResponding || this.#head?.supportsChunked !== true) return;
     this.#socket.write(`${responseHeadText(status, headers)}\r\n`, "latin1");
@@ -386,7 +386,7 @@ export class ClientConnection implements Responder {
     if (this.#isReadToEnd) this.deadline = this.#owner.coarseNow + this.#owner.limits.quietForMs;
   }
 
-  /** False: wait for `onDrain`. */
+  /** Returns false if the caller must wait for `onDrain` before it writes more. */
   chunk(bytes: Buffer): boolean {
     if (!this.#isResponding || bytes.length === 0) return true;
     if (this.#framing !== "last-chunk") return this.#afterWrite(this.#socket.write(bytes));

@@ -7,15 +7,18 @@ export const fieldsMax = 1900;
 /** Bodies up to this size are buffered, so that they can be sent again. Memory must hold this for every held request. */
 export const bufferedBodyMaxBytes = 1024 * 1024;
 
-/** CLIENT-3 of `client-connection.ts`. Shorter: slow clients are cut off; longer: each of them occupies a connection for longer. */
+/**
+ * Client timeouts (CLIENT-3 of `client-connection.ts`). Shorter timeouts disconnect slow clients, and longer ones let each
+ * slow client occupy a connection for longer.
+ */
 export interface ClientLimits {
-  /** From the first byte of a head, or from the start of the connection, to the end of the head. */
+  /** The time limit from the first byte of a head, or from the start of the connection, to the end of the head. */
   readonly headWithinMs: number;
   /** Between two reads of a request body. An upload has no total time limit while it makes progress. */
   readonly bodyWithinMs: number;
   /** Between requests. Longer than the usual 60 s of balancers, so that the client closes first. */
   readonly idleForMs: number;
-  /** For a client that does not read its response. */
+  /** The timeout for a client that does not read its response. */
   readonly takenWithinMs: number;
   /** Between two pieces of a streamed response (server-sent events), or without traffic on a WebSocket. */
   readonly quietForMs: number;

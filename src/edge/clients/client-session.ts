@@ -26,7 +26,10 @@ import type { RequestHead } from "./request-head.ts";
 import type { RequestHandler, Responder } from "./responder.ts";
 
 export interface Http2Limits {
-  /** Maximum concurrent streams. Higher: more throughput per connection; lower: one client can tie up fewer resources. */
+  /**
+   * The maximum number of concurrent streams. A higher limit allows more throughput per connection, but lets one client
+   * tie up more resources.
+   */
   readonly streamsMax: number;
   /** Streams that a client may reset at once, and then per second. Browsers that leave a page reset dozens. */
   readonly resetBurst: number;
@@ -45,8 +48,9 @@ const pseudoFields = 4;
 /** Buffered bodies per connection. Further ones are streamed, and can be sent only once. */
 const bodiesMaxBytes = 4 * 1024 * 1024;
 /**
- * Flow-control windows. The stream window allows 20 MB/s at a round trip of 50 ms. The connection window is larger, so that
- * one stalled upload does not block the others. Smaller: slow uploads over long links; larger: more memory.
+ * Flow-control windows. The stream window allows 20 MB/s at a round trip of 50 ms. The connection window is larger, so
+ * that one stalled upload does not block the others. Smaller windows slow down uploads over long links, and larger ones
+ * use more memory.
  */
 const streamWindowBytes = 1024 * 1024;
 const windowBytes = 4 * streamWindowBytes;

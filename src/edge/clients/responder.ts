@@ -33,7 +33,7 @@ export interface Responder {
   status?(fields: readonly string[]): void;
   /** Begins a streamed response. */
   begin(status: number, headers: readonly string[], hasLength: boolean): void;
-  /** False: wait for `onDrain`. */
+  /** Returns false if the caller must wait for `onDrain` before it writes more. */
   chunk(bytes: Buffer): boolean;
   /** Only HTTP/2 clients get `trailers`. */
   end(trailers?: readonly string[]): void;

@@ -22,7 +22,7 @@ export interface ParsedHead {
   readonly chunked: boolean;
   /** Whether the connection can be reused. */
   readonly keepAlive: boolean;
-  /** How long the upstream keeps an idle connection open, in milliseconds; null: unknown. */
+  /** How long the upstream keeps an idle connection open, in milliseconds, or null if that is unknown. */
   readonly keepAliveMs: number | null;
   readonly hint: RetryHint;
   /** The status name of a trailers-only gRPC response. `status` is then its HTTP equivalent. */

@@ -85,7 +85,7 @@ export function writeDirect(socket: Socket, text: string): void {
 
 /** Writes to the descriptor; the socket's write buffer must be empty. Returns the bytes sent, or 0 without internals of Node. */
 export function writeToKernel(socket: Socket, piece: Piece): number {
-  // Not a subclass: the descriptor of a TLS socket carries the encrypted bytes.
+  // Subclasses are excluded, because the descriptor of a TLS socket carries the encrypted bytes.
   if (socket.constructor !== Socket || socket.connecting) return 0;
   const handle = (socket as { _handle?: Handle | null })._handle;
   if (!handle) return 0;
@@ -143,12 +143,12 @@ export function pieceOf(bytes: Buffer): Piece {
   return bytes.length <= stringWriteMaxBytes ? bytes.toString("latin1") : copyIfShared(bytes);
 }
 
-/** False: wait for `drain`. */
+/** Returns false if the caller must wait for `drain`. */
 export function writePiece(socket: Socket, piece: Piece): boolean {
   return typeof piece === "string" ? socket.write(piece, "latin1") : socket.write(piece);
 }
 
-/** Writes bytes that are valid only during this call. False: wait for `drain`. */
+/** Writes bytes that are valid only during this call. Returns false if the caller must wait for `drain`. */
 export function writeNow(socket: Socket, bytes: Buffer): boolean {
   return writePiece(socket, pieceOf(bytes));
 }

@@ -4,7 +4,10 @@
  * Writes that follow each other wake their readers less often, and the kernel's code and ours displace each other less in the CPU's caches.
  */
 
-/** Writes per batch. More: peers are idle while the edge fills a batch. Fewer: more CPU time per request. */
+/**
+ * The maximum number of writes per batch. Larger batches leave peers idle while the edge fills them, and smaller ones cost
+ * more CPU time per request.
+ */
 const batchMax = 16;
 
 interface Writer {

@@ -9,7 +9,7 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 
-/** `message`: one character per byte. null: no response. */
+/** `message` has one character per byte. The handler returns null to send no response. */
 export type DatagramHandler = (message: string, address: string) => string | null;
 
 const slots = 64;
@@ -39,7 +39,7 @@ const memoryBytes = responseHeaders + slots * headerBytes;
 interface SystemCalls {
   /** The native address of the buffer, which never moves. */
   addressOf(memory: Uint8Array): number;
-  /** Both return the number of messages; -1: none. */
+  /** Both return the number of messages, or -1 if there were none. */
   receive(socket: number, headers: number, count: number): number;
   send(socket: number, headers: number, count: number): number;
 }

@@ -44,11 +44,11 @@ const zone = z.strictObject({
 });
 
 export const dnsConfig = z.strictObject({
-  /** null: the edge serves no DNS itself, and only updates other servers. */
+  /** The listening address, or null if the edge serves no DNS itself and only updates other servers. */
   listen: address.nullable().default(null),
   /** Further addresses of the host, such as the IPv6 one. */
   also: z.array(address).readonly().default([]),
-  /** UDP responses per second to one network without a valid cookie; 0: no limit. */
+  /** UDP responses per second to one network without a valid cookie. A value of 0 disables the limit. */
   answersPerSecond: z.number().int().nonnegative().default(200),
   /** Other region -> the addresses of its edges, which this edge checks. */
   entrances: z

@@ -19,7 +19,7 @@ export type ToDnsThread =
   | { readonly kind: "reload" };
 
 export type FromDnsThread =
-  /** null: the thread serves no DNS, and only updates other servers. */
+  /** `at` is null if the thread serves no DNS, and only updates other servers. */
   | { readonly kind: "listening"; readonly at: Address | null }
   | { readonly kind: "failed"; readonly because: string }
   | { readonly kind: "state"; readonly counts: DnsCounts; readonly zones: readonly ZoneState[] };
@@ -33,11 +33,11 @@ export interface DnsCounts {
 
 export interface ZoneState {
   readonly domain: string;
-  /** null: the zone is not served; `because` has the reason. */
+  /** The zone's serial number, or null if the zone is not served. `because` then has the reason. */
   readonly serial: number | null;
   readonly names: number;
   readonly because: string;
-  /** Why the other servers do not have the newest table; empty: they do. */
+  /** Why each other server lacks the newest table. `because` is empty for a server that has it. */
   readonly updates: readonly { readonly server: string; readonly because: string }[];
 }
 

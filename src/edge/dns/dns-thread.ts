@@ -1,4 +1,7 @@
-/** The thread behind `dns.ts`, which answers DNS queries. It shares nothing with the thread of gates and client connections. */
+/**
+ * The thread behind `dns.ts`, which responds to DNS queries. It shares nothing with the thread of gates and client
+ * connections.
+ */
 import { createHmac } from "node:crypto";
 import { parentPort, workerData } from "node:worker_threads";
 import { codes, type Query, readQuery, writeError } from "../../core/dns/message.ts";
@@ -102,7 +105,7 @@ function respond(message: string, from: string, isTcp: boolean): string | null {
   return responder.answer(message, { address, isTcp, now: monotonicNow(), nowSeconds: wallSeconds() });
 }
 
-/** Transfers a whole zone to a client with one of its keys. Any other query is answered as usual. */
+/** Transfers a whole zone to a client with one of its keys. Any other query is handled as usual. */
 function* respondOverTcp(message: string, address: string): Iterable<string> {
   const parsed = readQuery(message);
   const query = parsed.kind === "query" ? parsed.query : null;

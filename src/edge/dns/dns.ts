@@ -54,7 +54,7 @@ export class DnsServer {
     metrics.counter("holdfast_edge_dns_restarts_total");
   }
 
-  /** null: the edge serves no DNS, and only updates other servers. */
+  /** Returns null if the edge serves no DNS, and only updates other servers. */
   listen(): Promise<Address | null> {
     this.#start();
     return this.#listening.promise;

@@ -50,7 +50,7 @@ export class ServedZone {
   views: ZoneViews | null = null;
   #files: Files | null = null;
   #fileError = "";
-  /** Why the newest table is not served; empty: it is. */
+  /** Why the newest table is not served. The string is empty if that table is served. */
   #tableError = "";
   /** The period in which the content for secondaries was last compared. */
   #period = 0;

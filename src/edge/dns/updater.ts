@@ -24,7 +24,7 @@ export class Updater {
   #isSyncing = false;
   #isClosed = false;
   #failures = 0;
-  /** Why the server does not have the newest table; empty: it does. */
+  /** Why the server does not have the newest table. The string is empty if the server is up to date. */
   problem = "nothing was written yet";
 
   constructor(target: UpdateTarget) {

@@ -8,7 +8,7 @@ import { authorityOfAddress, type Destination, destinationsOf } from "../../core
 import { authorityOf, type RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 
-/** The edge that relays a connection; null: it is direct. */
+/** The edge that relays a connection, or null for a direct connection. */
 export type Path = PeerEdge | null;
 
 export class Paths {

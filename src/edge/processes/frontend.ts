@@ -39,12 +39,12 @@ export interface Frontend {
   refuseClients(isRefusing: boolean): void;
   /** Opens and closes SQL listeners. Resolves with the changes that failed, or "" on success. */
   changeSql(addresses: SqlAddresses): Promise<string>;
-  /** Resolves with the processes that may not use the newest table yet; empty: all do. */
+  /** Describes the processes that may not use the newest table yet. The result is empty if all of them use it. */
   describeLag(): Promise<string> | string;
   state(): Promise<ServingState> | ServingState;
   /** Each service's traffic statistics for the last few seconds. */
   traffic(): Promise<readonly ServiceTraffic[]> | readonly ServiceTraffic[];
-  /** In the Prometheus text format. */
+  /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string> | string;
   reload(): Promise<void>;
   close(): Promise<void>;

@@ -45,11 +45,11 @@ import type { ServingState } from "./serving-state.ts";
 export interface ServingOptions {
   readonly config: Omit<EdgeConfig, "adminToken">;
   readonly metrics: Metrics;
-  /** Destination of the access log; null: the log is off. */
+  /** Destination of the access log, or null if the log is off. */
   readonly lines: LineSink | null;
-  /** TLS for SQL clients; null: they connect in plain text. */
+  /** TLS for SQL clients, or null if they connect in plain text. */
   readonly sqlTls: SqlTls | null;
-  /** Certificates for connections to gates; absent: plain text. */
+  /** Certificates for connections to gates. Without them, these connections use plain text. */
   readonly trust?: LiveTrust;
   /** This process's share of the edge's limits. */
   readonly part?: WorkerShare;
@@ -310,7 +310,7 @@ export class Serving implements Frontend {
   }
 }
 
-/** null: SQL clients connect in plain text. */
+/** Returns null if SQL clients connect in plain text. */
 export function sqlTlsOf(config: ServingOptions["config"], metrics: Metrics): SqlTls | null {
   const { tcpTls } = config;
   return tcpTls

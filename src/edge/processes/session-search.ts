@@ -6,8 +6,8 @@ import type { WorkerProcess } from "./worker-process.ts";
 const respondsWithinMs: SpanMs = 3000;
 
 /**
- * Resolves as soon as a worker has found the session, because a delayed request could cancel a later statement. null: no worker has the
- * session. undefined: one that may have it has not responded.
+ * Resolves as soon as a worker has found the session, because a delayed request could cancel a later statement. The result
+ * is null if no worker has the session, and undefined if a worker that may have it has not responded.
  */
 export function findSession(
   workers: readonly WorkerProcess[],

@@ -147,7 +147,7 @@ export class SharedGate implements GateControl {
         worker.send({ kind: "gate-call", id: null, member: this.config.member, method, args });
   }
 
-  /** undefined: that worker has not responded. */
+  /** Calls every worker. A worker's result is undefined if it has not responded. */
   #callAll<M extends GateMethod>(method: M, args: Args<M>, withinMs: SpanMs) {
     const call = { member: this.config.member, method, args };
     return Promise.all(

@@ -23,7 +23,7 @@ export interface SequencedTable {
 
 /** A worker handles these one after the other. */
 export type ToWorker =
-  /** `config`: as the main process read it, because the file may have changed. `table`: already verified. */
+  /** `config` is what the main process read, because the file may have changed since. `table` is already verified. */
   | {
       readonly kind: "begin";
       readonly config: Omit<EdgeConfig, "adminToken">;

@@ -35,7 +35,10 @@ export class WorkerProcess {
   readonly #unconfirmed = new Set<{ checks: number }>();
   #ids = 0;
   #silentChecks = 0;
-  /** Sequence number of the newest table that the worker uses; 0: none; null: it has not received `begin`. */
+  /**
+   * The sequence number of the newest table that the worker uses. It is 0 if the worker has no table, and null if the
+   * worker has not received `begin`.
+   */
   tableSequence: number | null = null;
   isListening = false;
   hasExited = false;

@@ -32,7 +32,7 @@ import type {
 
 /** Interval of the reports on load, for automatic levels, which are updated once a second too. */
 const loadReportEveryMs = 1000;
-/** Interval of full reports. Shorter: the sums miss less if the worker is killed; longer: less work. */
+/** The interval between full reports. A shorter interval loses fewer counts if the worker is killed, but costs more work. */
 const reportEveryMs = 2000;
 
 const logFlushTimeoutMs = 1000;

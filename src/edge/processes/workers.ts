@@ -52,7 +52,10 @@ const code = "HOLDFAST_EDGE_WORKER";
 
 /** WORKER-1. Half of the time that an agent waits for an edge. */
 const tableConfirmTimeoutMs = 1000;
-/** WORKER-1. Shorter: a starved machine loses workers that would have recovered; longer: a failover waits for one that will not. */
+/**
+ * How long a worker may lag before it is killed (WORKER-1). With a shorter limit, a starved machine loses workers that
+ * would have recovered. With a longer one, a failover waits for a worker that will not recover.
+ */
 const killLaggingAfterMs = 3000;
 /** Timeout for a worker to report metrics and state. After it, the worker's previous report is used. */
 const reportTimeoutMs = 500;
@@ -78,7 +81,7 @@ export interface WorkersOptions {
   readonly metrics: Metrics;
   /** Writes the access log of all workers. */
   readonly lines: LineSink | null;
-  /** Certificates for connections to gates; absent: plain text. */
+  /** Certificates for connections to gates. Without them, these connections use plain text. */
   readonly trust?: LiveTrust;
 }
 
@@ -282,7 +285,7 @@ export class Workers implements Frontend, WorkerOwner {
     }
     worker.tableSequence = 0;
     const part = { index: worker.index, of: this.#processes };
-    // Its gates need the certificate as soon as they listen.
+    // The worker's gates need the certificate as soon as they listen.
     this.#sendCertificate(worker);
     // WORKER-2. Later messages arrive after this one.
     worker.send({ kind: "begin", config: this.#config, part, table: this.#table });

@@ -27,7 +27,7 @@ export interface ExchangeRequest {
   readonly client: string;
   /** null if the request is not a gRPC call. */
   readonly call: GrpcCall | null;
-  /** null: the access log is off. */
+  /** The value is null if the access log is off. */
   readonly record: AccessRecord | null;
   /** null if the request is not traced. */
   readonly span: RequestSpan | null;

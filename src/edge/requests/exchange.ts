@@ -209,7 +209,10 @@ export class Exchange implements AttemptListener {
     this.#tries.begin(target, this.#picker, this.#measurement.hedgeAfterMs);
   }
 
-  /** The target in the primary's region, which a write tries first while the primary recovers; null: choose as usual. */
+  /**
+   * The target in the primary's region, which a write tries first while the primary recovers. Returns null if the target
+   * should be chosen as usual.
+   */
   #targetNearPrimary(key: number | null): Upstream | null {
     const { route, table, writes } = this.#plan;
     if (this.#request.safe || key !== null || !writes.prefersPrimaryRegion) return null;
@@ -308,7 +311,7 @@ export class Exchange implements AttemptListener {
         this.#fail(noUsableResponse(next.end, this.#request.safe));
         return;
       case "answer":
-        // Not reached: a response arrives through `respond` or `head`.
+        // This case is unreachable, because a response arrives through `respond` or `head`.
         return;
       default:
         next satisfies never;

@@ -1,7 +1,7 @@
 /**
  * What a gRPC call adds to an exchange: the client's deadline, and an outcome that is known only at the end of the response.
  *
- * - CALL-2. The deadline covers holds and all tries. Each try tells the service how much of it is left.
+ * - CALL-2. The deadline covers holds and all tries. Each try sends the remaining time to the service.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { formatTimeout, parseTimeout } from "../../core/traffic/endpoints/grpc.ts";
@@ -17,7 +17,7 @@ const deadlineToleranceMs: SpanMs = 100;
 
 export class GrpcCall {
   readonly body: CallBody;
-  /** null: the client has set no deadline. */
+  /** The call's timeout, or null if the client has set no deadline. */
   readonly timeoutMs: SpanMs | null;
   readonly #arrivedAt: InstantMs = monotonicNow();
   #timer: NodeJS.Timeout | null = null;

@@ -29,9 +29,9 @@ export class HttpProxy implements RequestHandler {
   readonly #context: ExchangeContext;
   readonly #serving: ServingCheck;
   readonly #beginsTraces: boolean;
-  /** null: this edge orders no certificates. */
+  /** The value is null if this edge orders no certificates. */
   challenges: Challenges | null = null;
-  /** null: the access log is off. */
+  /** The value is null if the access log is off. */
   log: AccessLog | null = null;
   /** null if span export is disabled. */
   spans: RequestSpans | null = null;

@@ -19,7 +19,7 @@ const breakCountsForMs = 10_000;
 
 export class Measurement {
   readonly #scope: ExchangeScope;
-  /** The region of the try that is measured; null: there is none, or it has ended. */
+  /** The region of the try that is measured, or null if there is none, or it has ended. */
   #region: string | null = null;
   /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
   #upstream: Upstream | null = null;
@@ -87,7 +87,7 @@ export class Measurement {
     this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(plan.route.dataStores, this.#since));
   }
 
-  /** Bounds the wait of a user whose request is a sample; null: it needs no bound. */
+  /** Bounds the wait of a user whose request is a sample. The value is null if the wait needs no bound. */
   get hedgeAfterMs(): number | null {
     return this.#isForwardingSample ? (this.#forwarding?.hedgeAfterMs ?? null) : null;
   }

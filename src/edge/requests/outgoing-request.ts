@@ -1,4 +1,7 @@
-/** The request as the tries of an exchange send it, with headers that tell the service its region and degradation level. */
+/**
+ * The request as the tries of an exchange send it, with headers that inform the service of its region and degradation
+ * level.
+ */
 import type { AffinityRules } from "../../core/model/traffic/traffic.ts";
 import { affinityKey } from "../../core/traffic/affinity.ts";
 import type { LevelState } from "../../core/traffic/degrade.ts";
@@ -31,7 +34,7 @@ export class OutgoingRequest {
     return { host, path, headers, client };
   }
 
-  /** The affinity key as a hash for target pickers; null: no affinity. */
+  /** The affinity key as a hash for target pickers. Returns null if the request has no affinity key. */
   keyHash(affinity: AffinityRules): number | null {
     const key = affinityKey(affinity, this.attributes);
     return key === null ? null : hashOf(key);

@@ -1,4 +1,4 @@
-/** Refusals as problem details (RFC 9457), which clients can tell apart by `type`. */
+/** Refusals as problem details (RFC 9457), which clients can distinguish by `type`. */
 import { grpcStatusFor } from "../../core/traffic/endpoints/grpc.ts";
 
 export interface Problem {
@@ -6,7 +6,7 @@ export interface Problem {
   readonly code: string;
   readonly title: string;
   readonly detail: string;
-  /** In seconds; 0: no `Retry-After` is sent. */
+  /** The `Retry-After` value in seconds, or 0 to omit the header. */
   readonly retryAfterS: number;
 }
 

@@ -16,7 +16,7 @@ import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
-/** `key`: the hash of the request's affinity key. null: no cookie applies. */
+/** `key` is the hash of the request's affinity key. Returns null if no cookie applies. */
 export function stickyUpstream(
   scope: ExchangeScope,
   picker: TargetPicker,
@@ -39,7 +39,7 @@ export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, 
   const { rules, versions, name } = scope.plan;
   if (rules.affinity?.kind !== "cookie" && versions === null) return;
   const value = `${region}.${instanceOf(scope, url)}`;
-  // STICKY-1: it lasts as long as the session's cookie, and is deleted with it.
+  // STICKY-1: the route cookie lasts as long as the session's cookie, and is deleted with it.
   const sessionAttributes =
     rules.affinity?.kind === "cookie" ? attributesOfSetCookie(headers, rules.affinity.name) : null;
   const session = rules.affinity && affinityKey(rules.affinity, attributesOf(scope));

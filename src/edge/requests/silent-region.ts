@@ -10,7 +10,7 @@ const avoidAfterMs: SpanMs = 1000;
 /** While the edges stay silent, a response shows for this long that the upstream is alive. */
 const aliveForMs: SpanMs = 500;
 
-/** Since when the upstream may be dead; null: it is alive. Probes it in the first case. */
+/** Returns the time since which the upstream may be dead, and probes it. Returns null if the upstream is alive. */
 export function silenceOf(
   { context: { paths }, plan }: ExchangeScope,
   { region, liveness }: Upstream,

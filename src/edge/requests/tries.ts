@@ -163,7 +163,7 @@ export class Tries {
     this.settle(other);
   }
 
-  /** Updates latency, capacity and health from a response. `status` null: a gRPC status follows at its end. */
+  /** Updates latency, capacity and health from a response. `status` is null if a gRPC status follows at its end. */
   recordResponse(current: Try, status: number | null): void {
     const { plan, request } = this.#scope;
     const { hedgeAfter } = plan.rules;

@@ -197,7 +197,7 @@ class WebSocketSession {
     else socket.resume();
   }
 
-  /** `because`: null cancels the closing. */
+  /** A null `because` cancels the scheduled close. */
   scheduleClose(because: string | null, at: number): void {
     if (because === null) this.#scheduledClose = null;
     else this.#scheduledClose ??= { because, at };

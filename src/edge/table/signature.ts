@@ -7,7 +7,7 @@ export function sha256(text: string): string {
   return createHash("sha256").update(text, "utf8").digest("hex");
 }
 
-/** `privateKeyPem`: in PKCS#8. */
+/** `privateKeyPem` must be in PKCS#8 format. */
 export function signTable(table: RoutingTable, keyId: string, privateKeyPem: string): SignedTable {
   const signature = sign(null, Buffer.from(canonicalJson(table), "utf8"), createPrivateKey(privateKeyPem));
   return { table, keyId, signature: signature.toString("base64") };
@@ -16,7 +16,10 @@ export function signTable(table: RoutingTable, keyId: string, privateKeyPem: str
 /** Key id -> public key, SPKI in DER, base64. */
 export type PublicKeys = Readonly<Record<string, string>>;
 
-/** Returns why the signature is invalid; empty: it is valid. `canonical`: the canonical JSON of the table, if the caller has it. */
+/**
+ * Returns why the signature is invalid, or an empty string if it is valid. `canonical` is the canonical JSON of the table,
+ * if the caller has it.
+ */
 export function verifyTable(
   signed: SignedTable,
   keys: PublicKeys,

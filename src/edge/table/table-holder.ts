@@ -38,7 +38,10 @@ export class TableHolder {
   /** The current table, byte for byte as it arrived. */
   #bytes: Uint8Array = new Uint8Array();
   #signed: SignedTable | null = null;
-  /** Resolves with the workers that may not use the newest table yet; empty: all do. Called after each `apply`. */
+  /**
+   * Describes the workers that may not use the newest table yet. The result is empty if all of them use it. It is called
+   * after each `apply`.
+   */
   describeLag: (() => Promise<string>) | null = null;
   /** Applies one table at a time, because two at once could both count as newer. */
   #queue: Promise<unknown> = Promise.resolve();

@@ -18,7 +18,7 @@ import { type InvalidTable, TableReader } from "./table-reader.ts";
 export interface LoadedTable {
   readonly kind: "fits";
   readonly signed: SignedTable;
-  /** Why the signature is invalid; empty: it is valid, or was not checked. */
+  /** Why the signature is invalid. The string is empty if the signature is valid, or was not checked. */
   readonly invalid: string;
   /** The digest computed from the content, not the one that the table states. */
   readonly digest: string;
@@ -53,7 +53,7 @@ export interface ChangedService {
   readonly name: string;
   /** All fields, or only those that differ from the adopted route. */
   readonly fields: Partial<ServiceRoute>;
-  /** Fields of the adopted route that are gone; null: `fields` is the whole route. */
+  /** Fields of the adopted route that are gone, or null if `fields` is the whole route. */
   readonly gone: readonly string[] | null;
 }
 
@@ -62,7 +62,7 @@ interface ValidTable {
   readonly head: Omit<RoutingTable, "services">;
   readonly keyId: string;
   readonly signature: string;
-  /** Names of the services in order; null: the same as in the adopted table. */
+  /** The names of the services in order, or null if they are the same as in the adopted table. */
   readonly names: readonly string[] | null;
   /** Number of changed services. */
   readonly changed: number;
@@ -87,7 +87,7 @@ export class TableLoader {
   readonly #reader = new TableReader();
   #thread: ReadingThread | null = null;
 
-  /** `keys`: null if the caller has verified the tables already. */
+  /** `keys` is null if the caller has verified the tables already. */
   constructor(keys: PublicKeys | null) {
     this.#keys = keys;
   }

@@ -31,7 +31,7 @@ export class TableSaver {
     return this.#unsaved !== null;
   }
 
-  /** Starts to write a table that is still being verified; null: the disk is busy with an earlier one. */
+  /** Starts to write a table that is still being verified. Returns null if the disk is busy with an earlier one. */
   stage(bytes: Uint8Array): StagedFile | null {
     return this.#jobs === 0 ? this.#store.stage(bytes) : null;
   }

@@ -23,7 +23,7 @@ export class RouteConnection {
     client.on("error", () => undefined).once("close", () => this.close());
   }
 
-  /** null: forward nothing from the client for now. Responses still pass. */
+  /** While `target` is null, nothing from the client is forwarded. Responses still pass. */
   follow(target: Address | null): void {
     this.#target = target;
     if (this.#client.destroyed) return;

@@ -21,7 +21,7 @@ const stdout = 1;
 export interface LineSinkOptions {
   /** Path of the file; `-`: standard output. */
   readonly file: string;
-  /** Size of the buffer. Larger: a longer stall loses no lines; smaller: less memory. */
+  /** The size of the buffer. A larger buffer survives a longer stall without losing lines, but uses more memory. */
   readonly bufferMaxBytes: number;
 }
 

@@ -60,7 +60,7 @@ export class MetricsSum {
 /** Matches a label only, never a part of a value, because quotes in values are escaped. */
 const generation = /(?<=^|,)generation="(\d+)"/;
 
-/** Infinity: the labels have no generation. */
+/** Returns Infinity if the labels have no generation. */
 function generationIn(labels: string): number {
   return Number(generation.exec(labels)?.[1] ?? Number.POSITIVE_INFINITY);
 }

@@ -6,7 +6,7 @@ import {
   metricLine,
 } from "../../core/model/primitives/metrics-text.ts";
 
-/** In seconds: from a response on the same host to the longest hold. */
+/** The histogram buckets in seconds, which range from a response on the same host to the longest hold. */
 const bucketsS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 
 /** A counter to which its owner keeps a reference, so that the hot path looks up no name. */
@@ -44,7 +44,7 @@ export interface HistogramSnapshot {
 export interface FamilySnapshot {
   readonly name: string;
   readonly kind: "counter" | "gauge" | "histogram";
-  /** By the text of the labels. */
+  /** The series, keyed by the text of their labels. */
   readonly series: ReadonlyMap<string, number | HistogramSnapshot>;
 }
 

@@ -17,13 +17,13 @@ export class RequestSpans {
   readonly #exporter: SpanExporter;
   readonly #share: number;
 
-  /** `share`: 0 to 1. */
+  /** `share` is the sampling ratio, from 0 to 1. */
   constructor(exporter: SpanExporter, share: number) {
     this.#exporter = exporter;
     this.#share = share;
   }
 
-  /** null: this request is not recorded. `trace`: `traceparent` as the client sent it. */
+  /** Returns null if this request is not recorded. `trace` is the `traceparent` header as the client sent it. */
   begin(trace: string | null, method: string, requestId: string): RequestSpan | null {
     const parent = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(trace ?? "");
     const isSampled =

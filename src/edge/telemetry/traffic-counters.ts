@@ -140,7 +140,7 @@ export class TrafficCounters {
     this.#metrics.count("holdfast_edge_tries_total", { region, end: how });
   }
 
-  /** Counts a try at one of two versions that share the requests of a region. `status` null: it had no response. */
+  /** Counts a try at one of two versions that share the requests of a region. `status` is null if the try had no response. */
   triedVersion(
     labels: Readonly<Record<"service" | "region" | "version", string>>,
     status: number | null,

@@ -16,13 +16,16 @@ import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstr
 import type { UpstreamPool } from "./upstream-pool.ts";
 
 /**
- * Responses up to this size are buffered until complete. Larger: more memory and latency per response; smaller: more responses
- * can break in the middle.
+ * Responses up to this size are buffered until complete. A larger limit costs more memory and latency per response. With a
+ * smaller one, more responses can break in the middle.
  */
 const bufferedMaxBytes = 64 * 1024;
 /** The same for HTML pages without a length. An issue page of Gitea has 92 KB. */
 const pageMaxBytes = 256 * 1024;
-/** Longer: pages that stream on purpose appear later; shorter: more pages can break in the middle. */
+/**
+ * How long a page is buffered. A longer time delays pages that stream on purpose. With a shorter one, more pages can break
+ * in the middle.
+ */
 const pageWithinMs: SpanMs = 500;
 const livenessPollMs: SpanMs = 25;
 /** The rest of an unwanted response is read up to this size, so that the connection can be reused. */
@@ -32,7 +35,7 @@ const discardMaxBytes = 64 * 1024;
 export interface AttemptTarget {
   readonly region: string;
   readonly pool: UpstreamPool;
-  /** Absent: pages are not buffered. */
+  /** If this field is absent, pages are not buffered. */
   readonly liveness?: { since(then: InstantMs): WaitFacts["target"]; probe(withinMs: SpanMs): void };
 }
 
@@ -49,7 +52,7 @@ export interface AttemptListener {
   /** A complete response in one piece. */
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void;
   head(attempt: Attempt, head: ParsedHead): void;
-  /** False: the client is slow; pause until `resume`. */
+  /** Returns false if the client is slow. The attempt then pauses until `resume`. */
   chunk(attempt: Attempt, chunk: Buffer): boolean;
   finished(attempt: Attempt, trailers?: readonly string[]): void;
   /** The upstream has accepted a WebSocket; its socket belongs to the listener now. */

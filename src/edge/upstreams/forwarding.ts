@@ -14,7 +14,7 @@ export class Forwarding {
     this.#onChange = onChange;
   }
 
-  /** The trial for a new route, which is `before` if it compares the same regions; null: this edge has no choice. */
+  /** The trial for a new route, which is `before` if it compares the same regions. Returns null if this edge has no choice. */
   static for(
     route: ServiceRoute,
     local: string,
@@ -31,7 +31,7 @@ export class Forwarding {
     return this.#trial.way === "local";
   }
 
-  /** When to hedge a sample; null: never. */
+  /** When to hedge a sample, or null if it is never hedged. */
   get hedgeAfterMs(): SpanMs | null {
     return this.isLocal ? null : this.#trial.sampleLimitMs;
   }
@@ -50,7 +50,7 @@ export class Forwarding {
     return other;
   }
 
-  /** `tookMs` null: the first try got no usable response. */
+  /** `tookMs` is null if the first try got no usable response. */
   count(region: string, tookMs: SpanMs | null, isSample: boolean, now: InstantMs): void {
     const before = this.#trial.way;
     const way = region === this.#regions.local ? "local" : "forwarded";

@@ -27,7 +27,10 @@ export class HealthCheck {
     this.#region = region;
   }
 
-  /** Checks at the interval of `rules` until the next call; null: stops. `isDue`: the first check is made at once. */
+  /**
+   * Runs checks at the interval of `rules` until the next call, or stops them if `rules` is null. If `isDue` is true, the
+   * first check runs immediately.
+   */
   schedule(
     rules: CheckRules | null,
     healthPath: () => string,

@@ -34,7 +34,7 @@ export class Liveness {
   #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #probedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** When the first probe since the last response was requested; null: none was. */
+  /** When the first probe since the last response was requested. The value is null if no probe was requested. */
   unansweredSince: InstantMs | null = null;
   #runningProbe: Pick<UpstreamConnection, "abandon"> | null = null;
   /** The delay before the next probe, or the timeout of the running one. */

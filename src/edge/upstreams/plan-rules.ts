@@ -12,7 +12,7 @@ export interface PlanRules {
   readonly limitOf: LimitOf | null;
   readonly affinity: AffinityRules | null;
   readonly deadlineMs: SpanMs | null;
-  /** See `HedgeRules`; null: no hedging. */
+  /** The hedging threshold (see `HedgeRules`), or null if hedging is off. */
   readonly hedgeAfter: number | null;
 }
 

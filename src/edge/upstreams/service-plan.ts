@@ -31,7 +31,7 @@ export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs 
 
 export class ServicePlan {
   readonly name: string;
-  /** With one target for each instance. */
+  /** The route, expanded to one target for each instance. */
   route: ServiceRoute;
   /** The route as declared in the routing table. */
   declared: ServiceRoute;
@@ -60,10 +60,10 @@ export class ServicePlan {
   #extendedRules: { readonly rules: ServiceRoute["rules"]; readonly until: InstantMs } | null = null;
   readonly #sampling: SamplingContext;
   #sampler: TrafficSampler | null = null;
-  /** null: the service never had an endpoint with several instances. */
+  /** The value is null if the service never had an endpoint with several instances. */
   outliers: Outliers<Upstream> | null = null;
   #upstreams: readonly Upstream[] | null = null;
-  /** null: the routing table alone orders the regions. */
+  /** The value is null if the routing table alone orders the regions. */
   forwarding: Forwarding | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
@@ -88,7 +88,10 @@ export class ServicePlan {
     return this.#sampler;
   }
 
-  /** The fault for one try; null: it has none. Only tries to the edge's own region get one, so moving the traffic helps. */
+  /**
+   * The fault for one try, or null if the try has none. Only tries to the edge's own region get one, so moving the traffic
+   * helps.
+   */
   faultAt(region: string, now: InstantMs): TimedFault | null {
     const { fault } = this;
     if (fault === null || fault.until <= now || region !== this.#sampling.ownRegion) return null;
@@ -100,7 +103,7 @@ export class ServicePlan {
     this.#sampler?.primaryChanged(now);
   }
 
-  /** null: the service had no recent requests. */
+  /** Returns null if the service had no recent requests. */
   trafficAt(now: InstantMs): ServiceTraffic | null {
     const traffic = this.#sampler?.report(this.name, now) ?? null;
     return traffic && this.forwarding?.isLocal ? { ...traffic, isFasterLocally: true } : traffic;
@@ -196,7 +199,7 @@ function versionsOf({ targets }: ServiceRoute): ServicePlan["versions"] {
 /** An upstream and the services that use it. */
 interface UpstreamEntry {
   readonly upstream: Upstream;
-  /** With the health path that each declares. */
+  /** The plans that use the upstream, each with the health path that it declares. */
   readonly plans: Map<ServicePlan, string>;
   /** The last service that stopped using it. */
   detached?: ServicePlan;
@@ -261,7 +264,7 @@ export class ServicePlans {
     if (plan) plan.fault = fault;
   }
 
-  /** null: no service has this host and path. */
+  /** Returns null if no service has this host and path. */
   find(host: string, path: string): ServicePlan | null {
     if (this.#onlyPlan) return this.#onlyPlan;
     if (!this.#context) return null;

@@ -48,7 +48,7 @@ export class TargetPicker {
   #forWrites: TargetPicker | null = null;
   #route: ServiceRoute;
   #rules: PlanRules;
-  /** The era in which the order was computed; -1: compute it again. */
+  /** The revision for which the order was computed, or -1 if it must be computed again. */
   #regionsRevision = -1;
   /** When to compute the order again because of a slow start. */
   #until: InstantMs = Number.POSITIVE_INFINITY;
@@ -95,7 +95,7 @@ export class TargetPicker {
     return this.#forWrites;
   }
 
-  /** In the order in which to try them. */
+  /** The upstreams in the order in which to try them. */
   get ordered(): readonly Upstream[] {
     return this.#currentArrangement().ordered;
   }
@@ -112,7 +112,7 @@ export class TargetPicker {
     return drawn.some(({ region }) => region !== drawn[0]?.region);
   }
 
-  /** Where the balancer would send a request if `region` were drained; null: nowhere. */
+  /** Where the balancer would send a request if `region` were drained. Returns null if no other target is available. */
   chooseOutside(region: string): Upstream | null {
     this.#currentArrangement();
     const known = this.#outside.get(region);

@@ -39,7 +39,7 @@ export interface UpstreamRequest {
   /** Alternating names and values. The connection adds the framing fields. */
   readonly headers: readonly string[];
   readonly body: Buffer | Readable | null;
-  /** Declared length of a stream; null: unknown, so the body is sent in chunks. */
+  /** The declared length of a streamed body. If it is null, the length is unknown and the body is sent in chunks. */
   readonly bodyLength: number | null;
   /** The request must not be resent once it may have arrived. */
   readonly isAtMostOnce?: boolean;
@@ -74,7 +74,7 @@ export interface ResponseReceiver {
   /** An interim response, such as 103 (Early Hints). */
   interim?(head: ParsedHead): void;
   head(head: ParsedHead): void;
-  /** False: pause until `resume`. */
+  /** Returns false to pause the connection until `resume`. */
   chunk(bytes: Buffer): boolean;
   /** `trailers`: the trailers of an HTTP/2 response, as alternating names and values. */
   end(trailers?: readonly string[]): void;
@@ -97,7 +97,7 @@ export class UpstreamConnection implements UpstreamChannel {
   readonly #owner: ConnectionOwner;
   #receiver: ResponseReceiver | null;
   readonly #connectTimer: NodeJS.Timeout;
-  /** False: the socket is a tunnel, perhaps with TLS inside TLS. */
+  /** This is false if the socket is a tunnel, perhaps with TLS inside TLS. */
   readonly #isDirect: boolean;
   #isClosed = false;
   #isRequestSent = true;
@@ -112,7 +112,7 @@ export class UpstreamConnection implements UpstreamChannel {
   #remainingBytes = 0;
   #chunked: ChunkedReader | null = null;
   #isPaused = false;
-  /** Not null: the connection carries a WebSocket. */
+  /** This is set only while the connection carries a WebSocket. */
   #webSocket: WebSocketEnd | null = null;
   /** How long the connection may stay idle, counted from `idleSince`. */
   keepAliveMs: number;

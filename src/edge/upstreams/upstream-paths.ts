@@ -5,7 +5,7 @@ import type { Upstream } from "./upstream.ts";
 
 export class UpstreamPaths {
   readonly #paths: Paths;
-  /** By `pathUrl`, for the upstreams on a second path. */
+  /** The relay of each upstream that uses a second path, keyed by `pathUrl`. */
   #relays = new Map<string, Path>();
 
   constructor(paths: Paths, upstreams: () => Iterable<Upstream>) {
@@ -13,7 +13,7 @@ export class UpstreamPaths {
     paths.onChange(() => this.#reroute(upstreams()));
   }
 
-  /** undefined: the instance is reached directly. */
+  /** Returns undefined if the instance is reached directly. */
   detourTo(pathUrl: string): Detour | undefined {
     const relay = this.#relays.get(pathUrl);
     return relay ? (authority) => this.#paths.tunnel(relay, authority) : undefined;

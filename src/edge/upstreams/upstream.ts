@@ -331,7 +331,7 @@ export class Upstream implements AttemptTarget {
 
   #notifyIfChanged(wasEjected: boolean): void {
     if (wasEjected === this.isEjected) return;
-    // Not `returned`: the region may still be draining.
+    // This does not call `returned`, because the region may still be draining.
     if (wasEjected) this.#returnedAt = monotonicNow();
     this.#onEjectionChange();
   }

@@ -34,15 +34,16 @@ import { confirmPause } from "./sealed.ts";
  * promoted before it reaches this goal would lack WAL that other members have.
  */
 export interface CatchUpTarget {
-  /** Null: any timeline that the upstream is on. */
+  /** The timeline to follow, or null to accept any timeline that the upstream is on. */
   readonly timeline: number | null;
   readonly position: Lsn;
 }
 
 /**
- * Tells a sealed standby which timeline to follow, so that it requests that one at once. Otherwise it requests its current
- * timeline, receives the segment from its start, learns that the timeline has ended, and starts again: 0.65 s if the upstream
- * is 40 ms away. A failed attempt costs only that time, because recovery itself checks the file.
+ * Gives a sealed standby the history of the timeline to follow, so that it requests that one at once. Otherwise it
+ * requests its current timeline, receives the segment from its start, learns that the timeline has ended, and starts
+ * again: 0.65 s if the upstream is 40 ms away. A failed attempt costs only that time, because recovery itself checks the
+ * file.
  */
 async function installTimelineHistory(
   server: Server,

@@ -61,7 +61,7 @@ export async function rewindMember(
   request: {
     readonly upstream: Upstream;
     readonly connection: ReplicationConnection;
-    /** 0: no limit. */
+    /** The transfer rate limit, or 0 for no limit. */
     readonly maxBytesPerSecond: number;
     readonly onProgress: (text: string) => void;
   },

@@ -62,7 +62,7 @@ interface QuiescedWal {
 interface QuiescenceRow {
   readonly timeline: number;
   readonly position: string;
-  /** null: no standby is connected. */
+  /** This column is null if no standby is connected. */
   readonly is_at_rest: boolean | null;
   readonly is_flushed: boolean;
   readonly is_waited_for: boolean;

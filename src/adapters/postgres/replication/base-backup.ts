@@ -23,7 +23,7 @@ export interface BackupRequest {
    */
   readonly tablespaces: string;
   readonly account: OsUser;
-  /** 0: no limit. PostgreSQL accepts 32 kB/s to 1 GB/s. */
+  /** The transfer rate limit, or 0 for no limit. PostgreSQL accepts 32 kB/s to 1 GB/s. */
   readonly maxBytesPerSecond: number;
   /** Whether to store PostgreSQL's own list of files and checksums as `backup_manifest`. */
   readonly withManifest: boolean;

@@ -7,7 +7,7 @@ const table = Uint32Array.from({ length: 256 }, (_, index) => {
   return value >>> 0;
 });
 
-/** `before`: the checksum of the preceding bytes; 0: there are none. */
+/** `before` is the checksum of the preceding bytes, or 0 if there are none. */
 export function crc32c(bytes: Uint8Array, before = 0): number {
   let crc = ~before >>> 0;
   for (let at = 0; at < bytes.length; at += 1)

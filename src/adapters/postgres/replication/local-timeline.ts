@@ -61,14 +61,17 @@ function writtenHistoryOf(
   return cut.find(isWritten) ?? cut[0] ?? [];
 }
 
-/** Where `timeline` left its parent, according to its history file; null: it is the first timeline, or its file is missing. */
+/**
+ * Where `timeline` left its parent, according to its history file, or null if it is the first timeline, or its file is
+ * missing.
+ */
 export function readFork(dataDir: string, timeline: number): TimelineFork | null {
   const text = historyText(join(dataDir, "pg_wal"), timeline);
   const [parent, own] = parseHistory(timeline, text).slice(-2);
   return parent && own ? { timeline, parent: parent.timeline, at: own.begin } : null;
 }
 
-/** The content of a history file for the fork's timeline; null: this member does not know the parent's history. */
+/** The content of a history file for the fork's timeline, or null if this member does not know the parent's history. */
 export function historyFileForFork(dataDir: string, { timeline, parent, at }: TimelineFork): string | null {
   const before = historyText(join(dataDir, "pg_wal"), parent);
   if (before === "" && parent !== 1) return null;
@@ -188,9 +191,9 @@ export function truncateHistory(history: readonly TimelineRange[], end: Lsn): re
 }
 
 export interface HistoryComparison {
-  /** The last timeline number that both histories share; null: none. */
+  /** The last timeline that both histories share, or null if they share none. */
   readonly common: TimelineRange | null;
-  /** Where the histories diverge; null: `own` is part of `upstream`'s. */
+  /** Where the histories diverge, or null if `own` is part of `upstream`'s. */
   readonly forkedAt: Lsn | null;
 }
 

@@ -186,7 +186,7 @@ export async function restartWithRequiredSettings(
   await server.start(signal);
 }
 
-/** The settings that a running standby should raise by a restart; empty: none. */
+/** The settings that a running standby should raise by a restart. Returns an empty string if no setting needs raising. */
 export async function settingsToRaise(server: Server, timeoutMs: number): Promise<string> {
   const [row] = await server.watch<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return "";

@@ -120,7 +120,7 @@ export class Slots {
   readonly #failoverFlags: SlotFailoverFlags;
   #state = initialState(0, 0);
   readonly #task: BackgroundTask;
-  /** Since when this standby has not streamed. null: it streams. */
+  /** When this standby stopped streaming, or null while it streams. */
   #interruptedAt: InstantMs | null = null;
   /** Slot -> when this standby last restarted to copy it. */
   readonly #copiedAt = new Map<string, InstantMs>();
@@ -133,11 +133,11 @@ export class Slots {
   lost: readonly string[] = [];
   /** On a primary: a diagnostic about an inactive slot that retains much WAL. */
   inactiveSlotDiagnostic: MemberDiagnostic | null = null;
-  /** On a standby: slots of its primary with a complete copy here. null: it keeps no copies. */
+  /** The primary's slots that have a complete copy on this standby, or null if this member keeps no slot copies. */
   copies: readonly string[] | null = null;
   /** The slot to write to the role file, and the database through which a standby synchronizes slots; null if no change is needed. */
   wanted: { readonly epoch: Epoch; readonly slot: string; readonly database: string } | null = null;
-  /** Slots that a restart of this standby would copy; null: none. */
+  /** The slots that a restart of this standby would copy, or null if there are none. */
   toCopy: { readonly upstream: Upstream; readonly names: readonly string[] } | null = null;
 
   constructor(server: Server, now: () => InstantMs = () => performance.now()) {

@@ -19,7 +19,7 @@ export interface LocalWalEnd {
    * The end of its whole records. If its history is part of the new primary's, the new timeline has the same WAL up to here.
    */
   readonly end: Lsn;
-  /** Its WAL from `segment` to `end`. */
+  /** The WAL from `segment` to `end`. */
   readonly wal: Buffer;
 }
 
@@ -28,7 +28,7 @@ export function isWal({ bytes }: WalMessage): boolean {
   return bytes[headerBytes] === 0x77;
 }
 
-/** The part of a message beyond `end`; null: there is none. */
+/** The part of a message beyond `end`, or null if there is none. */
 export function walFrom(received: WalMessage, end: Lsn): WalMessage | null {
   if (!isWal(received)) return received;
   const begin = Number(received.bytes.readBigUInt64BE(headerBytes + 1));

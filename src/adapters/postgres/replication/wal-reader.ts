@@ -3,7 +3,7 @@ import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import type { LostTransaction } from "../../../ports/database.ts";
 import { crc32c } from "./crc32c.ts";
 
-/** From xlog_internal.h: XLOG_PAGE_MAGIC of each version. */
+/** The XLOG_PAGE_MAGIC of each PostgreSQL version, from xlog_internal.h. */
 const magics: ReadonlyMap<number, number> = new Map([
   [0xd110, 15],
   [0xd113, 16],

@@ -37,8 +37,8 @@ export class WarmReplicationPool {
   }
 
   /**
-   * Prepares connections to all members except `upstream` (empty: unknown), which the standby follows in `epoch`. They use the
-   * standby's name for the next epoch.
+   * Prepares connections to all members except `upstream`, which the standby follows in `epoch`. `upstream` is empty if it
+   * is unknown. The connections use the standby's name for the next epoch.
    */
   maintain(epoch: Epoch, upstream: MemberName): void {
     if (this.#epoch === epoch && this.#upstream === upstream) return;

@@ -16,8 +16,8 @@ const defaultsOf = (major: number): CoupledSettings => ({
 });
 
 /**
- * The values that the primary last wrote to the WAL, as far as this data has replayed it; null: they cannot be read. In
- * `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
+ * The values that the primary last wrote to the WAL, as far as this data has replayed it, or null if they cannot be read.
+ * In `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
  * floating-point format. Version 19 has moved them all by 8 bytes.
  */
 export function readRequiredSettings(dataDir: string): CoupledSettings | null {

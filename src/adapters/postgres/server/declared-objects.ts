@@ -31,7 +31,7 @@ export class DeclaredObjects {
   #isBusy = false;
   #isComplete = false;
   #passwords = "";
-  /** What could not be created, each with the reason; empty: everything exists. */
+  /** What could not be created, each with the reason. The string is empty if everything exists. */
   problem = "";
 
   constructor(server: Server, readPasswords: ReadPasswords) {

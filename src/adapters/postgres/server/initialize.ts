@@ -112,7 +112,7 @@ async function keepSearchDefault(dataDir: string, account: OsUser): Promise<void
   await writeDurable(join(dataDir, defaultsFile), `${JSON.stringify(defaults)}\n`, account);
 }
 
-/** null: the cluster gets the default database and role, because the topology names no others. */
+/** Returns null if the cluster gets the default database and role, because the topology names no others. */
 function customLayout({ store, database, appRole }: ServerConfig): AdoptedSettings | null {
   const { hasDatabase, hasRole } = defaultsOf(store);
   if (hasDatabase && hasRole) return null;
@@ -147,7 +147,8 @@ async function createRoles(server: Server): Promise<void> {
   try {
     const statements = [
       `create role replicator login replication password ${quoteText(secrets.replicator)}`,
-      // For the checkpoint on the source after its promotion. Without it, pg_rewind sees the previous timeline.
+      // This grant allows the checkpoint on the source after its promotion. Without it, pg_rewind sees the previous
+      // timeline.
       "grant pg_checkpoint to replicator",
       disableLoginTriggersSql,
       publicSearchPathSql,

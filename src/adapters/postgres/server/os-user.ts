@@ -12,7 +12,10 @@ export interface OsUser {
   readonly switches: boolean;
 }
 
-/** For root: `wanted`, else `postgres`, else `nobody`. Otherwise the agent's own user, which `wanted` must match. */
+/**
+ * If the agent runs as root, returns `wanted`, else `postgres`, else `nobody`. Otherwise returns the agent's own user,
+ * which `wanted` must match.
+ */
 export function findOsUser(wanted: string | undefined, passwd = readAccounts()): OsUser {
   const uid = process.getuid?.() ?? -1;
   if (uid !== 0) {

@@ -32,7 +32,10 @@ const verifiersQuery: Prepared = {
   text: "select rolname as role, rolpassword as verifier from pg_authid where rolcanlogin and rolpassword is not null",
 };
 
-/** By role, the last verifier and password that matched. Comparing them again would take 4,096 rounds of PBKDF2 every few seconds. */
+/**
+ * The last verifier and password that matched for each role. Comparing them again would take 4,096 rounds of PBKDF2 every
+ * few seconds.
+ */
 const matchedOn = new WeakMap<Server, Map<string, string>>();
 
 /** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */

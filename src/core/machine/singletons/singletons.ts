@@ -32,11 +32,11 @@ export interface HookRole {
   /** `demoted`: this member has lost its lease, and its agent knows no successor. */
   readonly role: "primary" | "standby" | "demoted";
   readonly epoch: Epoch;
-  /** null: with `demoted`. */
+  /** The current primary, or null if the role is `demoted`. */
   readonly primary: Member | null;
 }
 
-/** null: no role is known, as during a failover between two other members. */
+/** Returns the role to report to hooks, or null if no role is known, as during a failover between two other members. */
 export function hookRole({ dataStore, member, lease, tenure, local }: Facts): HookRole | null {
   if (lease === null) return null;
   const { phase, holder, epoch } = lease.record;

@@ -15,7 +15,7 @@ export interface AuditDraft {
   readonly how: "shared-token" | "token" | "session" | "break-glass" | "rule";
   /** Such as `switchover`, `failover`, `fence`. */
   readonly act: string;
-  /** Data store, service, region or account; empty: none. */
+  /** The data store, service, region or account that the action concerns. The string is empty if there is none. */
   readonly on: string;
   /** `asked`: the action awaits a second user's confirmation. `unknown`: the control store did not confirm the write. */
   readonly outcome: "done" | "refused" | "asked" | "unknown";

@@ -20,7 +20,7 @@ export interface Guardrail {
   readonly name: string;
   /** The reason for the guardrail. */
   readonly about: string;
-  /** Empty: all. */
+  /** The actions that the guardrail covers. An empty list matches every action. */
   readonly acts: readonly GuardedAct[];
   /** Empty matches any region. An action that names no region affects all of them. */
   readonly regions: readonly RegionName[];

@@ -74,7 +74,7 @@ export interface StoredBackup {
   /** UTC, such as `20261122T023000Z`: names are in the order of time. */
   readonly name: string;
   readonly folder: string;
-  /** null: `backup.json` cannot be read. */
+  /** The content of `backup.json`, or null if that file cannot be read. */
   readonly record: BackupRecord | null;
   /** Null if the backup was never tested, or the result is unreadable. */
   readonly test: BackupTest | null;

@@ -12,10 +12,10 @@ export interface DataCopies {
 /** What a feature asks of the lease machine. */
 export interface CutoverOrder {
   readonly id: string;
-  /** The epoch whose primary must stop. null: none; edges only keep their longer hold time. */
+  /** The epoch whose primary must stop. If it is null, no primary stops, and edges only keep their longer hold time. */
   readonly stopEpoch: Epoch | null;
   /** After this time without a target, the primary resumes with its own data. */
   readonly pauseMaxMs: SpanMs;
-  /** null: the copies are not ready yet. */
+  /** The data directories to switch to, or null while they are not ready. */
   readonly target: (DataCopies & { readonly losesWrites: boolean }) | null;
 }

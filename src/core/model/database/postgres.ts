@@ -10,7 +10,7 @@ export interface PostgresConfig {
   readonly hba?: readonly string[];
   /** Missing databases, roles and extensions are created; existing ones are not changed. Default: `orders`. */
   readonly databases?: readonly DatabaseSpec[];
-  /** Absent: `app`. */
+  /** The roles to create. The default is `app`. */
   readonly roles?: readonly RoleSpec[];
   /** Applies only to new clusters. `initialize.ts` chooses the default. */
   readonly locale?: LocaleSpec;
@@ -77,7 +77,7 @@ export const coupledNames = [
 /** A server's current values of the coupled settings, and those that it would start with as a primary. */
 export interface CoupledReport {
   readonly has: Readonly<Record<string, number>>;
-  /** Only those that differ from `has`. */
+  /** The values that the server would start with as a primary, where they differ from `has`. */
   readonly wants?: Readonly<Record<string, number>> | undefined;
 }
 
@@ -193,7 +193,7 @@ export interface AsyncCommits {
   readonly who: string;
   /** The statement or action that makes them synchronous again. */
   readonly mend: string;
-  /** Absent: `synchronous_commit`. */
+  /** What makes these commits asynchronous. If the field is absent, the cause is `synchronous_commit`. */
   readonly cause?: string | undefined;
 }
 

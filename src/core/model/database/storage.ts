@@ -8,7 +8,7 @@ export interface StorageSample {
   readonly syncMs: SpanMs;
   /** Duration of a call without I/O just before that sync: the delay that the CPU and the thread pool cause. */
   readonly controlMs: SpanMs;
-  /** Age of the sync in progress; 0: there is none. */
+  /** The age of the sync in progress, or 0 if no sync is in progress. */
   readonly waitingMs: SpanMs;
   /** The sync in progress waits for a data volume that is separate from the WAL volume. */
   readonly isDataVolume?: true;
@@ -16,7 +16,7 @@ export interface StorageSample {
   readonly isStarved?: true;
   /** The volume transfers a lot of data, so load explains its latency. */
   readonly isBusy?: true;
-  /** Primary: the agent has started a test commit, which has not completed. */
+  /** This is set on a primary if the agent has started a test commit, which has not completed. */
   readonly isCommitPending?: true;
 }
 
@@ -25,11 +25,11 @@ export interface StorageReport {
   readonly condition: "ok" | "slow" | "stalled" | "unknown";
   /** Moving average of the sync time. */
   readonly syncMs: SpanMs;
-  /** Age of an overdue sync. Absent: none is overdue. */
+  /** Age of an overdue sync. The field is absent if no sync is overdue. */
   readonly waitingMs?: SpanMs | undefined;
   /** A stall has just ended. */
   readonly isRecovering?: true | undefined;
-  /** Primary only. Absent: commits complete. */
+  /** Only a primary reports this field, and only while its commits do not complete. */
   readonly commitWait?: CommitWait | undefined;
 }
 

@@ -2,7 +2,7 @@
 
 export type MetricLabels = Readonly<Record<string, string | number>>;
 
-/** `{region="west"}` without the braces; empty: no labels. */
+/** Formats labels as in `{region="west"}`, without the braces. Returns an empty string if there are no labels. */
 export function labelText(labels: MetricLabels): string {
   return Object.entries(labels)
     .map(([name, value]) => `${name}="${String(value).replace(/[\\"\n]/g, escapeLabel)}"`)

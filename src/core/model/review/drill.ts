@@ -15,7 +15,7 @@ export interface DrillBody {
   readonly at: WallMs;
   /** The fault of a demo, such as `region-kill`, or the scenario of a lab. */
   readonly failure: string;
-  /** False: it ran on this installation. Absent in records before 0.4.0: see `isSimulated`. */
+  /** This is false if the drill ran on this installation. Records from before 0.4.0 lack the field: see `isSimulated`. */
   readonly isSimulated?: boolean;
   /** The fault in one sentence. */
   readonly text: string;
@@ -27,7 +27,7 @@ export interface DrillBody {
   /** Why it was missed or proves nothing, a sentence each. */
   readonly problems: readonly string[];
   readonly objectives: readonly DrillObjective[];
-  /** From the fault; null: not reached, or not measured. */
+  /** The time from the fault to its detection, or null if it was not detected or the time was not measured. */
   readonly detectedMs: SpanMs | null;
   readonly recoveredMs: SpanMs | null;
   /** The key events, timed from the fault. */
@@ -42,7 +42,7 @@ export interface DrillObjective {
   readonly label: string;
   readonly unit: "ms" | "count";
   readonly atMost: number;
-  /** null: not measured, which counts as not met. */
+  /** The measured value, or null if it was not measured. An unmeasured objective counts as not met. */
   readonly measured: number | null;
   readonly met: boolean;
 }

@@ -20,7 +20,7 @@ export interface RequestFault {
   readonly service: ServiceName;
   /** The percentage of those requests that is affected, 1 to 100. */
   readonly percent: number;
-  /** Only `region-slow` uses it. */
+  /** The injected delay, which only `region-slow` uses. */
   readonly delayMs: SpanMs;
 }
 
@@ -38,7 +38,7 @@ export interface FaultBody {
 }
 
 export interface FaultOrder extends FaultBody, TimedOrder {
-  /** The host that injects the fault. Absent: the one with the name of the region. */
+  /** The host that injects the fault. The default is the host that is named after the region. */
   readonly hostName?: HostName;
   /** Identifies the agent process that may inject the fault. */
   readonly boot: string;
@@ -69,9 +69,9 @@ export interface FaultResult extends Pick<DrillBody, "outcome" | "detectedMs" | 
 /** Key `fault`: one record, so that one drill runs at a time. */
 export type FaultRecord = OrderRecord<FaultOrder>;
 
-/** What an agent tells its edges. The fault replaces the one before, and expires after `forMs`; 0 removes it. */
+/** A fault that an agent sends to its edges. It replaces the previous fault, and expires after `forMs`; 0 removes it. */
 export interface EdgeFault extends Omit<RequestFault, "kind"> {
-  /** True: status 500 instead of a delay. */
+  /** Whether affected requests get status 500 instead of a delay. */
   readonly fails: boolean;
   readonly forMs: SpanMs;
 }
@@ -79,7 +79,7 @@ export interface EdgeFault extends Omit<RequestFault, "kind"> {
 /** An edge keeps a fault this long unless its agent renews it. */
 export const edgeFaultMs: SpanMs = 3000;
 
-/** As a sentence without a full stop. */
+/** Describes the fault in a sentence without a full stop. */
 export function faultText({ fault, region }: Pick<FaultBody, "fault" | "region">): string {
   if (fault.kind === "primary-crash")
     return `the agent of ${region} kills the primary of ${fault.dataStore} (SIGKILL)`;

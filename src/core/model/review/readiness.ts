@@ -3,7 +3,7 @@ import type { readinessJson } from "../diagnostic-json.ts";
 import type { RegionName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
-/** From the best to the worst. */
+/** The readiness grades, from best to worst. */
 export const grades = ["proven", "unproven", "weak", "down"] as const;
 export type Grade = (typeof grades)[number];
 
@@ -55,7 +55,7 @@ export interface Unprotected {
 export interface StandbyView {
   readonly region: RegionName;
   readonly mode: "active" | "hot" | "warm" | "pilot-light" | "archive" | "witness";
-  /** null: not declared. */
+  /** The monthly price, or null if the topology declares none. */
   readonly pricePerMonth: number | null;
   /** The time until the region serves after the loss of the primary's region, or null if a step was never measured. */
   readonly servesAfterMs: SpanMs | null;
@@ -88,11 +88,14 @@ export interface Forecast {
   readonly pauseMs: SpanMs | null;
   /** The number of measured pauses behind that median; 0 if `pauseMs` is the computed worst case. */
   readonly measured: number;
-  /** Requests a second that are left to the other regions, at the peak of the last week. null: not counted. */
+  /**
+   * Requests a second that are left to the other regions, at the peak of the last week. The value is null if requests were
+   * not counted.
+   */
   readonly loadRps: number | null;
   /** `loadRps` as a share of the load that those regions have carried in recent weeks, or null if unmeasured. */
   readonly load: number | null;
   readonly provenAt: WallMs | null;
-  /** The last drill of this failure; a real one is preferred. Absent: there is none. */
+  /** The last drill of this failure; a real one is preferred. The field is absent if this failure has no drill. */
   readonly drill?: { readonly id: string; readonly at: WallMs; readonly isSimulated: boolean };
 }

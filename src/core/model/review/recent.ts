@@ -37,7 +37,7 @@ export interface OutlookView {
 }
 
 export interface RegionOutlook {
-  /** True: the approval of a failover is all that the outage would wait for. */
+  /** This is set if the approval of a failover is all that the outage would wait for. */
   readonly needsApproval?: true;
   readonly region: RegionName;
   /**

@@ -10,7 +10,7 @@ export interface EvidenceRecord {
   readonly region: RegionName;
   readonly alarm: AlertRecord;
   readonly changes: RecentView["changes"];
-  /** Requests at the edges of the region meanwhile; null: not counted. */
+  /** The requests at the region's edges during this period, or null if they were not counted. */
   readonly requests: RequestCounts | null;
 }
 
@@ -40,15 +40,15 @@ export interface ReviewRole {
 }
 
 export interface ReviewAction {
-  /** From 1. */
+  /** Numbering starts at 1. */
   readonly number: number;
   readonly text: string;
   readonly owner: string;
-  /** `2027-01-31`; empty: no date. */
+  /** The due date, such as `2027-01-31`. The string is empty if no date is set. */
   readonly due: string;
   readonly by: string;
   readonly at: WallMs;
-  /** How it was done, such as the drill that shows it; null: it is open. */
+  /** How the action was completed, such as the drill that verifies it. The value is null if the action is still open. */
   readonly done: { readonly at: WallMs; readonly by: string; readonly how: string } | null;
 }
 
@@ -69,10 +69,10 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   readonly beganAt: WallMs;
   /** When the last condition was resolved, or null while the incident is open. */
   readonly endedAt: WallMs | null;
-  /** Since the beginning; null: not known, or not yet. */
+  /** The time from the start of the incident to its acknowledgement, or null if no acknowledgement is known. */
   readonly acknowledgedAfterMs: SpanMs | null;
   readonly acknowledgedBy: string;
-  /** The longest time without writes of all changes of primary; null: there was none. */
+  /** The longest write outage among all changes of primary, or null if there was none. */
   readonly withoutWritesMs: SpanMs | null;
   readonly requests: RequestCounts | null;
   /** The same change seen by several regions is one line. */

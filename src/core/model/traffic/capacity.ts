@@ -16,7 +16,7 @@ export interface Shortage {
   readonly capacityRps: number;
 }
 
-/** null: the capacity is enough for all demand. A capacity of 0 means "not declared", and counts as enough. */
+/** Returns null if the capacity is enough for all demand. A capacity of 0 means "not declared", and counts as enough. */
 export function shortage(
   demands: readonly Demand[],
   capacity: ReadonlyMap<RegionName, number>,
@@ -37,7 +37,7 @@ export function shortage(
   return null;
 }
 
-/** From a service to a region, then from a service that has load there to another region, and so on. */
+/** A path from a service to a region, then from a service that has load there to another region, and so on. */
 type Hops = readonly { readonly service: number; readonly region: RegionName }[];
 
 function augment(

@@ -29,7 +29,10 @@ export interface DemandDay {
 export interface DemandHour {
   /** The start of the hour. */
   readonly at: WallMs;
-  /** Regions that were silent or drained, joined by commas: the hour has one entry for each such set. Absent: none. */
+  /**
+   * Regions that were silent or drained, joined by commas: the hour has one entry for each such set. The field is absent
+   * if there were no such regions.
+   */
   readonly away?: string;
   /** Client requests received by the region's edges. */
   readonly asked: number;

@@ -7,7 +7,7 @@ import type { AutomaticDrain } from "./traffic-failover.ts";
 /** There is one record per drained region, and one per individually drained service. */
 export interface DrainRecord extends OrderRecord<DrainOrder> {
   readonly region: RegionName;
-  /** null: all services of the region. */
+  /** The service to drain, or null for all services of the region. */
   readonly service: ServiceName | null;
 }
 
@@ -18,7 +18,7 @@ export interface DrainOrder extends TimedOrder {
   readonly maintenance?: Maintenance | undefined;
   /** Moves requests to this version of the service in the same region, instead of to other regions. */
   readonly version?: string | undefined;
-  /** Absent: an operator or a plan gave the order. */
+  /** The field is absent if an operator or a plan gave the order. */
   readonly automatic?: AutomaticDrain | undefined;
 }
 

@@ -1,7 +1,7 @@
 /** What a passed health check is, for agents, edges and HAProxy alike. The defaults are those of a Kubernetes probe. */
 import type { SpanMs } from "../time.ts";
 
-/** For a service without `checks.timeout`. */
+/** The health check timeout for a service without `checks.timeout`. */
 export const healthTimeoutMs: SpanMs = 1000;
 
 /**

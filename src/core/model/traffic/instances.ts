@@ -8,18 +8,21 @@ export interface InstanceSource {
   readonly weight: number;
   /** If absent, `url` is the instance. `unknown` is a value from a newer version (FORMAT-2). */
   readonly discover?: "addresses" | "srv" | "unknown" | undefined;
-  /** `address:port` of DNS servers. Absent: the host's resolver. */
+  /** `address:port` of DNS servers. The default is the host's resolver. */
   readonly nameservers?: readonly string[] | undefined;
 }
 
 /** What endpoints and routing targets have in common. All of it is absent for one HTTP/1.1 instance that every region reaches. */
 export interface InstanceGroup {
   readonly instances?: readonly InstanceSource[] | undefined;
-  /** Admin addresses of the region's edges, through which other regions reach the instances. Absent: they connect directly. */
+  /**
+   * Admin addresses of the region's edges, through which other regions reach the instances. If this field is absent, other
+   * regions connect directly.
+   */
   readonly relays?: readonly { readonly host: string; readonly port: number }[] | undefined;
-  /** Absent: HTTP/1.1. */
+  /** The default protocol is HTTP/1.1. */
   readonly protocol?: "http2" | "grpc" | "unknown" | undefined;
-  /** The service that gRPC health checks name. Absent: the server as a whole. */
+  /** The service that gRPC health checks name. By default they check the server as a whole. */
   readonly healthService?: string | undefined;
 }
 
@@ -28,9 +31,9 @@ export interface RegionalGroup extends InstanceGroup {
 }
 
 export interface Instance {
-  /** With an IP address if the instance was discovered. */
+  /** The instance's URL, which contains an IP address if the instance was discovered. */
   readonly url: string;
-  /** The name in its certificate and in the `Host` of health checks. Absent: the host of `url`. */
+  /** The name in the instance's certificate and in the `Host` of health checks. The default is the host of `url`. */
   readonly serverName?: string | undefined;
   readonly healthPath: string;
   /** Above 0. */

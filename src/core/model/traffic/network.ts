@@ -30,7 +30,7 @@ export function inNetwork(network: Network, address: string): boolean {
   return true;
 }
 
-/** Eight words of 16 bits, as in `Network`; null: no address. */
+/** Parses an IP address into eight 16-bit words, as in `Network`. Returns null if the text is not an address. */
 export function parseIp(text: string): readonly number[] | null {
   const address = text.replace(/%.*$/, "");
   if (!address.includes(":")) {

@@ -2,7 +2,7 @@
 import type { ServiceName } from "../id.ts";
 
 export interface HttpRoute {
-  /** A name in lower case, or `*.` and a name for all names below it. Absent: any host. */
+  /** A name in lower case, or `*.` and a name for all names below it. If this field is absent, the route matches any host. */
   readonly host?: string | undefined;
   /** Whole segments without a slash at the end, so empty for every path. */
   readonly prefix: string;
@@ -10,7 +10,7 @@ export interface HttpRoute {
 
 export interface Routed {
   readonly name: ServiceName;
-  /** Absent: the service is selected by its name. */
+  /** If this field is absent, the service is selected by its name. */
   readonly routes?: readonly HttpRoute[] | undefined;
 }
 

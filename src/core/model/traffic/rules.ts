@@ -12,9 +12,9 @@ export interface ServiceRules {
   readonly answerTimeoutMs?: SpanMs;
   /** Retries as a share of requests, 0 to 1 (Envoy: 0.2, at least 3 at once). */
   readonly retryBudget: number;
-  /** How old content may be that is served when all targets are bad; 0: none. */
+  /** The maximum age of stale content that is served when all targets are bad. With 0, no stale content is served. */
   readonly staleMaxMs: SpanMs;
-  /** TTL in DNS answers. */
+  /** The TTL in DNS responses. */
   readonly ttlMs: SpanMs;
 }
 

@@ -18,7 +18,10 @@ export interface TrafficFailoverRules {
   readonly movesPerDay: number;
 }
 
-/** For services without the field `trafficFailover`. They are not compiled into the topology, so its digest stays the same. */
+/**
+ * The rules for services without the field `trafficFailover`. They are not compiled into the topology, so its digest stays
+ * the same.
+ */
 const defaultTrafficFailover: TrafficFailoverRules = {
   enabled: true,
   errorRate: 0.05,
@@ -38,7 +41,7 @@ export function rulesOf({
 
 /** The first try of one request, recorded while a region is compared with another. */
 export interface RequestSample {
-  /** Since the try began. */
+  /** The time since the try began. */
   readonly ageMs: SpanMs;
   readonly region: RegionName;
   /** Hashes, so that no input of clients leaves the edge. */
@@ -49,7 +52,7 @@ export interface RequestSample {
   /** `rejected`: status 4xx, or not served for a reason that may not be the region's.
    * `failed`: status 5xx, or a lost connection. `open`: no response yet, or the client left before it. */
   readonly outcome: "ok" | "rejected" | "failed" | "open";
-  /** Until the head of the response; a lower bound for `open`. */
+  /** The time until the response headers arrived. For `open` it is a lower bound. */
   readonly tookMs: SpanMs;
 }
 
@@ -57,7 +60,10 @@ export interface RequestSample {
 export interface ResponseTotals {
   readonly responses: number;
   readonly failed: number;
-  /** Further tries that served no user, perhaps without a fault of the region: timeouts on the way, and status 429. Absent: none. */
+  /**
+   * Further tries that served no user, perhaps without a fault of the region: timeouts on the way, and status 429. The
+   * field is absent if there were no such tries.
+   */
   readonly unserved?: number;
   readonly sumMs: SpanMs;
 }
@@ -69,18 +75,18 @@ export interface ServiceTraffic {
   readonly service: ServiceName;
   /** What clients got, after retries. */
   readonly clients: ResponseTotals;
-  /** Since a client last got a status below 500; null: never. */
+  /** The time since a client last got a status below 500, or null if no client ever did. */
   readonly succeededMsAgo: SpanMs | null;
   /** First tries, by the region that got them. */
   readonly regions: readonly (ResponseTotals & { readonly region: RegionName })[];
-  /** Failed first tries in calm times. Absent: the edge is too old to report them. */
+  /** Failed first tries in calm times. The field is absent if the edge is too old to report them. */
   readonly usual?: Share;
   /** The edge's own region, while it is much slower than usual. */
   readonly slowed: readonly RegionName[];
   readonly samples: readonly RequestSample[];
-  /** Data stores of the service whose primary does not respond to the edge. Absent: none. */
+  /** The service's data stores whose primary does not respond to the edge, if any. */
   readonly unreached?: readonly StoreName[];
-  /** Those whose primary it reaches through a third region. Absent: none. */
+  /** The data stores whose primary the edge reaches through a third region, if any. */
   readonly detoured?: readonly StoreName[];
   /** The edge has measured that forwarding to the primary's region is slower, and does not forward. */
   readonly isFasterLocally?: true;
@@ -140,7 +146,7 @@ export interface HeldEvacuation {
 /** What clients of a service got at the edges that one agent watches, in the last `totalsOverMs`. */
 export interface ClientResults {
   readonly service: ServiceName;
-  /** Of the agent. */
+  /** The agent's region. */
   readonly region: RegionName;
   readonly responses: number;
   readonly failed: number;
@@ -152,11 +158,11 @@ export interface ClientResults {
 export interface TrafficView {
   /** Services with recent responses at the edges of this region. */
   readonly clients: readonly ClientResults[];
-  /** Since a client of these edges last got a status below 500; null: not in the last minute. */
+  /** The time since a client of these edges last got a status below 500, or null if no client did in the last minute. */
   readonly succeededMsAgo: SpanMs | null;
-  /** Of all regions: services whose clients have got too many errors for some seconds. */
+  /** The services, in any region, whose clients have received too many errors for several seconds. */
   readonly failing: readonly ClientResults[];
-  /** Of all regions. Evacuations that took place are among the drains of their regions. */
+  /** The evacuations that are held back, in all regions. Evacuations that took place are among the drains of their regions. */
   readonly held: readonly HeldEvacuation[];
 }
 

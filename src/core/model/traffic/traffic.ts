@@ -16,7 +16,7 @@ export interface TrafficRules {
   /** The total time limit until the response headers, including queueing and retries. */
   readonly deadlineMs?: SpanMs;
   readonly hedge?: HedgeRules;
-  /** Absent: the defaults, see `rulesOf`. */
+  /** If this field is absent, the default rules apply (see `rulesOf`). */
   readonly failover?: TrafficFailoverRules;
 }
 
@@ -30,7 +30,7 @@ export interface RequestSovereignty {
 
 export interface RequestLimit {
   readonly when: RequestMark;
-  /** As compiled from regions and jurisdictions; empty: nowhere. */
+  /** The allowed regions, compiled from regions and jurisdictions. An empty list allows no region. */
   readonly regions: readonly RegionName[];
 }
 
@@ -78,7 +78,7 @@ export interface OutlierRules {
 
 /** Active health checks, which every edge sends to every upstream. */
 export interface CheckRules {
-  /** null: the health path of the upstream. */
+  /** The path to check, or null to use the upstream's health path. */
   readonly path: string | null;
   readonly everyMs: SpanMs;
   /** The random variation of `everyMs`, 0 to 1, so that edges do not check in step. */

@@ -32,7 +32,7 @@ export class CommitProbe {
     this.#server = server;
   }
 
-  /** Called with each inspection of a primary, and never waits. True: a test commit is pending. */
+  /** Called with each inspection of a primary, and never waits. Returns true if a test commit is pending. */
   check(wal: { readonly flushed: Lsn; readonly inserted: Lsn }, isSyncOverdue: boolean): boolean {
     const now = performance.now();
     if (wal.flushed !== this.#flushed) {

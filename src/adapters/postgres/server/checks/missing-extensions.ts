@@ -9,7 +9,7 @@ const installedQuery: Prepared = {
   text: "select name::text as name from pg_available_extensions()",
 };
 
-/** A warning in one sentence; empty: all are installed, or the topology names none. */
+/** Returns a one-sentence warning, or an empty string if all extensions are installed or the topology names none. */
 export async function missingExtensions(server: Server, timeoutMs: number): Promise<string> {
   const { member, store } = server.context.conf;
   const wanted = extensionsOf(store);

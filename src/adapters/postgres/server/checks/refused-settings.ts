@@ -8,7 +8,7 @@ import { findBinaries, majorOf } from "../process/binaries.ts";
 import type { Settings } from "../settings/settings.ts";
 import { findRefused, mergeUserSettings } from "../settings/user-settings.ts";
 
-/** `settings`: for this host alone. */
+/** `settings` apply only to this host. */
 export interface HostOptions {
   readonly binDir?: string | undefined;
   readonly runAs?: string | undefined;

@@ -60,7 +60,10 @@ export class ReplacedPrograms {
     return diagnostic(now < this.#change.at + settledAfterMs ? "installing" : "installed", advice);
   }
 
-  /** Empty: the installed program runs, and the preloaded libraries exist. */
+  /**
+   * Returns why the installation is unusable, or an empty string if the installed program runs and the preloaded libraries
+   * exist.
+   */
   async #whyUnusable(): Promise<string> {
     const { context, dataDir } = this.#server;
     try {

@@ -19,7 +19,7 @@ import { psqlInstruction } from "./psql-command.ts";
 import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
-/** By then each process of the server has read its files again. */
+/** After this time, each server process has reloaded its configuration files. */
 const settledAfterMs: SpanMs = 300;
 
 export class SettingsWatch {
@@ -36,7 +36,7 @@ export class SettingsWatch {
   coupled: CoupledReport | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
-  /** What differs, each with the reason; empty: no difference is known. */
+  /** The settings that differ, each with the reason. The string is empty if no difference is known. */
   warnings = "";
 
   constructor(server: Server) {
@@ -99,7 +99,7 @@ const hbaErrorsQuery: Prepared = {
   text: "select line_number as line, error from pg_hba_file_rules where error is not null order by 1 limit 3",
 };
 
-/** A warning in one sentence; empty: all lines can be read, or the topology adds none. */
+/** Returns a one-sentence warning, or an empty string if all `pg_hba.conf` lines can be read or the topology adds none. */
 export async function hbaWarning(server: Server, timeoutMs: number): Promise<string> {
   const { member, store } = server.context.conf;
   if (!store.hba?.length) return "";
@@ -123,7 +123,7 @@ const collationVersionsQuery: Prepared = {
   order by datname limit 5`,
 };
 
-/** A warning in one sentence; empty: PostgreSQL knows of no difference. */
+/** Returns a one-sentence warning, or an empty string if PostgreSQL knows of no collation version mismatch. */
 export async function collationWarning(server: Server, timeoutMs: number): Promise<string> {
   const rows = await server.watch<{ name: string; made: string; here: string }>(
     collationVersionsQuery,
@@ -145,7 +145,7 @@ const expiredPasswordsQuery: Prepared = {
     order by rolvaliduntil desc limit 3`,
 };
 
-/** A warning in one sentence; empty: there is none. */
+/** Returns a one-sentence warning about expired passwords, or an empty string if no warning is due. */
 export async function expiredPasswords(server: Server, timeoutMs: number): Promise<string> {
   const rows = await server.watch<{ role: string; at: string }>(expiredPasswordsQuery, timeoutMs);
   const [first] = rows;

@@ -19,7 +19,7 @@ const xidAgeQuery: Prepared = {
     from pg_database order by 2 desc limit 1`,
 };
 
-/** A warning in one sentence; empty: there is none. */
+/** Returns a one-sentence warning about wraparound, or an empty string if no warning is due. */
 export async function wraparoundWarning(server: Server, timeoutMs: number): Promise<string> {
   const [oldest] = await server.watch<{ name: string; taken: number; open: boolean }>(xidAgeQuery, timeoutMs);
   if (oldest === undefined || oldest.taken < warnAt) return "";

@@ -19,12 +19,12 @@ import { findInaccessibleParent, type OsUser } from "../os-user.ts";
 export interface Binaries {
   readonly binDir: string;
   readonly origin: "configured" | "environment" | "system" | "embedded";
-  /** As `postgres --version` prints it, such as `15.18`. */
+  /** The version as `postgres --version` prints it, such as `15.18`. */
   readonly version: string;
   readonly major: number;
   readonly postgres: string;
   readonly initdb: string;
-  /** null: a diverged member is seeded again instead of rewound. */
+  /** The path of `pg_rewind`. If it is null, a diverged member is reseeded instead of rewound. */
   readonly pgRewind: string | null;
 }
 
@@ -190,7 +190,7 @@ export async function listInstallations(
   ];
 }
 
-/** For existing data: installing programs would not help. */
+/** Returns advice for existing data of an unsupported version, where installing programs would not help. */
 function unsupportedAdvice(major: number): string {
   const step = major < oldestMajor ? "upgrade the data with pg_upgrade first" : "install a newer Holdfast";
   return `this release of Holdfast runs PostgreSQL ${oldestMajor} to ${newestMajor}: ${step}`;

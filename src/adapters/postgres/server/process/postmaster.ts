@@ -68,7 +68,7 @@ export function cleanEnvironment(binaries: Binaries): NodeJS.ProcessEnv {
     LC_ALL: "C",
     LANG: "C",
     TZ: process.env.TZ ?? "UTC",
-    // For a PostgreSQL or an extension that was built by hand.
+    // A PostgreSQL or an extension that was built by hand may need this path.
     ...(process.env.LD_LIBRARY_PATH && { LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH }),
     // Only the postmaster inherits the agent's OOM protection, so the kernel first kills a backend that exhausts memory.
     PG_OOM_ADJUST_FILE: "/proc/self/oom_score_adj",
@@ -167,7 +167,7 @@ export function readLog(path: string, from: (size: number) => number): string {
   }
 }
 
-/** The running postmaster of the directory; null: there is none. */
+/** The running postmaster of the directory, or null if there is none. */
 export function findPostmaster(dataDir: string): TreeProcess | null {
   return (
     findPostmasterByPidFile(treePathsOf(dataDir)) ??

@@ -101,7 +101,7 @@ export function findPostmasterByPidFile(paths: TreePaths): TreeProcess | null {
   return { pid, startedAt: stat.startedAt, isPostmaster: true, isStopped: stat.isStopped };
 }
 
-/** First line of postmaster.pid; null: the file is missing or half written. */
+/** First line of postmaster.pid. Returns null if the file is missing or half written. */
 export function readPostmasterPid(pidFile: string): number | null {
   try {
     const pid = Number.parseInt(readFileSync(pidFile, "utf8"), 10);

@@ -70,7 +70,10 @@ export async function startUntilReady(start: StartOptions, signal: AbortSignal):
   return isReady();
 }
 
-/** The recovery position in the titles of the server's processes; empty: none recovers, or one waits for the disk. */
+/**
+ * The recovery position in the titles of the server's processes. Returns an empty string if no process is recovering, or
+ * one is waiting for the disk.
+ */
 function recoveryPosition(dataDir: string): string {
   return findTree(treePathsOf(dataDir))
     .map(({ pid }) => titleOf(pid))
@@ -95,7 +98,7 @@ export class StallDetector {
   #since = performance.now();
   #nextReadAt = 0;
 
-  /** `readPosition`: the current position; empty: unknown, which counts as movement. */
+  /** `readPosition` returns the current position, or an empty string if it is unknown, which counts as progress. */
   constructor(forMs: SpanMs, readPosition: () => string) {
     this.#forMs = forMs;
     this.#readPosition = readPosition;

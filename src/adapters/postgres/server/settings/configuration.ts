@@ -113,7 +113,7 @@ export async function autoConfWithoutManaged(dataDir: string): Promise<string | 
   return remaining.length === lines.length ? null : remaining.join("\n");
 }
 
-/** The name of the agent's own user, as PostgreSQL sees it at its socket; empty: the user has no name. */
+/** The name of the agent's own user, as PostgreSQL sees it at its socket. Returns an empty string if the user has no name. */
 function ownUser(): string {
   try {
     return userInfo().username;
@@ -127,7 +127,7 @@ function ownUser(): string {
 /** Cached names resolve at once. If DNS times out, PostgreSQL still starts and follows its upstream. */
 const lookupTimeoutMs = 300;
 
-/** Empty: `host` is an address already, or no address was found in time. */
+/** Returns the addresses of `host`. The list is empty if `host` is already an address, or no address was found in time. */
 export function resolveHost(host: string): Promise<readonly string[]> {
   if (isIP(host) !== 0) return Promise.resolve([]);
   return new Promise((resolve) => {

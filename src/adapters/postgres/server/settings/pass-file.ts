@@ -5,7 +5,7 @@ export function passFileText(password: string): string {
   return `*:*:*:replicator:${password.replace(/[:\\]/g, "\\$&")}\n`;
 }
 
-/** The password in the file; null: there is none yet. */
+/** The password in the file, or null if there is none yet. */
 export function readPassFile(path: string): string | null {
   if (!existsSync(path)) return null;
   const line = /^\*:\*:\*:replicator:(.*)$/m.exec(readFileSync(path, "utf8"))?.[1];

@@ -43,7 +43,10 @@ export interface Secrets {
   readonly app: string;
   /** Password of the application's second login role, if there is one. */
   readonly app_b?: string | undefined;
-  /** Identifies these passwords to other agents; absent: they are not compared with the database's. */
+  /**
+   * Identifies these passwords to other agents. If this field is absent, the passwords are not compared with the
+   * database's.
+   */
   readonly digest?: string | undefined;
 }
 
@@ -56,13 +59,13 @@ export interface ServerContext {
   /** Read at each use, because the passwords may change while the server runs. */
   readonly secrets: Secrets;
   readonly stateDir: string;
-  /** The member's certificate. Absent: there is none. */
+  /** The member's certificate, if it has one. */
   readonly trust?: LiveTrust | undefined;
   /** Receives a log line for each action on the server that may interest an operator. */
   readonly note?: ((text: string) => void) | undefined;
   /** See `configurationFor`. */
   atLeast?: Readonly<Record<string, number>> | undefined;
-  /** Settings that were given but left out, each with the reason; empty: none. */
+  /** Settings that were given but left out, each with the reason. The string is empty if no setting was left out. */
   readonly refused?: string;
 }
 
@@ -264,8 +267,8 @@ export class ServerFiles {
   }
 
   /**
-   * Writes the role file and tells the running processes to read it; the caller checks that it takes effect. The file is not
-   * synced: each start writes it again (`prepare`), and a failover waits for it twice.
+   * Writes the role file and signals the running processes to read it; the caller checks that it takes effect. The file is
+   * not synced: each start writes it again (`prepare`), and a failover waits for it twice.
    */
   async setRole(role: RoleSettings, alsoSignal: readonly number[] = []): Promise<void> {
     await this.writeRole(role);

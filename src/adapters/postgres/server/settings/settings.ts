@@ -95,14 +95,14 @@ export interface ServerConfig {
   readonly store: DataStore;
   readonly socketDir: string;
   readonly database: string;
-  /** null: the cluster only has roles of its own, as an adopted one. */
+  /** The application's role, or null if the cluster has only its own roles, as an adopted cluster does. */
   readonly appRole: string | null;
   /** Further CIDR ranges from which members replicate, for networks that translate addresses. */
   readonly replicationFrom: readonly string[];
   readonly overrides: Settings;
   /** Defaults that fit this host. */
   readonly sized?: Settings;
-  /** Absent or null: Holdfast made the data, with the default database and role. */
+  /** The field is absent or null if Holdfast created the data with the default database and role. */
   readonly adopted?: AdoptedSettings | null;
   /** Whether the adopted cluster used TLS, even if this host cannot enable it. */
   readonly hadTls?: boolean;
@@ -164,13 +164,16 @@ export function userSettingsOf({ adopted, overrides }: ServerConfig): Settings {
 }
 
 export interface RoleSettings {
-  /** The upstream of a standby; empty: none. */
+  /** The connection string of a standby's upstream. The string is empty if there is no upstream. */
   readonly conninfo: string;
   /** The standbys that commits wait for. */
   readonly syncNames: string;
   /** Whether the standby is switching to a new upstream. */
   readonly attaches?: boolean;
-  /** The standby's physical slot on its upstream (`slot-settings.ts`); empty or absent: none. */
+  /**
+   * The standby's physical slot on its upstream (`slot-settings.ts`). The field is empty or absent if the standby has no
+   * slot.
+   */
   readonly slot?: string;
   /** The standby's slot on a primary that Holdfast does not manage. It only retains WAL. */
   readonly outsideSlot?: string;

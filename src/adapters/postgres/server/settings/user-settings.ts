@@ -79,7 +79,7 @@ export async function findRefused(
   return { invalid, messages };
 }
 
-/** The field of the topology to correct; empty: the setting came from the agent's options. */
+/** The field of the topology to correct. Returns an empty string if the setting came from the agent's options. */
 function topologyFieldOf(name: string, value: string | undefined, store: DataStore | undefined): string {
   const isPreload = name === "shared_preload_libraries" && value === store?.preload?.join(", ");
   if (store === undefined || !(isPreload || store.settings?.[name] === value)) return "";
@@ -128,8 +128,8 @@ async function refusedSettings(
 }
 
 /**
- * Why PostgreSQL would not start with these settings; empty: it would. `-C` reads all settings, prints one, and touches no
- * data.
+ * Returns why PostgreSQL would not start with these settings, or an empty string if it would start. `-C` reads all
+ * settings, prints one, and touches no data.
  */
 async function startupError(
   { binaries, account }: Installed,

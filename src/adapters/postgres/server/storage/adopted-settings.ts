@@ -13,7 +13,7 @@ export interface AdoptedSettings {
   readonly schema: 1;
   /** The database with Holdfast's own tables, which stay out of the user's databases. */
   readonly database: string;
-  /** The application's role, if Holdfast made it. Absent: the cluster only has roles of its own. */
+  /** The application's role, if Holdfast made it. The field is absent if the cluster only has roles of its own. */
   readonly appRole?: string;
   /** The superuser that PostgreSQL's operating-system user may log in as, besides `holdfast`. */
   readonly superuser: string;
@@ -24,7 +24,7 @@ export interface AdoptedSettings {
   readonly ident: readonly string[];
 }
 
-/** null: Holdfast made the data, or there is none. */
+/** Returns null if Holdfast created the data with the default database and role, or there is no data. */
 export function readAdoptedSettings(dataDir: string): AdoptedSettings | null {
   try {
     return JSON.parse(readFileSync(join(dataDir, adoptedFile), "utf8")) as AdoptedSettings;

@@ -42,11 +42,11 @@ export interface FormerCluster {
   readonly port: number;
   /** A superuser that the cluster's operating-system user logs in as without a password. */
   readonly superuser: string;
-  /** The systemd unit that started it; empty: none. */
+  /** The systemd unit that started the server. The string is empty if no unit started it. */
   readonly unit: string;
   /** The command line that started it, the program first. */
   readonly command: readonly string[];
-  /** Path -> former content of the file; null: there was no file. */
+  /** Maps each path to the file's former content, or to null if the file did not exist. */
   readonly files: Readonly<Record<string, string | null>>;
 }
 

@@ -38,7 +38,7 @@ interface StagingPaths {
 }
 
 export interface Staging extends StagingPaths {
-  /** FOLDER-3. Null: `pg_wal` is an ordinary directory. */
+  /** The paths for a linked WAL directory (FOLDER-3), or null if `pg_wal` is an ordinary directory. */
   readonly wal: (StagingPaths & { readonly directory: string }) | null;
 }
 

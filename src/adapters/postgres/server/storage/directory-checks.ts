@@ -57,7 +57,7 @@ function rejectForeignEntries(entries: readonly Dirent[], where: string, advice:
   );
 }
 
-/** The directory that `pg_wal` points to; null: it is not a link. */
+/** The directory that `pg_wal` points to. Returns null if `pg_wal` is not a link. */
 export async function findLinkedWal(dataDir: string): Promise<string | null> {
   const link = join(dataDir, "pg_wal");
   const target = await readlink(link).catch(() => null);
@@ -101,7 +101,7 @@ async function listDataDirectory(dataDir: string, member: string) {
 /** Throws HOLDFAST_PG_DISK if /etc/fstab lists a mount point at or above the directory that is not mounted. */
 export async function requireMounted(dataDir: string, member: string): Promise<void> {
   const mounted = await mountPointsIn("/proc/self/mounts");
-  // Not Linux.
+  // The list of mounts is empty on systems other than Linux.
   if (mounted.length === 0) return;
   const directory = await withoutLinks(dataDir);
   const missing = (await mountPointsIn("/etc/fstab")).find(

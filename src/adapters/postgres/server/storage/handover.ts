@@ -45,7 +45,10 @@ export interface Handover {
   readonly fencedAt: Address | null;
   /** What stops the old primary: the agent, an operator's command, or nothing, because it is permanently gone. */
   readonly stop: "agent" | "person" | "gone";
-  /** Names the last order to hand over (HANDOVER-3). Absent: an older version wrote this, or there was none. */
+  /**
+   * Names the last order to hand over (HANDOVER-3). The field is absent if an older version wrote the file, or there was
+   * no order.
+   */
   readonly order?: string | undefined;
   /** The password of the role that monitors the old primary after the handover; absent if it is not monitored. */
   readonly watch?: string | undefined;
@@ -105,7 +108,7 @@ export async function writeStopFailure(stateDir: string, because: string, accoun
   await writeDurable(join(stateDir, failureFile), because, account);
 }
 
-/** Empty: no failure is known. */
+/** Returns the recorded reason for a failed stop, or an empty string if no failure is known. */
 export async function readStopFailure(stateDir: string): Promise<string> {
   return readFile(join(stateDir, failureFile), "utf8").catch(() => "");
 }

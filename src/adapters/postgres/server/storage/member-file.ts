@@ -33,7 +33,7 @@ export interface MemberFileState {
   readonly incarnation: Incarnation | null;
   /** The highest epoch that the member knows. It only rises. */
   readonly floor: Epoch;
-  /** The last publication seen in epoch `floor`. Absent: the first. */
+  /** The last publication seen in epoch `floor`. The field is absent for the first publication. */
   readonly publication?: number;
   readonly role: "standby" | "primary";
   /** The epoch in which the member is primary or follows one; 0 if there is none. */
@@ -46,9 +46,12 @@ export interface MemberFileState {
   readonly quorum: Quorum;
   /** A change of the data directory that was begun and not completed: its data cannot be trusted. */
   readonly unfinished: "" | "initialize" | "seed" | "rewind";
-  /** Absent: no damage is known, or an older version wrote this file. */
+  /** The field is absent if no damage is known, or an older version wrote this file. */
   readonly damage?: CorruptionRecord;
-  /** Whether a file system was mounted at the data directory when its data was made. Absent: unknown. */
+  /**
+   * Whether a file system was mounted at the data directory when its data was made. The field is absent if that is
+   * unknown.
+   */
   readonly isMounted?: boolean;
 }
 

@@ -49,7 +49,10 @@ export class StorageProbe {
     this.#dataDir = dataDir;
   }
 
-  /** Starts the next sync if it is due, and never waits. Undefined: nothing is measured yet. `position`: of the flushed WAL. */
+  /**
+   * Starts the next sync if it is due, and never waits. Returns undefined if nothing is measured yet. `position` is the
+   * end of the flushed WAL.
+   */
   sample(position: Lsn): StorageSample | undefined {
     const now = performance.now();
     const waitingMs = this.#waiting ? now - this.#waiting.since : 0;
@@ -124,7 +127,7 @@ export class StorageProbe {
       try {
         file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
       } finally {
-        // Also removes a file that an agent with the same process id has left.
+        // This also removes a file that an agent with the same process id has left.
         await unlink(path).catch(() => undefined);
       }
       if (generation !== this.#generation) return file.close();
@@ -146,7 +149,10 @@ export class StorageProbe {
   }
 }
 
-/** Bytes that a block device has read and written (Documentation/block/stat.rst of Linux); 0: not known. */
+/**
+ * Bytes that a block device has read and written (Documentation/block/stat.rst of Linux). Returns 0 if the count is
+ * unknown.
+ */
 function transferredBytes(device: bigint): number {
   const major = (device >> 8n) & 0xfffn;
   const minor = (device & 0xffn) | ((device >> 12n) & 0xfff00n);

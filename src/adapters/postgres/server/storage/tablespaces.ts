@@ -58,7 +58,10 @@ export async function tablespaceTargets(dataDir: string): Promise<readonly strin
 /** The longest link target in a tar header. */
 const targetMaxBytes = 99;
 
-/** Why PostgreSQL could not take a base backup of data with tablespaces at these paths; empty: it can. */
+/**
+ * Why PostgreSQL could not take a base backup of data with tablespaces at these paths. Returns an empty string if a backup
+ * is possible.
+ */
 export function tablespacePathProblem(paths: readonly string[]): string {
   const long = paths.find((path) => Buffer.byteLength(path) > targetMaxBytes);
   return long === undefined
