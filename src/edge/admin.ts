@@ -26,7 +26,7 @@ import { textOf } from "./table/table-loader.ts";
 import type { Trust } from "./table/trust.ts";
 import type { TimedFault } from "./upstreams/service-plan.ts";
 
-/** Ample: 1,000 services with three targets each take 0.7 MB. */
+/** This limit is ample: 1,000 services with three targets each take 0.7 MB. */
 const bodyMaxBytes = 8 * 1024 * 1024;
 
 export interface AdminContext {
@@ -231,6 +231,7 @@ export class AdminServer {
         }));
       case "POST /v1/gate/prepare":
         return this.#withGate(await readJson(request, prepareRequest), async (gate, { next }) => ({
+          // `told` is the number of sessions whose edges were notified of the next primary.
           told: await gate.prepareMoves(next),
         }));
       case "PUT /v1/fault": {

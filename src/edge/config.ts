@@ -92,7 +92,7 @@ const edgeConfig = z.strictObject({
   host: z.string().min(1).optional(),
   /** Number of processes that serve clients; `auto`: one per core. */
   processes: z.union([z.literal("auto"), z.number().int().min(1).max(processesMax)]).default(1),
-  /** Address for HTTP clients without TLS; null: no such listener. */
+  /** Address for HTTP clients without TLS, or null if there is no such listener. */
   http: address.nullable().default(null),
   admin: address,
   /** Data store -> listen address for its SQL clients. `or`: fallback data stores while it has no primary. */
@@ -103,6 +103,7 @@ const edgeConfig = z.strictObject({
       z.string(),
       z.strictObject({
         listen: address,
+        /** The members that may serve read-only clients, nearest first. */
         copies: z
           .array(z.strictObject({ member: z.string().min(1), region: z.string().min(1), gate: address }))
           .readonly(),
@@ -141,7 +142,7 @@ const edgeConfig = z.strictObject({
   processTls: certificateConfig.optional(),
   /** File with the token, read once at start. White space around the token is ignored. */
   adminTokenFile: z.string().optional(),
-  /** How long a TCP client waits for a primary. Shorter: clients notice a failover; longer: connection pools fill up. */
+  /** How long a TCP client waits for a primary. A shorter wait exposes failovers to clients; a longer one fills connection pools. */
   tcpHoldMaxMs: z.number().positive().default(15_000),
   /** TLS for SQL clients. Without it they connect in plain text. */
   tcpTls: tcpTls.optional(),
@@ -159,7 +160,7 @@ const edgeConfig = z.strictObject({
   trustedProxies: z.array(network).default([]),
   /** What the edge does with a request without `traceparent`: pass it on as it is, or begin a trace. */
   traceparent: z.enum(["pass", "begin"]).default("pass"),
-  /** An OpenTelemetry collector, and the sampling rate for requests without a trace. Absent: no spans are exported. */
+  /** An OpenTelemetry collector, and the sampling rate for requests without a trace. If absent, no spans are exported. */
   tracing: z.strictObject({ collector: z.url(), share: z.number().min(0).max(1) }).optional(),
   /** An OpenTelemetry collector that gets what `/metrics` shows. */
   metrics: z.strictObject({ collector: z.url(), everyMs: z.number().min(1000) }).optional(),
@@ -168,7 +169,7 @@ const edgeConfig = z.strictObject({
   log: z.enum(["text", "json"]).optional(),
   /** Whether the edge serves cached responses while they are fresh, as a shared cache. Needs `staleMaxMs` of the service above 0. */
   cache: z.boolean().default(false),
-  /** Bounds of the learned concurrency limit (`core/traffic/concurrency`). `least` too high: a small pool of workers gets a queue. */
+  /** Bounds of the learned concurrency limit (`core/traffic/concurrency`). If `least` is too high, a small pool of workers gets a queue. */
   concurrency: z
     .strictObject({
       least: z.number().int().min(1).default(concurrencyRules.least),
@@ -176,7 +177,7 @@ const edgeConfig = z.strictObject({
     })
     .refine(({ least, most }) => least <= most, '"least" is greater than "most"')
     .prefault({}),
-  /** DNS zones that the edge serves. Without them it answers no DNS queries. */
+  /** DNS zones that the edge serves. Without them it responds to no DNS queries. */
   dns: dnsConfig.optional(),
   /** How long requests in flight may still take when the edge stops. */
   graceMs: z.number().nonnegative().default(5000),

@@ -36,7 +36,7 @@ import { logError, logEvent } from "./telemetry/process-log.ts";
 export interface RunningEdge extends ServingAddresses {
   readonly admin: Address;
   readonly gates: Readonly<Record<string, Address>>;
-  /** null: the edge serves no DNS itself, but may update other servers. */
+  /** The DNS listen address, or null if the edge serves no DNS itself. It may still update other DNS servers. */
   readonly dns?: Address | null;
   /** Rereads the configuration file, reloads the certificates and reopens the access log. */
   reload(): Promise<void>;
@@ -46,7 +46,7 @@ export interface RunningEdge extends ServingAddresses {
 
 /** Time for the last lines of the access log, because the disk may be slow. */
 const logFlushTimeoutMs = 1000;
-/** Frequent enough, because renewal tools replace a certificate days before it expires. */
+/** This interval is short enough, because renewal tools replace a certificate days before it expires. */
 const certificateCheckEveryMs = 10_000;
 const metricsFlushTimeoutMs = 500;
 

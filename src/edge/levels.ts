@@ -10,7 +10,7 @@ import { monotonicNow } from "../host/monotonic.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 import type { ServicePlan } from "./upstreams/service-plan.ts";
 
-/** Interval between load samples. Shorter: the edge mistakes bursts for load; longer: it reacts later to a lost region. */
+/** The interval between load samples. A shorter one mistakes bursts for load; a longer one delays the reaction to a lost region. */
 const sampleEveryMs = 1000;
 /** Weight of the newest sample in the moving average of the offered load, for a half-life of two samples. */
 const newestSampleWeight = 0.3;
@@ -21,7 +21,7 @@ export class ServiceLevel {
   #route: ServicePlan["route"] | null = null;
   #current: LevelState | null = null;
   #automatic: AutomaticLevel = initialAutomaticLevel;
-  /** Counted since the last sample. */
+  /** The requests and rejections since the last sample. */
   #requests = 0;
   #rejected = 0;
   /** Offered requests per second, averaged over about three seconds. */

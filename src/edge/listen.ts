@@ -9,7 +9,7 @@ export class ListenError extends Error {
   readonly code = "HOLDFAST_LISTEN";
 }
 
-/** Resolves with the address in use, because port 0 asks for any free port. */
+/** Resolves with the address in use, because port 0 selects any free port. */
 export function listen(server: Server, address: Address, what: string): Promise<Address> {
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => {
@@ -21,7 +21,7 @@ export function listen(server: Server, address: Address, what: string): Promise<
       reject(new ListenError(`cannot listen on ${where} for ${what}: ${why}`, { cause: error }));
     };
     server.once("error", fail);
-    // 4096, because all clients reconnect at once after a failover. The kernel's own limit (somaxconn) applies too.
+    // The backlog is large because all clients reconnect at once after a failover. The kernel's own limit (somaxconn) applies too.
     server.listen({ host: localHost(address.host), port: address.port, backlog: 4096 }, () => {
       server.off("error", fail);
       resolve({ host: address.host, port: (server.address() as AddressInfo).port });

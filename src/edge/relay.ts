@@ -35,7 +35,7 @@ export class Relay {
   #destinations: ReadonlyMap<string, Destination> | null = null;
   /** This region's private endpoints, by URL path. */
   #groups = new Map<string, Target>();
-  /** `host:port` of all instances; null: it must be computed again. */
+  /** `host:port` of all instances, or null if the set must be computed again. */
   #allowed: ReadonlySet<string> | null = null;
 
   constructor(region: string, trust: LiveTrust, file: string, tunnelsMax: number, metrics: Metrics) {

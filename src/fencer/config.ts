@@ -7,7 +7,7 @@ import type { SpanMs } from "../core/model/time.ts";
 
 export interface FencerConfig {
   readonly member: MemberName;
-  /** Only used in the log. Empty if an older agent wrote the file. */
+  /** The region, topology and data store appear only in the log. They are empty if an older agent wrote the file. */
   readonly region: string;
   readonly topology: string;
   readonly dataStore: string;
@@ -21,7 +21,8 @@ export interface FencerConfig {
   readonly stateFile: string;
   /**
    * How long the member may live without a keepalive after the fencer started with an unreadable state file.
-   * Longer: the agent has more time to reconnect. Shorter: a primary without a lease ends sooner. Default and upper limit: one lease.
+   * A longer grace gives the agent more time to reconnect; a shorter one kills a primary without a lease sooner. The default
+   * and the upper limit are one lease.
    */
   readonly graceMs: SpanMs;
   /** Furthest allowed deadline. Default: 15 s, the lease of the longest profile. */
@@ -29,9 +30,9 @@ export interface FencerConfig {
 }
 
 export interface FencerFile {
-  /** At least one. */
+  /** The members to guard. The list is never empty. */
   readonly members: readonly FencerConfig[];
-  /** Linux watchdog device, such as `/dev/watchdog`; null: none. */
+  /** Linux watchdog device, such as `/dev/watchdog`, or null if there is none. */
   readonly watchdog: string | null;
 }
 

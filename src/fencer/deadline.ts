@@ -14,12 +14,12 @@ import type { InstantMs, SpanMs } from "../core/model/time.ts";
 
 export interface DeadlineState {
   readonly kind: "disarmed" | "armed" | "fired";
-  /** Highest epoch that it was ever armed for (FENCER-2). */
+  /** Highest epoch that the fencer was ever armed for (FENCER-2). */
   readonly epoch: Epoch;
   readonly deadline: InstantMs;
-  /** Highest epoch in which it fired (FENCER-4); 0: none. */
+  /** The highest epoch in which the fencer fired (FENCER-4), or 0 if it never has. */
   readonly firedEpoch: Epoch;
-  /** After it fired: whether all processes of the member are gone (FENCER-5). */
+  /** Whether all processes of the member have exited since the fencer fired (FENCER-5). */
   readonly confirmed: boolean;
   /** The deadline is a guess because the state file was unreadable; the first accepted keepalive may set an earlier one. */
   readonly assumed: boolean;

@@ -116,13 +116,13 @@ function combineFencers(fencers: readonly MemberFencer[]): Pick<MemberFencer, "i
   };
 }
 
-/** Asks the kernel to schedule the fencer first and to kill it last when memory runs out, if permitted. */
+/** Raises the fencer's scheduling priority and exempts it from the OOM killer, if permitted. */
 function raisePriority(): void {
   raiseOwnPriority(-20);
   try {
     writeFileSync("/proc/self/oom_score_adj", "-1000");
   } catch {
-    // Not root, or not Linux.
+    // The fencer does not run as root, or the system is not Linux.
   }
 }
 

@@ -35,7 +35,7 @@ const killTimeoutMs = 1_000;
 const retryMs = 20;
 /** How often to check that a killed member stays dead. A postmaster takes about 50 ms to accept clients; scanning /proc takes 2 ms. */
 const recheckMs = 50;
-/** Longest timer; deadlines are far nearer. */
+/** The longest timer delay. Real deadlines are much nearer. */
 const timerMaxMs = 60_000;
 
 export class MemberFencer {
@@ -181,7 +181,7 @@ export class MemberFencer {
   }
 
   async #killMember(why: string): Promise<void> {
-    const again = this.#state.kind === "fired";
+    const hadFired = this.#state.kind === "fired";
     this.#state = fire(this.#state);
     let ended = 0;
     try {
@@ -190,7 +190,7 @@ export class MemberFencer {
       this.#firing = null;
     }
     this.#state = confirmGone(this.#state);
-    if (0 < ended || !again) {
+    if (0 < ended || !hadFired) {
       this.#fired += 1;
       this.#lastFiring = `epoch ${this.#state.epoch} at ${new Date().toISOString()}: ${why}`;
       // The log line belongs to the trace of the failover that follows.

@@ -31,15 +31,15 @@ export async function openSocket(
   });
   server.maxConnections = connectionsMax;
   // Binds a temporary name and links it: of two fencers that start together, only one gets the final name.
-  const own = join(dirname(path), `.${process.pid}`);
-  rmSync(own, { force: true });
-  await listen(server, own);
-  chmodSync(own, 0o600);
-  const inode = statSync(own).ino;
+  const temporaryPath = join(dirname(path), `.${process.pid}`);
+  rmSync(temporaryPath, { force: true });
+  await listen(server, temporaryPath);
+  chmodSync(temporaryPath, 0o600);
+  const inode = statSync(temporaryPath).ino;
   try {
-    await linkSocket(own, path);
+    await linkSocket(temporaryPath, path);
   } finally {
-    rmSync(own, { force: true });
+    rmSync(temporaryPath, { force: true });
   }
   return {
     async close() {
@@ -51,10 +51,10 @@ export async function openSocket(
   };
 }
 
-async function linkSocket(own: string, path: string): Promise<void> {
+async function linkSocket(temporaryPath: string, path: string): Promise<void> {
   for (;;) {
     try {
-      linkSync(own, path);
+      linkSync(temporaryPath, path);
       return;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;

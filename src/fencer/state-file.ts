@@ -21,6 +21,7 @@ export interface SavedState {
   /** Boot id of the host. After a reboot the deadline is meaningless and the member's processes are gone. */
   readonly boot: string;
   readonly state: DeadlineState;
+  /** How many times the fencer has fired. */
   readonly fired: number;
   readonly lastFiring: string;
 }
@@ -123,8 +124,9 @@ interface PendingWrite {
 /** The state as files hold it since 0.1.0: under `fuse`, with "burnt" for "fired". */
 interface StoredState extends Omit<DeadlineState, "kind" | "deadline" | "firedEpoch"> {
   readonly kind: "disarmed" | "armed" | "burnt";
-  /** null: never armed (JSON has no infinity). */
+  /** The deadline is null if the fencer was never armed, because JSON has no infinity. */
   readonly deadline: number | null;
+  /** The stored name of `firedEpoch`: the highest epoch in which the fencer fired. */
   readonly burntEpoch: number;
 }
 

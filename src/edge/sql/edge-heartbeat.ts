@@ -105,7 +105,7 @@ export class EdgeLiveness {
   readonly #sockets = new Set<Socket>();
   readonly #share: (region: RegionName) => void;
 
-  /** `share`: tells the gate's other processes, because a heartbeat reaches only one of them. */
+  /** `share` notifies the gate's other processes, because a heartbeat reaches only one of them. */
   constructor(share: (region: RegionName) => void = () => undefined) {
     this.#share = share;
   }

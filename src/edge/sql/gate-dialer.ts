@@ -3,10 +3,10 @@
  * those of the same process. While the link to a gate's region is bad, they pass through the edge of a third region.
  *
  * - Nothing of a client is sent before the gate has shown the certificate of an edge in the writer's region.
- * - A greeting goes before the handshake, so that a gate tells edges from clients that speak TLS themselves.
- * - GATETLS-3. Sessions that were open before every process spoke TLS go over to it when they are at rest.
- * - GATETLS-4. Sessions over connections with a certificate of a retired authority go over to others as soon as they have nothing under way.
- *   What is left ends a minute later.
+ * - A greeting goes before the handshake, so that a gate can distinguish edges from clients that speak TLS themselves.
+ * - GATETLS-3. Sessions that were opened before every process supported TLS move to a TLS connection when they are idle.
+ * - GATETLS-4. Sessions whose connection uses a certificate of a retired CA move to a new connection as soon as they are idle.
+ *   The remaining connections are closed a minute later.
  */
 
 import { connect as connectPlain, type Socket } from "node:net";
@@ -26,7 +26,7 @@ import { logEvent } from "../telemetry/process-log.ts";
 import { LocalSocket } from "./local-socket.ts";
 import { overTunnel } from "./tunnel-socket.ts";
 
-/** GATETLS-4. Shorter: thousands of sessions have no time to go over. */
+/** GATETLS-4. How long connections of a retired CA stay open. Thousands of sessions need this long to move. */
 export const retiredForMs: SpanMs = 60_000;
 
 /** A tunnel takes three round trips to its relay, and one from there. */
@@ -34,10 +34,10 @@ const tunnelMs: SpanMs = 1500;
 
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 
-/** No start-up packet begins so, and no heartbeat. */
+/** No startup packet or heartbeat begins with these bytes. */
 const greeting = Buffer.from("HOLDFAST-TLS\n");
 
-/** What follows the greeting; null: it is another one's. */
+/** Returns the bytes after the TLS greeting, or null if `first` does not begin with that greeting. */
 export function handshakeIn(first: Buffer): Buffer | null {
   const isOurs = first.subarray(0, greeting.length).equals(greeting);
   return isOurs ? first.subarray(greeting.length) : null;
@@ -115,7 +115,7 @@ export class GateDialer {
     return tunnel ? overTunnel(LocalSocket.pair(), tunnel) : connectPlain({ ...gate, noDelay: true });
   }
 
-  /** `region`: of the gate. `onReady`: from now on it may be written to. */
+  /** Connects to a gate in `region`. `onReady` is called once the socket accepts writes. */
   connect(gate: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
     const socket = this.#open(gate, region, onBytes, onReady);
     if (this.#paths === null || region === this.#region) return socket;
@@ -154,11 +154,11 @@ export class GateDialer {
       return plain.on("connect", onReady);
     }
     const where = `${host}:${port}`;
-    const carrier: Duplex = tunnel ? overTunnel(duplexPair(), tunnel) : connectPlain(options);
-    carrier.write(greeting);
+    const transport: Duplex = tunnel ? overTunnel(duplexPair(), tunnel) : connectPlain(options);
+    transport.write(greeting);
     const { topology } = credentials.identity;
     const expected: ExpectedPeer = { topology, roles: ["edge"], regions: [region] };
-    const socket = this.#gates.greet({ socket: carrier }, where, credentials, expected, (error) => {
+    const socket = this.#gates.greet({ socket: transport }, where, credentials, expected, (error) => {
       if (error === null) return onReady();
       logEvent({ event: "gate-refused", gate: where, because: error.message });
       socket.destroy(error);

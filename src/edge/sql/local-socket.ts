@@ -32,14 +32,14 @@ export class LocalSocket extends Socket {
     return [one, other];
   }
 
-  /** Sends without the stream's bookkeeping. `bytes` must stay valid. False: nothing was sent, and `write` must be used. */
+  /** Sends without the stream's bookkeeping. `bytes` must stay valid. Returns false if nothing was sent and `write` must be used. */
   trySend(bytes: Buffer): boolean {
     if (this.#peer.readableLength > 0) return false;
     enqueue(this.#peer, bytes);
     return true;
   }
 
-  /** Only for `deliverAll`. */
+  /** Only `deliverAll` may call this method. */
   receive(what: Delivery["what"]): void {
     if (this.destroyed) return;
     if (typeof what === "string") {

@@ -13,11 +13,15 @@ import { message } from "../../host/postgres-messages.ts";
 export const offerType = "~";
 
 export interface MoveOffer {
-  /** True: the edge is to move the session now. False: the state is valid until the client's next message. */
+  /**
+   * If true, the edge must move the session now. If false, the offer only reports state, which is valid until the client's
+   * next message.
+   */
   readonly isPlanned: boolean;
   readonly passedBytes: number;
+  /** The settings and prepared statements to restore in the new session. */
   readonly remake: RestorableState;
-  /** The target of a coming switchover, for an early login (EARLY-1). Absent: there is none. */
+  /** The target of a coming switchover, for an early login (EARLY-1). It is absent if there is none. */
   readonly next?: NextPrimary;
 }
 
@@ -25,7 +29,7 @@ export function offerMessage(offer: MoveOffer): Buffer {
   return message(offerType, Buffer.from(JSON.stringify(offer)));
 }
 
-/** Not validated: the edges and gates of one topology trust each other. */
+/** The offer is not validated, because the edges and gates of one topology trust each other. */
 export function offerIn(body: Buffer): MoveOffer {
   return JSON.parse(body.toString()) as MoveOffer;
 }

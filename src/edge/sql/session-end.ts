@@ -37,7 +37,7 @@ export const serializationFailure = error(
   "Retry the transaction. The connection is still usable.",
   "40001",
 );
-/** CONTINUITY-14. Only a warning, because the outcome of the request is unknown. */
+/** CONTINUITY-14. This is only a warning, because the outcome of the request is unknown. */
 export const backendExited = error(
   "WARNING",
   "the server process exited unexpectedly during this request",
@@ -68,7 +68,7 @@ export const noPosition = fatal(
   "Set it to what pg_current_wal_insert_lsn() returned at the primary, such as 0/16B3748.",
   "22023",
 );
-/** With PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
+/** This error has PostgreSQL's SQLSTATE for a connection that `pg_hba.conf` rejects. */
 export const plainRefused = fatal(
   "this edge accepts SQL clients over TLS only",
   "Connect with sslmode=require or stricter.",
@@ -121,7 +121,7 @@ function isFinalMessage(chunk: Buffer): boolean {
   return errorIn(chunk.subarray(5, 1 + chunk.readUInt32BE(1))).code === "57P02";
 }
 
-/** Where a message begins that ends the session because its PostgreSQL or its gate's lease is gone; -1: there is none. */
+/** Where a message begins that ends the session because its PostgreSQL or its gate's lease is gone, or -1 if there is none. */
 export function lossAt(chunk: Buffer): number {
   // Errors and notices end with a zero byte, and ReadyForQuery does not.
   if (chunk[chunk.length - 1] !== 0) return -1;

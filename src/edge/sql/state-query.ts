@@ -46,14 +46,14 @@ export const extensionTableOfTrigger = (oid: string): string => `
   (select c.relname::text from pg_trigger t join pg_class c on c.oid = t.tgrelid
     join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
 
-/** Set for a read-only session. Its next standby must have replayed all that it has seen or waits for. */
+/** This setting marks a read-only session. Its next standby must have replayed all that it has seen or waits for. */
 const onlyReads = "current_setting('holdfast.reads', true)";
 
 /** Settings that a session may have, although `pg_settings` does not list them as set by it. */
 interface UnlistedSettings {
-  /** Its client or a function may have set them. */
+  /** Custom settings that the client or a function may have set. */
   readonly names: readonly string[];
-  /** A database or role has a default for them, which may be newer than the session. */
+  /** Settings for which a database or role has a default, which may be newer than the session. */
   readonly defaults: readonly string[];
 }
 
@@ -90,7 +90,7 @@ union all (select 'lock', objid::text, null, null from pg_catalog.pg_lock_status
 union all select '${temporarySchema}', nspname, null, null from pg_catalog.pg_namespace
   where pg_my_temp_schema() <> 0 and oid = pg_my_temp_schema()`;
 
-/** Only for a session that has a temporary schema. */
+/** This query runs only in a session that has a temporary schema. */
 const ofTemporarySchema = `
 (select 'temporary', relname, null, null from pg_catalog.pg_class where relnamespace = pg_my_temp_schema() limit 1)
 union all (select 'temporary', proname, null, null from pg_catalog.pg_proc where pronamespace = pg_my_temp_schema() limit 1)
@@ -98,7 +98,8 @@ union all (select 'temporary', typname, null, null from pg_catalog.pg_type
   where typnamespace = pg_my_temp_schema() and typrelid = 0 limit 1)`;
 
 /**
- * Whether a standby has replayed `holdfast.after`; null: that is no valid position. If the last record ends with its page, the primary's
+ * Whether a standby has replayed `holdfast.after`, or null if that is no valid position. If the last record ends with its
+ * page, the primary's
  * insert position is already past the header of the next page: 24 bytes, or 40 in a new segment.
  */
 const ofReplay = `
@@ -151,22 +152,22 @@ export class StateResponse {
     };
   }
 
-  /** Also if only its commit failed, after the result. */
+  /** Whether the query failed, even if only its commit failed after the result was sent. */
   get hasFailed(): boolean {
     return this.#messages.some(({ type }) => type === "E");
   }
 
-  /** null: the query failed. */
+  /** The result rows, or null if the query failed. */
   get items(): readonly StateItem[] | null {
     return stateItemsIn(this.#messages);
   }
 }
 
-/** The rows in the response to `rowsQuery`; null: the query failed. */
+/** The rows in the response to `rowsQuery`, or null if the query failed. */
 export function stateItemsIn(response: readonly Message[]): readonly StateItem[] | null {
-  const answer = response.find(({ type }) => type === "V");
-  if (answer === undefined) return null;
-  const held = /<held>([^<]*)</.exec(valueIn(answer.body) ?? "")?.[1] ?? "";
+  const result = response.find(({ type }) => type === "V");
+  if (result === undefined) return null;
+  const held = /<held>([^<]*)</.exec(valueIn(result.body) ?? "")?.[1] ?? "";
   return held
     .split(" ")
     .filter(Boolean)

@@ -29,11 +29,11 @@ const timeoutMaxMs: SpanMs = 2000;
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
 interface Watched {
-  /** null: there is no primary until the next routing table. */
+  /** The primary's gate, or null if there is no primary until the next routing table. */
   readonly gate: Address | null;
   /** At least one probe has failed. */
   wasShut: boolean;
-  /** False: it is only suspected, and no request waits for the probe. */
+  /** Whether the primary counts as failing. If it is only suspected, no request waits for the probe. */
   isFailing: boolean;
   /** The timeout of the next probe. */
   withinMs: SpanMs;
@@ -51,7 +51,7 @@ export class WriterWatch {
   readonly #onRecovered: (store: string, wasShut: boolean) => void;
   readonly #withinMs: SpanMs;
   #closed = false;
-  /** null: gates are always reached directly. */
+  /** The dialer for probes, or null if gates are always reached directly. */
   dialer: GateDialer | null = null;
 
   /** `onRecovered`: the same primary accepts sessions; `wasShut` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
@@ -70,7 +70,7 @@ export class WriterWatch {
     return stores.some((name) => this.#watched.get(name)?.isFailing);
   }
 
-  /** Whether all their gates have just responded. */
+  /** Whether the gates of all these data stores have just responded. */
   areHealthy(stores: readonly string[]): boolean {
     return stores.every((name) => this.#isTrusted(name));
   }

@@ -17,64 +17,64 @@ import { monotonicNow } from "../../host/monotonic.ts";
 export interface WriteTry {
   readonly since: InstantMs;
   readonly elapsedMs: SpanMs;
-  /** Its timeout. */
+  /** The timeout that applied to the write. */
   readonly timeoutMs: SpanMs;
 }
 
 export class Writes {
   /** Counts only writes since the primary changed. Earlier ones may hang in the service, and must not block new ones. */
-  #underWay = 0;
+  #inFlight = 0;
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #returning: WriteRamp = unlimited;
+  #ramp: WriteRamp = unlimited;
 
   writerChanged(): void {
     this.#changedAt = monotonicNow();
-    this.#underWay = 0;
-    this.#returning = afterWriterChanged(this.#changedAt);
+    this.#inFlight = 0;
+    this.#ramp = afterWriterChanged(this.#changedAt);
   }
 
   writerFailed(): void {
-    this.#returning = afterWriterFailed(monotonicNow());
+    this.#ramp = afterWriterFailed(monotonicNow());
   }
 
   began(): void {
-    this.#underWay++;
+    this.#inFlight++;
   }
 
   ended({ since }: Pick<WriteTry, "since">): void {
-    if (this.#changedAt <= since) this.#underWay--;
+    if (this.#changedAt <= since) this.#inFlight--;
   }
 
   /** The limit is active, so each finished write must wake the waiting ones. */
   get areLimited(): boolean {
-    return this.#returning !== unlimited;
+    return this.#ramp !== unlimited;
   }
 
   get hasCapacity(): boolean {
-    return this.#underWay < limitAt(this.#returning, monotonicNow());
+    return this.#inFlight < limitAt(this.#ramp, monotonicNow());
   }
 
   get prefersPrimaryRegion(): boolean {
-    return prefersPrimaryRegion(this.#returning);
+    return prefersPrimaryRegion(this.#ramp);
   }
 
   /** The write began before the primary changed or recovered, so its outcome says nothing about the present. */
   isBeforeChange({ since }: WriteTry): boolean {
-    return since < this.#returning.since;
+    return since < this.#ramp.since;
   }
 
-  succeeded(one: WriteTry): void {
-    this.#returning = afterWriteSucceeded(this.#returning, this.#endOf(one));
+  succeeded(write: WriteTry): void {
+    this.#ramp = afterWriteSucceeded(this.#ramp, this.#endOf(write));
   }
 
-  /** Lowers the limit because the primary is overloaded. False: a concurrent write has already lowered it. */
-  areTooMany(one: WriteTry): boolean {
-    const before = this.#returning;
-    this.#returning = afterWriterBusy(before, this.#endOf(one));
-    return this.#returning !== before;
+  /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */
+  areTooMany(write: WriteTry): boolean {
+    const before = this.#ramp;
+    this.#ramp = afterWriterBusy(before, this.#endOf(write));
+    return this.#ramp !== before;
   }
 
   #endOf({ elapsedMs, timeoutMs }: WriteTry): Write {
-    return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#underWay };
+    return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#inFlight };
   }
 }

@@ -35,12 +35,12 @@ const queuedMaxBytes = 64 * 1024;
 export class Continuity {
   readonly #owner: ContinuityOwner;
   #tracker: Tracker;
-  /** CONTINUITY-9. In flight, and not known to the tracker. */
+  /** CONTINUITY-9. The read in flight that bypasses the tracker, if any. */
   #read: PlainRead | null = null;
   /** Set from the loss of a session until the client is served again. */
   #lost: Interruption | null = null;
   #recovery: Recovery | null = null;
-  /** What the client has sent meanwhile. */
+  /** The bytes that the client has sent during the recovery. */
   #queued = "";
   #toServer = "";
   #toClient = "";
@@ -65,17 +65,17 @@ export class Continuity {
     return this.#lost !== null;
   }
 
-  /** False: it only passes bytes on, and cannot recover the session. */
+  /** Whether the session is still tracked. If not, bytes are only forwarded, and the session cannot be recovered. */
   get isFollowing(): boolean {
     return this.#lost !== null || this.#tracker.isInStep;
   }
 
-  /** While it recovers: whether the interrupted transaction may have committed. */
+  /** During a recovery, whether the interrupted transaction may have committed. */
   get mayHaveCommitted(): boolean {
     return this.#lost !== null && this.#lost.commit.kind !== "none";
   }
 
-  /** While it recovers: whether a transaction block was interrupted. */
+  /** During a recovery, whether a transaction block was interrupted. */
   get hasOpenBlock(): boolean {
     return this.#lost?.transaction.isInBlock === true;
   }
@@ -125,21 +125,21 @@ export class Continuity {
     return text;
   }
 
-  /** null: no recovery has ended since the last call. */
+  /** Returns the outcome of the recovery that has finished since the last call, or null if none has. */
   takeEnd(): RecoveryEnd | null {
     const end = this.#end;
     this.#end = null;
     return end;
   }
 
-  /** CONTINUITY-9. True: the caller sends `chunk` on as it is, instead of calling `fromClient`. */
+  /** CONTINUITY-9. Returns true if the caller must forward `chunk` unchanged instead of calling `fromClient`. */
   beginRead(chunk: string): boolean {
     if (this.#read !== null || this.#lost !== null || !this.#tracker.isAtRest) return false;
     this.#read = PlainRead.of(chunk, this.#tracker.execution.state, this.#owner.budget);
     return this.#read !== null;
   }
 
-  /** CONTINUITY-9. Returns what the caller sends to the client; null: it must call `fromServer`. */
+  /** CONTINUITY-9. Returns what the caller sends to the client, or null if the caller must call `fromServer`. */
   passRead(chunk: Buffer): Buffer | null {
     const passed = this.#read?.pass(chunk) ?? null;
     if (this.#read?.isComplete) {
@@ -149,7 +149,7 @@ export class Continuity {
     return passed;
   }
 
-  /** What the tracker passes on here was already sent. */
+  /** Hands the read in flight to the tracker. The tracker's output is discarded, because those bytes were already sent. */
   #trackRead(): void {
     const read = this.#read;
     if (read === null) return;
@@ -183,10 +183,10 @@ export class Continuity {
     tracker.requestReport();
   }
 
-  /** The gate's report, at its place among the responses. */
-  report(remake: RestorableState): void {
+  /** Applies the gate's state report. Call it in order with PostgreSQL's responses. */
+  report(reported: RestorableState): void {
     this.#trackRead();
-    this.#tracker.execution.state.report(remake);
+    this.#tracker.execution.state.report(reported);
     this.#needsFirstReport = false;
     this.#reportPauseMs = reportEveryMs;
   }
@@ -202,7 +202,7 @@ export class Continuity {
     this.#tracker.sendBehindBegin();
   }
 
-  /** The client cancels while it recovers. False: the connection must be closed. */
+  /** Handles a cancel request during a recovery. Returns false if the connection must be closed. */
   cancelQueued(): boolean {
     if (this.#queued === "") return this.#lost?.pending.length === 0;
     const queue = new RequestQueue();
@@ -230,7 +230,7 @@ export class Continuity {
     return this.#tracker.execution.state.restore;
   }
 
-  /** A new session has taken over: in a planned change, or with what `interrupt` returned. `parameters`: as it has reported them. */
+  /** Continues in a new session, after a switchover or after `interrupt`. `parameters` are the new session's ParameterStatus values. */
   resume(failover: Failover, parameters: ReadonlyMap<string, string>): void {
     this.#isWarned = false;
     this.#tracker.execution.timeline = null;
@@ -245,7 +245,7 @@ export class Continuity {
     this.#advance(this.#recovery, "");
   }
 
-  /** Returns its memory to the budget. */
+  /** Returns the memory of the session's journals to the budget. */
   close(): void {
     this.#trackRead();
     this.#tracker.execution.transaction.dropJournal();

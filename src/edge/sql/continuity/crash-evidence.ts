@@ -1,5 +1,5 @@
 /**
- * Tells from the way in which sessions were lost whether a statement may have crashed its server.
+ * Infers from the way in which sessions were lost whether a statement may have crashed its server.
  *
  * When one process of PostgreSQL crashes, all other sessions get a warning with SQLSTATE 57P02. When the whole server or its host is lost,
  * none does.
@@ -14,7 +14,7 @@ export type CrashRole =
   | "none"
   /** Another process has crashed. */
   | "bystander"
-  /** Its backend has exited, and no other session shows why. */
+  /** This session's backend has exited, and no other session shows why. */
   | "suspect"
   /** A process has crashed, and this session got no warning. */
   | "culprit";
@@ -22,7 +22,7 @@ export type CrashRole =
 /** The SQLSTATE field of that warning. */
 export const crashWarning = "\0C57P02\0";
 
-/** The sessions of one server end within milliseconds. Longer: an unrelated loss could clear a suspect. */
+/** The sessions of one server end within milliseconds. With a longer window, an unrelated loss could clear a suspect. */
 const sameIncidentMs: SpanMs = 1000;
 
 /** Shared by the sessions of one listener. */

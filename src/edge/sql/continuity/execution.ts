@@ -47,7 +47,7 @@ export class Execution {
   readonly #budget: JournalBudget;
   readonly #portals = new ByName<Portal>();
   transaction: Transaction;
-  /** The timeline of the current backend; null: no ticket has shown it yet. */
+  /** The timeline of the current backend, or null if no ticket has shown it yet. */
   timeline: number | null = null;
   /** Statements of the current Query that have completed. */
   #completed = 0;
@@ -106,7 +106,7 @@ export class Execution {
     }
   }
 
-  /** A CommandComplete in the response to a Query. */
+  /** Handles a CommandComplete in the response to a Query. */
   completedInQuery({ statements }: ClientMessage, response: string): void {
     const statement = statements[this.#completed++] ?? opaque;
     this.#ran(statement);
@@ -123,7 +123,7 @@ export class Execution {
     if (type === "E" || type === "Q") for (const one of executed) if (one !== "sync") this.#ran(one);
   }
 
-  /** ReadyForQuery, in response to `message`. */
+  /** Handles the ReadyForQuery that responds to a client message. */
   ready({ type }: ClientMessage, status: string): void {
     const { transaction, state } = this;
     this.#completed = 0;

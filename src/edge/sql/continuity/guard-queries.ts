@@ -9,7 +9,10 @@ export interface Batch {
   readonly extended: string;
 }
 
-/** CONTINUITY-13. Lower: a few lost packets between regions would end sessions. */
+/**
+ * CONTINUITY-13. How long PostgreSQL waits for the edge's COMMIT. With a lower value, a few lost packets between regions
+ * would terminate sessions.
+ */
 const commitWithinMs = 1800;
 
 const idleTimeout = `set local idle_in_transaction_session_timeout = ${commitWithinMs}`;
@@ -34,7 +37,7 @@ function probesWith(ticket: string, ...values: readonly string[]) {
   };
 }
 
-/** By the sequence values that they record. */
+/** Builds the probe queries, keyed by the sequence values that they record. */
 function probesFor(ticket: string) {
   return {
     none: probesWith(ticket),

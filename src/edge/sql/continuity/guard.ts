@@ -22,7 +22,7 @@ const heldMaxBytes = 64 * 1024;
 
 export class Guard {
   readonly mode: GuardMode;
-  /** null: it precedes a COMMIT, which is still queued. */
+  /** The guarded request, or null if the probe precedes a COMMIT that is still queued. */
   readonly request: Request | null;
   readonly isSimple: boolean;
   /** How many statements of the transaction had run before. */
@@ -37,7 +37,7 @@ export class Guard {
   /** The part of the probe that the role may not run. */
   denied: "ticket" | "sequences" | null = null;
   readonly #execution: Execution;
-  /** What PostgreSQL is executing inside the savepoint; null: there is no savepoint. */
+  /** What PostgreSQL is executing inside the savepoint, or null if there is no savepoint. */
   #running: "ticket" | "sequences" | null = null;
   #ticket: Ticket | null = null;
   #values: Map<string, string> | undefined;
@@ -93,13 +93,13 @@ export class Guard {
       this.#execution.transaction.sequences = { values: this.#values ?? new Map(), isCarried: false };
   }
 
-  /** CONTINUITY-7. False: the notice carries no sequence value. */
+  /** CONTINUITY-7. Records the sequence value in a NoticeResponse. Returns false if the notice has none. */
   recordValue(notice: string): boolean {
     this.#values ??= new Map();
     return addValue(this.#values, notice);
   }
 
-  /** CONTINUITY-12. True: the client does not get this error, because it can be undone or only follows from an earlier one. */
+  /** CONTINUITY-12. Returns true if the client does not get this error, because it can be undone or only follows from an earlier one. */
   absorbs(error: string, source: Role): boolean {
     if (this.#hasFailed) return true;
     if (source === "probe" && this.#running !== null) {
@@ -114,7 +114,10 @@ export class Guard {
     return false;
   }
 
-  /** PostgreSQL has responded to all that was sent, with this transaction status. Returns what it is sent next; null: the exchange is over. */
+  /**
+   * Handles the transaction status after PostgreSQL has responded to everything. Returns the messages to send next, or null
+   * if the exchange is complete.
+   */
   next(status: string): string | null {
     const needsUndo = this.#needsUndo;
     this.#needsUndo = false;
@@ -125,7 +128,7 @@ export class Guard {
     return this.#textOf(needsUndo ? endings.undoAndCommit : endings.commit);
   }
 
-  /** CONTINUITY-13. True: this fatal error says that PostgreSQL has rolled the edge's block back before it read the commit. */
+  /** CONTINUITY-13. Returns true if this fatal error says that PostgreSQL has rolled the edge's block back before it read the commit. */
   expires(error: string): boolean {
     if (this.mode !== "autocommit" || !error.includes("\0C25P03\0")) return false;
     this.hasExpired = true;

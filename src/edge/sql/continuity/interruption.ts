@@ -14,7 +14,7 @@ import type { Transaction } from "./transaction.ts";
 
 export type CommitInFlight =
   | { readonly kind: "none" }
-  /** `response`: of an autocommit write, without its ReadyForQuery; null: the pending request is a COMMIT. */
+  /** `response` is the response to an autocommit write without its ReadyForQuery, or null if the pending request is a COMMIT. */
   | { readonly kind: "ticket"; readonly ticket: Ticket; readonly response: string | null }
   /** The commit has no ticket, and the texts of its statements, which have these words, show no write. */
   | { readonly kind: "reads"; readonly words: readonly string[] };
@@ -26,7 +26,7 @@ export interface Interruption {
   readonly pending: readonly Request[];
   /** The statements of the pending requests that have not completed. */
   readonly coming: readonly Statement[];
-  /** The statements of which the client has received a result, or a part of one; null: there were too many. */
+  /** The statements of which the client has received a result, or a part of one, or null if there were too many. */
   readonly seen: readonly Statement[] | null;
   /** The client has a part of the response to the first pending request. */
   readonly isMidResponse: boolean;
@@ -35,7 +35,7 @@ export interface Interruption {
   readonly commit: CommitInFlight;
   /** The words of all statements of the transaction. */
   readonly words: readonly string[];
-  /** False: the session was between transactions. */
+  /** Whether a transaction or request was in progress. */
   readonly hasWork: boolean;
 }
 

@@ -27,14 +27,14 @@ export class PlainRead {
   readonly #state: SessionState;
   readonly #budget: JournalBudget;
   readonly #statement: Statement;
-  /** The Query or Parse that replaces the unnamed statement; null: that stays. */
+  /** The Query or Parse that replaces the unnamed statement, or null if the request has neither. */
   readonly #source: ClientMessage | null;
   /** Whole messages of the response, which the client has received. */
   #passed: Buffer[] | null = null;
   #bufferedBytes = 0;
   #rest: Buffer | null = null;
 
-  /** null: `text` is not exactly one read, as a Query or as [Parse] Bind [Describe] Execute Sync. */
+  /** Returns null unless `text` is exactly one read, as a Query or as [Parse] Bind [Describe] Execute Sync. */
   static of(text: string, state: SessionState, budget: JournalBudget): PlainRead | null {
     const type = text[0];
     const bindAt = type === "Q" || (type === "P" && text[5] === "\0") ? 1 + uint32At(text, 1) : 0;
@@ -61,7 +61,10 @@ export class PlainRead {
     this.#source = source;
   }
 
-  /** Returns the whole messages for the client; null: the tracker must take over, and `chunk` was not taken. Keeps no part of `chunk` itself. */
+  /**
+   * Returns the complete messages for the client, or null if the tracker must take over and process `chunk`. No reference to
+   * `chunk` is kept.
+   */
   pass(chunk: Buffer): Buffer | null {
     const bytes = this.#rest === null ? chunk : Buffer.concat([this.#rest, chunk]);
     const { length } = bytes;
@@ -98,7 +101,7 @@ export class PlainRead {
     return Buffer.concat([...(this.#passed ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
   }
 
-  /** What `Execution` does for a transaction that has only read. */
+  /** Updates the session state as `Execution` does after a read-only transaction. */
   #complete(): void {
     const state = this.#state;
     const source = this.#source;
@@ -111,7 +114,7 @@ export class PlainRead {
   }
 }
 
-/** The statement that the messages from `at` on bind to the unnamed portal and execute; null: they do anything else. */
+/** The statement that the messages from `at` on bind to the unnamed portal and execute, or null if they do anything else. */
 function executedAt(text: string, at: number): string | null {
   if (text[at] !== "B" || text[at + 5] !== "\0") return null;
   const rest = text.slice(at + 1 + uint32At(text, at + 1));

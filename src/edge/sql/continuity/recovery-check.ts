@@ -1,5 +1,5 @@
 /**
- * The query with which a recovering session asks the next primary what its statements can have done, and what became of its commit.
+ * The query that a recovering session runs on the next primary to find the possible effects of its statements and its commit's outcome.
  *
  * It starts from the words of the statements and follows the functions, views, rules, policies and triggers that these can reach. A word
  * matches every object of that name, so the query finds too much rather than too little. It runs once in a failover, and costs nothing before.
@@ -128,7 +128,7 @@ export function recoveryCheck({ state, words, seen, commit }: Interruption): Buf
 }
 
 export interface Findings {
-  /** An object that may have changed the session; null: none. */
+  /** An object that may have changed the session, or null if there is none. */
   readonly state: string | null;
   /** A foreign or unlogged table that the transaction used: the WAL does not decide what became of that. */
   readonly external: string | null;

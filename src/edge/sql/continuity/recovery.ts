@@ -25,12 +25,12 @@ import { flush, ownStatement, sync, wire } from "./wire.ts";
 export type RecoveryEnd =
   | { readonly kind: "closed"; readonly because: string }
   | {
-      /** `resumed`: it was between transactions. `rolled-back`: the client gets 40001. */
+      /** `resumed`: the session was between transactions. `rolled-back`: the client gets 40001. */
       readonly kind: "resumed" | "committed" | "replayed" | "rolled-back";
       readonly toClient: string;
       /** The client's requests that are still to be sent. */
       readonly requests: string;
-      /** Why it was rolled back. */
+      /** Why the transaction was rolled back. */
       readonly cause?: RollbackCause;
     };
 
@@ -46,7 +46,7 @@ export class Recovery {
   readonly #lost: Interruption;
   readonly #tracker: Tracker;
   readonly #steps: Waiting<RecoveryEnd>;
-  /** While the check is running. */
+  /** Collects the response to the recovery check while that query runs. */
   #checkResponse: StateResponse | null = null;
   #onResponse: (text: string) => void = () => undefined;
 
@@ -57,7 +57,7 @@ export class Recovery {
     this.#steps = this.#recover(failover, toServer);
   }
 
-  /** Call it first with an empty string, and then with each chunk from PostgreSQL. null: the recovery continues. */
+  /** Call it first with an empty string, and then with each chunk from PostgreSQL. Returns null while the recovery continues. */
   advance(chunk: string): RecoveryEnd | null {
     if (this.#checkResponse === null) this.#tracker.fromServer(chunk);
     else if (this.#checkResponse.read(Buffer.from(chunk, "latin1")).isWhole) this.#checkResponse = null;
@@ -144,14 +144,14 @@ export class Recovery {
     return { code: "differs", because: `the response to ${summaryOf(statement)} differs` };
   }
 
-  /** Returns what follows the part of the response that the client has; null: that part differs. */
+  /** Returns what follows the part of the response that the client has, or null if that part differs. */
   *#compare({ text, messages, delivered }: Request, isComplete: boolean): Waiting<string | null> {
     const digest = new ResponseDigest();
     let rest = "";
     this.#onResponse = (response) => {
       const wanted = delivered.bytes - digest.bytes;
       digest.add(response.slice(0, wanted));
-      // Of a complete response, any more is a difference.
+      // If the original response was complete, any additional byte is a difference.
       if (!isComplete || rest === "") rest += response.slice(wanted);
     };
     this.#tracker.fromClient("SQH".includes(messages.at(-1)?.type ?? "") ? text : text + flush);
@@ -181,7 +181,7 @@ export class Recovery {
     return { kind: "rolled-back", toClient: withheld, requests: textOf(pending), cause };
   }
 
-  /** Prepared statements outlast a rollback. False: PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
+  /** Prepared statements outlast a rollback. Returns false if PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
   *#prepareAgain(alsoNames: readonly string[]): Waiting<boolean> {
     const { state } = this.#lost;
     const names = new Set([...state.changedNames, ...alsoNames]);
@@ -190,7 +190,7 @@ export class Recovery {
     return (yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""))) !== null;
   }
 
-  /** Returns the response; null: it has an error. */
+  /** Sends the requests and returns their response, or null if it contains an ErrorResponse. */
   *#exchange(requests: string): Waiting<string | null> {
     let response: string | null = "";
     // The rest of a differing response may be long.

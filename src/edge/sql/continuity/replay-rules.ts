@@ -41,7 +41,7 @@ export function mayHaveCrashedServer({ pending, coming }: Interruption, { crash 
   return crash === "suspect" && coming.some(({ kind }) => queryKinds.includes(kind));
 }
 
-/** null: the transaction may be replayed. */
+/** Returns why the transaction must be rolled back, or null if it may be replayed. */
 export function replayRefusal(
   lost: Interruption,
   findings: Findings,
@@ -73,7 +73,7 @@ export function replayRefusal(
     : { code: "snapshot", because: `a replay would change the snapshot of ${reader}` };
 }
 
-/** What depends on a snapshot of the old primary, beyond the responses that a replay compares; null: nothing. */
+/** Names what depends on a snapshot of the old primary beyond the responses that a replay compares. Returns null if nothing does. */
 function snapshotReader({ transaction, coming, seen }: Interruption, findings: Findings): string | null {
   const queries = seen?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
   const copying = queries.find(mayCopyRows);

@@ -17,11 +17,11 @@ export interface ClientMessage {
 export interface Request {
   readonly messages: readonly ClientMessage[];
   readonly text: string;
-  /** False: it has COPY data, or a part of a long message, and cannot be sent again. */
+  /** Whether the request can be sent again. It cannot if it contains COPY data or a part of a long message. */
   readonly isRepeatable: boolean;
   /** A digest of the response that the client has received so far. */
   readonly delivered: ResponseDigest;
-  /** Messages whose response is not complete. */
+  /** The number of messages whose response is not complete. */
   open: number;
 }
 
@@ -89,7 +89,7 @@ export class RequestQueue {
     return this.#text !== "";
   }
 
-  /** These messages become a request of their own. */
+  /** Turns the messages that still await a Sync or Flush into a request of their own. */
   endPartial(): void {
     if (this.hasPartial) this.#end(true);
   }

@@ -2,8 +2,8 @@
  * Carries the values of `lastval` and `currval` to the next session. PostgreSQL cannot set them without changing the sequence.
  *
  * - CONTINUITY-7. The edge records the values before a write commits. They are valid until the session runs a statement that may call
- *   `nextval`. While they are, a query of the next session that only asks for one of them receives the recorded value.
- * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has asked for a value.
+ *   `nextval`. While they are, a query of the next session that only selects one of them receives the recorded value.
+ * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has queried a value.
  */
 
 import { ownName } from "../protocol/message-cutter.ts";
@@ -16,7 +16,7 @@ import { closeStatement, stringAt, wire } from "./wire.ts";
 
 /** What an edge has learned about the clients of one role and database. */
 export interface SequenceUse {
-  /** The function that these clients call. `currval` includes `lastval`; null: neither. */
+  /** The sequence function that these clients call, or null if they call neither. `currval` implies that `lastval` is recorded too. */
   asks: "lastval" | "currval" | null;
 }
 
@@ -38,20 +38,20 @@ export const recording = {
   ),
 } as const;
 
-/** Adds the value in a notice of `recording`. False: it is another notice. */
+/** Adds the value in a notice of `recording`. Returns false for any other notice. */
 export function addValue(values: Map<string, string>, notice: string): boolean {
   const [, oid, value] = /\0Mholdfast sequence (\d+) (-?\d+)\0/.exec(notice) ?? [];
   if (oid !== undefined && value !== undefined) values.set(oid, value);
   return oid !== undefined;
 }
 
-/** Whether it certainly calls no `nextval`. For COMMIT, see `hasNoDeferredTrigger`. */
+/** Whether the statement certainly calls no `nextval`. For COMMIT, see `hasNoDeferredTrigger`. */
 export function keepsValues(statement: Statement): boolean {
   const { kind } = statement;
   return kind === "begin" || kind === "commit" || kind === "deallocate" || isValueQuery(statement);
 }
 
-/** Such a trigger runs at the commit, after the values were recorded. Those of foreign keys are internal, and only read. */
+/** A deferred trigger runs at the commit, after the values were recorded. Those of foreign keys are internal, and only read. */
 const hasNoDeferredTrigger =
   "not exists (select from pg_catalog.pg_trigger where tgdeferrable and not tgisinternal)";
 
@@ -71,13 +71,16 @@ function withValues(sql: string, { values }: SequenceValues): string {
 
 interface Substitution {
   readonly message: ClientMessage;
-  /** Messages of the edge that precede it. */
+  /** Messages of the edge that precede the client's message. */
   readonly before: readonly ClientMessage[];
   /** Sent in place of the client's message. */
   readonly text: string;
 }
 
-/** For each message of a request that `keepsValues`. A Bind gets a statement of the edge, so the client's prepared statement stays as it is. */
+/**
+ * Rewrites each message of a request that `keepsValues`. A Bind gets a statement of the edge, so the client's prepared
+ * statement stays as it is.
+ */
 export function substitute(
   messages: readonly ClientMessage[],
   state: SessionState,

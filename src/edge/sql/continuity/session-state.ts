@@ -14,9 +14,9 @@ import { closeStatement, parseIn, sync } from "./wire.ts";
 export type Restore = RestorableState & { readonly commands?: string };
 
 export interface SequenceValues {
-  /** Of `currval`, by the OID of the sequence. `lastval` has the key 0. */
+  /** The values of `currval`, by the OID of the sequence. `lastval` has the key 0. */
   readonly values: Map<string, string>;
-  /** An earlier session has recorded them, so PostgreSQL does not have them. */
+  /** Whether the values come from an earlier session, so that the current backend does not have them. */
   isCarried: boolean;
 }
 
@@ -36,28 +36,28 @@ export class SessionState {
   /** Messages that repeat a setting, by its key, oldest first. */
   #settings = new Map<string, string>();
   #bytes = 0;
-  /** Of the statements that ran since the report. */
+  /** The keywords and identifiers of the statements that ran since the report. */
   readonly words = new Set<string>();
   #lastWords: readonly string[] | null = null;
-  /** False: the session may have state that is not listed here, until the next report. */
+  /** Whether this object lists all state of the session. Once false, it stays false until the next report. */
   isKnown = true;
-  /** CONTINUITY-7. When the open transaction began; null: not known. */
+  /** CONTINUITY-7. The sequence values at the start of the open transaction, or null if they are unknown. */
   sequences: SequenceValues | null = null;
 
   /** The gate has queried the session between two transactions. */
-  report(remake: RestorableState): void {
+  report(snapshot: RestorableState): void {
     // No view lists custom settings, and a gate before 0.5.0 overlooks some spellings of their names.
-    const reported = new Set(remake.settings.map(([name]) => name));
+    const reported = new Set(snapshot.settings.map(([name]) => name));
     const overlooked = [...this.#settings.keys()].some((key) =>
       key.split(",").some((name) => name.includes(".") && !reported.has(name)),
     );
     if (overlooked) return;
-    this.#reset({ ...remake, statements: remake.statements.filter(({ name }) => name === "") });
+    this.#reset({ ...snapshot, statements: snapshot.statements.filter(({ name }) => name === "") });
     this.words.clear();
     this.#lastWords = null;
     this.isKnown = true;
-    const named = remake.statements.filter(({ name }) => name !== "" && name !== ownName);
-    for (const { name, text, types } of remake.unnamed === null ? named : [...named, remake.unnamed]) {
+    const named = snapshot.statements.filter(({ name }) => name !== "" && name !== ownName);
+    for (const { name, text, types } of snapshot.unnamed === null ? named : [...named, snapshot.unnamed]) {
       const parse = message("P", `${name}\0${text}\0`, types.length, ...types.map(int32));
       this.prepare(name, clientMessage(parse.toString("latin1")));
     }
@@ -140,7 +140,7 @@ export class SessionState {
     return state;
   }
 
-  /** Of the statements that the open transaction has prepared or removed. */
+  /** The names of the statements that the open transaction has prepared or removed. */
   get changedNames(): readonly string[] {
     return [...this.#replaced.keys()];
   }
@@ -164,7 +164,7 @@ export class SessionState {
     const named = [...this.#prepared].flatMap(([name, { text }]) =>
       name === "" ? [] : preparedIn(name, text).text,
     );
-    // Without the lengths in the headers, which can be any byte.
+    // The length fields of the message headers are removed, because they can contain any byte.
     const commands = [...this.#settings.values()].map((command) => command.replace(/\0\0./gs, ""));
     return [...named, ...commands].some((text) => /[\\\x80-\xff]/.test(text));
   }

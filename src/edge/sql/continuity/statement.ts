@@ -34,13 +34,13 @@ export type StatementKind =
 
 export interface Statement {
   readonly kind: StatementKind;
-  /** The setting or prepared statement that it names, or the function of a `ValueQuery`. */
+  /** The setting or prepared statement that the statement names, or the function of a `ValueQuery`. */
   readonly name: string;
   /** The text of a setting or a `ValueQuery`; otherwise empty. */
   readonly sql: string;
   /** Keywords and identifiers. */
   readonly words: readonly string[];
-  /** Of BEGIN and SET TRANSACTION, such as `read only`. */
+  /** The transaction modes of a BEGIN or SET TRANSACTION, such as `read only`. */
   readonly modes?: readonly string[];
 }
 
@@ -53,7 +53,7 @@ const opaqueWords = new Set(
   `pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_shared
    setseed query_to_xml query_to_xmlschema query_to_xml_and_xmlschema ts_stat ts_rewrite`.split(/\s+/),
 );
-/** These end with the transaction, even without LOCAL. */
+/** These settings expire with the transaction, even without LOCAL. */
 const transactionSettings = new Set([
   "transaction",
   "transaction_isolation",
@@ -97,8 +97,9 @@ export function classify(sql: string): readonly Statement[] {
   const tokenized = tokenize(sql);
   const statements = tokenized?.map((one) => {
     const statement = classifyOne(one.tokens);
-    const asked = statement.kind === "call" ? parseValueQuery(one.tokens) : null;
-    if (asked) return { ...statement, name: asked.sequence === null ? "lastval" : "currval", sql: one.sql };
+    const valueQuery = statement.kind === "call" ? parseValueQuery(one.tokens) : null;
+    if (valueQuery)
+      return { ...statement, name: valueQuery.sequence === null ? "lastval" : "currval", sql: one.sql };
     return statement.kind === "setting" ? { ...statement, sql: one.sql } : statement;
   }) ?? [opaque];
   if (statements.every(({ kind }) => kind !== "opaque")) return statements;

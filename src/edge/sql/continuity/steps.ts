@@ -16,7 +16,7 @@ export type Role =
 export interface Step {
   readonly message: ClientMessage;
   readonly role: Role;
-  /** null: the client does not wait for it. */
+  /** The request that the message belongs to, or null if the client does not wait for its response. */
   readonly request: Request | null;
   /** How many CopyDone and CopyFail messages were sent before it. */
   readonly copyEnds: number;
@@ -30,7 +30,7 @@ export class Steps {
   #copyEnds = 0;
   /** PostgreSQL reads the next message as part of a COPY in the extended protocol, and ignores a Sync. */
   #isCopying = false;
-  /** Since that COPY began. */
+  /** Whether PostgreSQL has ignored a Sync since the current COPY began. */
   #hasIgnoredSync = false;
 
   get isSkipping(): boolean {
@@ -73,7 +73,7 @@ export class Steps {
     return requests;
   }
 
-  /** The first step has completed or failed. True: it was a COPY with a Sync inside. */
+  /** The first step has completed or failed. Returns true if it was a COPY with a Sync inside. */
   endCopy(): boolean {
     const hasIgnoredSync = this.#hasIgnoredSync;
     this.#isCopying = this.#hasIgnoredSync = false;

@@ -1,5 +1,5 @@
 /**
- * A commit ticket identifies a transaction that has written, so that the next primary can tell whether it committed.
+ * A commit ticket identifies a transaction that has written, so that the next primary can determine whether it committed.
  *
  * `pg_xact_status` alone is wrong after a failover: the next primary gives the IDs that it has never seen to other transactions. So the
  * ticket also has the WAL's insert position after a write. If the next primary has replayed the WAL up to there, it has seen the ID and never
@@ -13,15 +13,15 @@ import type { TimelineFork } from "../../../core/model/record.ts";
 import { uint32At } from "./wire.ts";
 
 export interface Ticket {
-  /** With its epoch, as a decimal number. */
+  /** The transaction ID with its epoch (`xid8`), as a decimal number. */
   readonly xid: string;
-  /** After the transaction's WAL records so far, and before its commit record. */
+  /** A WAL position after the transaction's WAL records so far, and before its commit record. */
   readonly position: Lsn;
-  /** null: not known. */
+  /** The primary's timeline, or null if it is unknown. */
   readonly timeline: number | null;
 }
 
-/** It assigns no ID and writes nothing, so a transaction that changes no row stays read-only. */
+/** This query assigns no transaction ID and writes nothing, so a transaction that changes no row stays read-only. */
 export const ticketQuery =
   "select /* holdfast commit ticket */ pg_catalog.pg_current_xact_id_if_assigned(), " +
   "pg_catalog.pg_current_wal_insert_lsn()";
@@ -30,7 +30,7 @@ export const firstTicketQuery = `${ticketQuery}, pg_catalog.pg_walfile_name('0/1
 
 const nullLength = 0xffff_ffff;
 
-/** `row`: the DataRow of either query. `timeline`: of an earlier ticket. null: the transaction has not written. */
+/** Parses the DataRow of either ticket query. `timeline` comes from an earlier ticket. Returns null if the transaction has not written. */
 export function ticketIn(row: string, timeline: number | null): Ticket | null {
   if (uint32At(row, 7) === nullLength) return null;
   const values: string[] = [];
@@ -51,7 +51,7 @@ export interface TicketFacts {
   readonly status: string;
   /** The timeline of the next primary. */
   readonly timeline: number;
-  /** The promotions since the ticket was taken, in order; null: not all are known. */
+  /** The promotions since the ticket was taken, in order, or null if not all are known. */
   readonly forks: readonly TimelineFork[] | null;
 }
 

@@ -68,7 +68,7 @@ export class Tracker {
   #awaitsBegin = false;
   /** Where the rest of a long message goes. */
   #tail: ((text: string) => void) | null = null;
-  /** CONTINUITY-10. The error for the statements of a lost transaction; null: the transaction is intact. */
+  /** CONTINUITY-10. The error for the statements of a lost transaction, or null if the transaction is intact. */
   #abortError: string | null = null;
   /** The next request fails even if it is a ROLLBACK or executes nothing. */
   #mustFailNext = false;
@@ -76,7 +76,7 @@ export class Tracker {
   #awaitsTurn = false;
   /** An error was passed on, and its ReadyForQuery was not. */
   #hasFailed = false;
-  /** False: responses can no longer be matched with requests, and bytes are only passed on. */
+  /** Whether responses can still be matched with requests. If not, bytes are only forwarded. */
   #isInStep = true;
   #mayTakeTickets = true;
   #mayRecordValues = true;
@@ -113,7 +113,7 @@ export class Tracker {
     return this.#isInStep && !this.#hasFailed && !this.#framer.isInMessage && !this.queue.isInMessage;
   }
 
-  /** The autocommit write in flight; null: there is none. */
+  /** The autocommit write in flight, or null if there is none. */
   get guarded(): Readonly<Guard> | null {
     return this.#guard?.mode === "autocommit" ? this.#guard : null;
   }
@@ -221,7 +221,7 @@ export class Tracker {
     return isComplete && isRepeatable && isUseful && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
-  /** CONTINUITY-2, CONTINUITY-7. True: the request is a COMMIT, and waits for queries of the edge. */
+  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and waits for queries of the edge. */
   #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
     const { transaction } = this.execution;
     if (!transaction.isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;
@@ -241,7 +241,7 @@ export class Tracker {
     return (this.#mayRecordValues ? this.execution.sequenceUse.asks : null) ?? "none";
   }
 
-  /** False: the request is not a write that the ticket query can follow. */
+  /** Sends the request followed by the ticket query. Returns false, and sends nothing, unless it is a write that this query can follow. */
   #sendWithTicket(request: Request, statements: readonly Statement[]): boolean {
     const begins = statements[0]?.kind === "begin";
     const isPlain = statements.every(
@@ -396,7 +396,7 @@ export class Tracker {
     if (this.steps.all.some(({ message: next }) => next.type !== "S")) this.#isInStep = false;
   }
 
-  /** Whether it is a whole request with at most one statement, which is no COMMIT. */
+  /** Whether the request is complete and has at most one statement, which is not a COMMIT. */
   #isSingleStatement(request: Request): boolean {
     const executed = this.#statementsOf(request);
     const named = [...executed, ...request.messages.flatMap(({ statements }) => statements)];
@@ -449,7 +449,7 @@ export class Tracker {
   }
 }
 
-/** False for Sync, Flush, COPY data and the rest of a long message: PostgreSQL may need these to respond to what is in flight. */
+/** Returns false for Sync, Flush, COPY data and the rest of a long message: PostgreSQL may need these to respond to what is in flight. */
 function isStatementMessage({ messages }: Request): boolean {
   return "PBDECQF".includes(messages[0]?.type ?? "-");
 }

@@ -26,41 +26,41 @@ export class Transaction {
   #deliveredBytes = 0;
   #hasChangedRows = false;
   #hasLastingTicket = false;
-  /** Inside BEGIN. Otherwise PostgreSQL commits at the next Sync, or at the end of a Query. */
+  /** Whether a transaction block is open. Otherwise PostgreSQL commits at the next Sync, or at the end of a Query. */
   isInBlock = false;
   /** PostgreSQL has reported that the block has failed. */
   isAborted = false;
   /** A COMMIT or ROLLBACK has completed, and PostgreSQL has not been idle since. */
   hasEnded = false;
   hasCommitted = false;
-  /** An error or a rollback has undone a part of it. */
+  /** An error or a rollback has undone a part of the transaction. */
   hasUndone = false;
-  /** It has already been through a failover. A statement that crashes servers must not reach one after the other. */
+  /** The transaction has already been through a failover. A statement that crashes PostgreSQL must not reach one server after another. */
   isRetry = false;
-  /** The client has asked to cancel one of its statements. */
+  /** The client has sent a cancel request for a statement of this transaction. */
   isCancelled = false;
   ticket: Ticket | null = null;
-  /** How many of its writes a probe has followed. */
+  /** How many writes of this transaction were followed by a ticket query. */
   probes = 0;
   /** The probe before its COMMIT was sent, and is not repeated if it fails. */
   isProbedForCommit = false;
   /** The strongest kind of statement since the last ticket query, and the index in `statements` of the first one after that query. */
   unchecked: "read" | "call" | "write" = "read";
   uncheckedFrom = 0;
-  /** null: there were too many. */
+  /** The statements that have run, or null if there were too many to record. */
   statements: Statement[] | null = [];
-  /** CONTINUITY-7. null: not known. */
+  /** CONTINUITY-7. The sequence values after this transaction's statements, or null if they are unknown. */
   sequences: SequenceValues | "unchanged" | null = "unchanged";
   /** What BEGIN and SET TRANSACTION have set. A later mode overrides an earlier one. */
   modes: readonly string[] = [];
-  /** Session settings, which take effect if it commits. */
+  /** Session settings, which take effect if the transaction commits. */
   settings: (readonly [key: string, command: string])[] = [];
 
   constructor(budget: JournalBudget) {
     this.#budget = budget;
   }
 
-  /** Its requests with a complete response, in order; null: it cannot be replayed. */
+  /** The requests with a complete response, in order, or null if the transaction cannot be replayed. */
   get journal(): readonly Request[] | null {
     return this.#journal;
   }

@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 
-/** Longer than a drain and the stop after it usually take. */
+/** Backends are kept for longer than a drain and the stop after it usually take. */
 const keptForMs: SpanMs = 1000;
 
 export class AbandonedBackends {

@@ -15,18 +15,18 @@ const never = Number.NEGATIVE_INFINITY;
 export class CatalogCache {
   /** The last result, however old. */
   latest: Catalog | null = null;
-  /** Resolves when the read in progress ends; null: there is none. */
+  /** Resolves when the read in progress ends, or null if there is none. */
   reading: Promise<void> | null = null;
   #readAt: InstantMs = never;
   #pauseUntil: InstantMs = never;
   #changedAt: InstantMs = never;
   #expiredAt: InstantMs = never;
-  /** By role. */
+  /** When a read of the catalog last failed, by role. */
   readonly #failedAt = new Map<string, InstantMs>();
   /** Until when each word may have reached a function that hides state. */
   readonly #hidingStateUntil = new Map<string, InstantMs>();
 
-  /** Makes the next state report read it again, in case a change has bypassed the gate. */
+  /** Makes the next state report read the catalog again, in case a change has bypassed the gate. */
   expire(): void {
     this.#expiredAt = monotonicNow();
   }
@@ -40,7 +40,7 @@ export class CatalogCache {
     return this.#readAt < this.#changedAt && monotonicNow() < this.#changedAt + recentForMs;
   }
 
-  /** For a state report. null: it must be read again. */
+  /** Returns the catalog if it is fresh enough for a state report, or null if it must be read again. */
   fresh(now: InstantMs): Catalog | null {
     return Math.max(this.#changedAt, this.#expiredAt) < this.#readAt && now < this.#readAt + freshForMs
       ? this.latest
@@ -61,7 +61,7 @@ export class CatalogCache {
     return [...this.#hidingStateUntil].filter(([, until]) => since <= until).map(([word]) => word);
   }
 
-  /** Only while no other read is in progress. null: it failed. */
+  /** Reads the catalog, and resolves with null on failure. Call it only while no other read is in progress. */
   read(query: InternalQuery, role: string): Promise<Catalog | null> {
     const startedAt = monotonicNow();
     const result = readCatalog(query, this.latest).then((catalog) => {

@@ -21,7 +21,7 @@ export interface Catalog {
   readonly words: Readonly<Record<keyof typeof marker, ReadonlySet<string>>>;
 }
 
-/** Of function bodies in one response. The gate serves no other session while it analyzes them. */
+/** The target size of the function bodies in one response. The gate serves no other session while it analyzes them. */
 const pageBytes = 128 * 1024;
 /** Stands for the statements that fire triggers and rules, and evaluate defaults and constraints. */
 const anyWrite = "(any write)";
@@ -86,7 +86,7 @@ union all select distinct 'calls', case classid::regclass::text
   where classid::regclass::text in ('pg_proc', 'pg_rewrite', 'pg_policy')
     or not is_plain and classid::regclass::text not in ('pg_language', 'pg_am', 'pg_amproc', 'pg_type', 'pg_foreign_data_wrapper')`;
 
-/** `known`: the last result, which is reused if no function has changed. null: a query failed. */
+/** Reads the catalog, reusing the last result `known` if no function has changed. Resolves with null if a query fails. */
 export async function readCatalog(query: InternalQuery, known: Catalog | null): Promise<Catalog | null> {
   const run = async (sql: string) => stateItemsIn((await query.run(rowsQuery(sql, settings))).messages);
   const rows = await run(summary);
@@ -121,7 +121,7 @@ class CallGraph {
       Buffer.from(value ?? "", "base64").toString("latin1"),
       what === "trigger",
     );
-    // Only the declared volatility tells whether a function writes: in PL/pgSQL, SELECT INTO is a read.
+    // Only the declared volatility shows whether a function writes: in PL/pgSQL, SELECT INTO is a read.
     for (const word of words) if (word !== marker.writes) this.#addCall(caller, word);
     for (const { name: setting } of assignments)
       if (setting?.includes(".")) this.settingNames.add(detached(setting));

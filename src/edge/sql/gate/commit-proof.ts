@@ -23,11 +23,14 @@ import type { CatalogCache } from "./catalog-cache.ts";
 import { type InternalQuery, queryCancelled, retriesMax } from "./internal-query.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
-/** A configuration reload can change the level at any time. Shorter: more writes wait 0.1 ms for the gate to read it. */
+/**
+ * A configuration reload can change `client_min_messages` at any time. With a shorter validity, more writes wait 0.1 ms
+ * for the gate to read it.
+ */
 const levelValidForMs: SpanMs = 1000;
 /** Another PostgreSQL process delivers a cancel request, so it may hit a later statement. */
 const cancelsWithinMs: SpanMs = 10_000;
-/** A client that cancels does not want to wait for the standbys to return. Shorter: a busy host closes sessions needlessly. */
+/** A client that cancels does not want to wait for the standbys to return. With a shorter limit, a busy host closes sessions needlessly. */
 const provesWithinMs: SpanMs = 3000;
 const catalogWaitMaxMs: SpanMs = 100;
 /** insufficient_privilege, undefined_function, read_only_sql_transaction. */
@@ -68,13 +71,13 @@ export interface ProvenSession {
 export class CommitProof {
   readonly #session: ProvenSession;
   readonly #start: Pick<SessionStart, "user" | "isReplication">;
-  /** Whether the session received warnings when its level was last read. */
+  /** Whether the session received warnings when its `client_min_messages` was last read. */
   #warnings: "unknown" | "visible" | "hidden" = "unknown";
   #levelReadAt: InstantMs = never;
-  /** Of a cancel request that has not hit a statement yet. */
+  /** The arrival time of a cancel request that has not hit a statement yet. */
   #cancelledAt: InstantMs = never;
   #cancelTimer: NodeJS.Timeout | undefined;
-  /** The requests that the role has not been refused. */
+  /** The query variants that PostgreSQL has not yet denied to this role. */
   #levelQueries = levelQueries;
   #proofs = proofs;
   #isOpen = false;
@@ -123,7 +126,10 @@ export class CommitProof {
     this.#cancelledAt = never;
   }
 
-  /** For a response that leaves the session idle. `hasWriteTag`: see `ServerMessageScanner`. False: it is held, or the session is closed. */
+  /**
+   * Checks a response that leaves the session idle. Returns false if the response is held or the session was closed. For
+   * `hasWriteTag`, see `ServerMessageScanner`.
+   */
   mayForward(hasWriteTag: boolean): boolean {
     if (this.#start.isReplication) return this.#mayForwardUnproven();
     const now = monotonicNow();
@@ -138,7 +144,7 @@ export class CommitProof {
     return !needsCheck;
   }
 
-  /** For a response that ends a transaction while the next one is open or in flight. False: the session is closed. */
+  /** Checks a response that ends a transaction while the next one is open or in flight. Returns false if the session was closed. */
   mayForwardWhileBusy(): boolean {
     this.#isCheckOverdue = this.#levelReadAt + levelValidForMs <= monotonicNow();
     return this.#mayForwardUnproven();
@@ -199,7 +205,7 @@ export class CommitProof {
     }
   }
 
-  /** False: another session is reading it, and takes too long. */
+  /** Reads the catalog if that is due. Resolves with false if another session is reading it and takes too long. */
   async #refreshCatalog(): Promise<boolean> {
     const { catalog, query } = this.#session;
     const { user } = this.#start;

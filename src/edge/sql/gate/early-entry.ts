@@ -29,29 +29,29 @@ export class EarlyEntry {
   }
 
   /** For a connection to a closed gate: waits for an edge's greeting, and resets any other client. */
-  await(client: Socket, carrier: Socket): void {
-    if (greetingMax <= this.#greeting.size) return reset(carrier);
-    this.#greeting.add(carrier);
-    const timer = setTimeout(() => reset(carrier), greetsWithinMs);
+  await(client: Socket, tcpSocket: Socket): void {
+    if (greetingMax <= this.#greeting.size) return reset(tcpSocket);
+    this.#greeting.add(tcpSocket);
+    const timer = setTimeout(() => reset(tcpSocket), greetsWithinMs);
     const settle = (): void => {
       clearTimeout(timer);
-      this.#greeting.delete(carrier);
+      this.#greeting.delete(tcpSocket);
     };
     client
       .on("error", () => undefined)
-      .once("end", () => reset(carrier))
+      .once("end", () => reset(tcpSocket))
       .once("close", settle)
       .once("data", (first: Buffer) => {
         settle();
-        if (!this.tryAccept(client, first, carrier) && !this.#tryAcceptTls(client, first)) reset(carrier);
+        if (!this.tryAccept(client, first, tcpSocket) && !this.#tryAcceptTls(client, first)) reset(tcpSocket);
       });
   }
 
-  /** Takes over a connection that began with `first`. False: that is not the greeting of an early login. */
-  tryAccept(client: Socket, first: Buffer, carrier: Socket): boolean {
+  /** Takes over a connection that began with `first`. Returns false if that is not the greeting of an early login. */
+  tryAccept(client: Socket, first: Buffer, tcpSocket: Socket): boolean {
     if (!first.subarray(0, earlyGreeting.length).equals(earlyGreeting)) return false;
     client.pause().removeAllListeners("data").removeAllListeners("end");
-    const session = this.#side.admit(client, carrier);
+    const session = this.#side.admit(client, tcpSocket);
     if (session === null) return true;
     setTimeout(() => {
       if (this.#side.sessions.has(session)) session.destroy();
@@ -67,7 +67,7 @@ export class EarlyEntry {
   }
 
   close(): void {
-    for (const carrier of this.#greeting) reset(carrier);
+    for (const tcpSocket of this.#greeting) reset(tcpSocket);
     this.#side.close();
   }
 }

@@ -36,7 +36,10 @@ export class EdgeTls {
     this.#unsubscribe = trust.onChange(() => this.#updateAcceptor());
   }
 
-  /** Takes over a connection that began with `first`. False: that is not an edge's TLS greeting, or this gate has no certificate. */
+  /**
+   * Takes over a connection that began with `first`. Returns false if that is not an edge's TLS greeting, or this gate has
+   * no certificate.
+   */
   tryAccept(socket: Socket, first: Buffer): boolean {
     const handshake = handshakeIn(first);
     if (handshake === null || this.#acceptor === null) return false;

@@ -5,7 +5,7 @@ import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import { send } from "../send.ts";
 
-/** For the startup packet. PostgreSQL's `authentication_timeout` is 60 s. */
+/** The timeout for the startup packet. PostgreSQL's `authentication_timeout` is 60 s. */
 const firstPacketMs = 10_000;
 
 interface ClientEvents {
@@ -22,7 +22,7 @@ interface ClientEvents {
 export class GateClient {
   /** The TCP connection. */
   readonly carrier: Socket;
-  /** The same, or TLS over it. */
+  /** The socket that carries the protocol: the TCP connection itself, or TLS over it. */
   socket: Socket;
   readonly opening: ClientOpening;
   /** SESSION-2. The kernel has not accepted the last write yet. */

@@ -30,7 +30,7 @@ export interface GateCounts {
 
 export interface GateControl {
   readonly config: GateConfig;
-  /** null: it does not listen. */
+  /** The gate's listen address, or null while it is not listening. */
   readonly listensAt: Address | null;
   readonly state: GateState & { readonly verdict: GateVerdict };
   /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
@@ -58,7 +58,7 @@ export type GateUpdate =
 
 /** The other processes that run the same gate. */
 export interface GateSiblings {
-  share(news: GateUpdate): void;
-  /** SHAREDGATE-3. Resolves with the cancel request for PostgreSQL; null: it must not be forwarded. */
+  share(update: GateUpdate): void;
+  /** SHAREDGATE-3. Resolves with the cancel request for PostgreSQL, or with null if the request must not be forwarded. */
   redirect(cancelRequest: Buffer): Promise<Buffer | null>;
 }

@@ -13,7 +13,7 @@ const orderlyMs = 500;
 const turnMs = 100;
 /** How long a turn waits for a remote client. Its login takes several round trips, during which PostgreSQL is idle. */
 const farClientMs = 5;
-/** The same for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
+/** How long a turn waits for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
 const nearClientMs = 20;
 
 export interface Entrant {
@@ -35,7 +35,7 @@ export class GateEntry {
     this.#openedAt = now;
   }
 
-  /** False: the session must wait, and is released when its turn comes. */
+  /** Returns false if the session must wait, and is released when its turn comes. */
   mayEnter(entrant: Entrant, now: InstantMs): boolean {
     if (this.#openedAt + orderlyMs <= now || this.#entering === entrant) return true;
     if (this.#entering !== null) {

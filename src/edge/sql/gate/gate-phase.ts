@@ -49,7 +49,10 @@ export function phaseAfterResponse(
 
 type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenResponses" | "isAtEnd">;
 
-/** SESSION-7. The error for a session that is closed now. null: it is reset, because its outcome is unknown or its edge retries the login. */
+/**
+ * SESSION-7. Returns the error for a session that is closed now, or null if the connection must be reset because the
+ * outcome is unknown or the edge retries the login.
+ */
 export function finalErrorIn(
   phase: GatePhase,
   { isAnswered, isInTransaction, isBetweenResponses, isAtEnd }: Following,

@@ -68,14 +68,14 @@ export class GateSession implements ReportedSession, RespondingSession {
   proof: CommitProof | null = null;
   #database = "";
   #phase: GatePhase = "opening";
-  /** null: not connected yet. A client that is held costs PostgreSQL no connection. */
+  /** The connection to PostgreSQL, or null before it is opened. A client that is held uses no PostgreSQL connection. */
   #server: Socket | null = null;
   readonly #requests = new ClientMessageQueue(this.#follower);
   readonly #responses = new ResponseQueue(this);
-  /** Infinite while it is PostgreSQL's turn in a login. */
+  /** Until when a drain waits for the client. The value is infinite while a login waits for PostgreSQL. */
   #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
   readonly #since = monotonicNow();
-  /** From the startup packet, or else from the connection. */
+  /** The client's origin, taken from the startup packet, or else from the connection. */
   #origin: ClientOrigin;
   #backendKey: Buffer | null = null;
   /** The cancel key that the client has, if this session replaces another one; else null. */
@@ -84,12 +84,12 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRedirecting = false;
 
-  constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, carrier = client) {
+  constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, tcpSocket = client) {
     this.isNear = client.remoteAddress === client.localAddress;
     this.#origin = { address: addressOf(client), region: null };
     this.#target = target;
     this.#owner = owner;
-    this.#client = new GateClient(client, carrier, owner.tls, {
+    this.#client = new GateClient(client, tcpSocket, owner.tls, {
       received: (chunk) => this.#fromClient(chunk),
       ended: () => this.#clientEnded(),
       failed: () => this.destroy(),
@@ -108,7 +108,10 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.#client.isBlocked && monotonicNow() < this.#awaitsClientUntil;
   }
 
-  /** Whether a drain waits for it: it has a transaction or request in progress, or a login that is not stalled at a password prompt. */
+  /**
+   * Whether a drain waits for the session: it has a transaction or request in progress, or a login that is not stalled at a
+   * password prompt.
+   */
   get #mayFinish(): boolean {
     if (isLoggedIn(this.#phase)) return this.#follower.isBusy;
     const isLoggingIn = this.#phase === "logging-in" && this.#reporter !== null;
@@ -125,7 +128,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.proof?.cancelRequested();
   }
 
-  /** null: the client did not connect through an edge that can move it (OFFER-1). */
+  /** The state reporter, or null if the client did not connect through an edge that can move it (OFFER-1). */
   get reporter(): StateReporter | null {
     return this.#reporter;
   }
@@ -142,7 +145,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.release();
   }
 
-  /** The host of the client's edge; null: not known. */
+  /** The host of the client's edge, or null if unknown. */
   get hostName(): string | null {
     return this.#origin.hostName ?? this.#origin.region;
   }
@@ -172,7 +175,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return finalErrorIn(this.#phase, this.#follower);
   }
 
-  /** CONTINUITY-14. For an edge, when PostgreSQL has closed the connection during a request, without an error. */
+  /** CONTINUITY-14. Returns the notice that an edge gets when PostgreSQL has closed the connection during a request, without an error. */
   #exitNotice(): Buffer | null {
     const { isBetweenResponses, isAtEnd } = this.#follower;
     const isEdgeWaiting =
@@ -408,7 +411,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#server?.resume();
   }
 
-  /** True: the startup packet was forwarded. */
+  /** Forwards the startup packet or cancel request once it is complete. Returns true if a startup packet was forwarded. */
   #forwardFirstPacket(): boolean {
     const first = this.#client.negotiate();
     if (first === null) return false;

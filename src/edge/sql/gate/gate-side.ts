@@ -32,32 +32,35 @@ import { GateEntry } from "./gate-entry.ts";
 import { GateSession } from "./gate-session.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
-/** More than PostgreSQL's usual `max_connections`. Further connections are reset. */
+/** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
 const defaultSessionsMax = 5000;
 const reasonsMax = 20;
 /** Twice the time of a state report, a login and its first query, so that clients get CPU time too. */
 const loginTakesMs: SpanMs = 50;
-/** Between sessions that reconnect to this gate. A login takes 15 ms of a core. */
+/** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
-/** For all early logins. Longer: a switchover with thousands of sessions begins later, and has a shorter pause. */
+/**
+ * The time budget for all early logins. With a larger one, a switchover with thousands of sessions begins later but pauses
+ * for less time.
+ */
 const prepareWithinMs: SpanMs = 5000;
 
 export interface GateSideOptions {
   readonly member: string;
   readonly target: Address;
-  /** null: clients are served in plain text. */
+  /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   readonly edges: Pick<EdgeLiveness, "recordHeartbeat"> & {
-    tryAccept(socket: Socket, first: Buffer, carrier: Socket): boolean;
+    tryAccept(socket: Socket, first: Buffer, tcpSocket: Socket): boolean;
   };
   readonly metrics: Metrics;
-  /** Whether its clients only read, from a standby. */
+  /** Whether this group's clients only read, from a standby. */
   readonly isForReaders: boolean;
-  /** Its member is not primary yet (`early-entry.ts`). */
+  /** Whether the member is not primary yet (`early-entry.ts`). */
   readonly isEarly?: boolean;
   readonly sessionsMax?: number;
   readonly siblings?: GateSiblings | undefined;
-  /** Called after each change of its orders. */
+  /** Called after each change of this group's orders. */
   readonly onState?: () => void;
 }
 
@@ -102,13 +105,13 @@ export class GateSide implements SessionOwner<GateSession> {
     return busy;
   }
 
-  /** null: there are too many sessions, and the connection was reset. */
-  admit(client: Socket, carrier: Socket): GateSession | null {
+  /** Creates a session for the client. At the session limit, it resets the connection and returns null. */
+  admit(client: Socket, tcpSocket: Socket): GateSession | null {
     if ((this.#options.sessionsMax ?? defaultSessionsMax) <= this.#sessions.size) {
-      reset(carrier);
+      reset(tcpSocket);
       return null;
     }
-    const session = new GateSession(client, this.#options.target, this, carrier);
+    const session = new GateSession(client, this.#options.target, this, tcpSocket);
     this.#sessions.add(session);
     return session;
   }
@@ -134,7 +137,7 @@ export class GateSide implements SessionOwner<GateSession> {
     return outcome;
   }
 
-  /** Only while it has no sessions. */
+  /** Adopts the gate state of another process. Call it only while this group has no sessions. */
   restore(state: GateState): void {
     this.#state = state;
     this.#followState();
@@ -227,8 +230,8 @@ export class GateSide implements SessionOwner<GateSession> {
     return mode === "closed" ? Number.NEGATIVE_INFINITY : Math.min(holdAt, cutAt);
   }
 
-  tryAccept(socket: Socket, first: Buffer, carrier: Socket): boolean {
-    return this.#options.edges.tryAccept(socket, first, carrier);
+  tryAccept(socket: Socket, first: Buffer, tcpSocket: Socket): boolean {
+    return this.#options.edges.tryAccept(socket, first, tcpSocket);
   }
 
   edgeConnected(region: string): void {
@@ -288,7 +291,7 @@ export class GateSide implements SessionOwner<GateSession> {
 
   /**
    * Notifies the session that a cancel request names, and returns the request with that session's current key: the client knows only the
-   * key of its first session. null: there is no such session here.
+   * key of its first session. Returns null if there is no such session here.
    */
   cancel(request: Buffer): Buffer | null {
     const named = request.toString("hex", 8);

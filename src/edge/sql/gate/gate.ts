@@ -31,12 +31,12 @@ import type {
 } from "./gate-control.ts";
 import { GateSide } from "./gate-side.ts";
 
-/** The state of a session is reported after it was idle for so long. Shorter: more sessions survive a failover; longer: less load. */
+/** A session's state is reported after this idle time. A shorter time lets more sessions survive a failover, but adds load. */
 const reportEveryMs = 2000;
 /** Each report costs PostgreSQL some milliseconds. */
 const reportsAtOnceMax = 20;
 
-/** For read-only sessions to leave a member that is being promoted. Writes wait meanwhile. */
+/** How long read-only sessions have to leave a member that is being promoted. Writes wait meanwhile. */
 const leaveWithinMs: SpanMs = 400;
 
 export interface GateOrders {
@@ -54,13 +54,16 @@ export class MemberGate implements GateControl {
   readonly #early: EarlyEntry;
   readonly #edgeTls: EdgeTls;
   readonly #metrics: Metrics;
-  readonly #forget: () => void;
+  readonly #removeGauges: () => void;
   #reportTimer: NodeJS.Timeout | null = null;
   #loginEpoch: Epoch | null = null;
   #listensAt: Address | null = null;
   onLogin: ((epoch: Epoch | null) => void) | null = null;
 
-  /** `tls`: for clients that request it; null: plain text only. `siblings`: absent if only this process runs the gate. */
+  /**
+   * `tls` serves clients that request TLS; if it is null, only plain text is served. `siblings` is absent if only this
+   * process runs the gate.
+   */
   constructor(
     config: GateConfig,
     metrics: Metrics,
@@ -73,17 +76,17 @@ export class MemberGate implements GateControl {
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
       trust,
-      (client, carrier) => this.admit(client, carrier),
+      (client, tcpSocket) => this.admit(client, tcpSocket),
       (clients) => {
         for (const side of [this.writers, this.#readers]) void side.reconnect(clients);
       },
     );
     const edges = {
       recordHeartbeat: (region: RegionName) => this.#edges.recordHeartbeat(region),
-      tryAccept: (socket: Socket, first: Buffer, carrier: Socket) =>
+      tryAccept: (socket: Socket, first: Buffer, tcpSocket: Socket) =>
         edgeTls.tryAccept(socket, first) ||
         this.#edges.tryAccept(socket, first) ||
-        (!this.#isPrimary && this.#early.tryAccept(socket, first, carrier)),
+        (!this.#isPrimary && this.#early.tryAccept(socket, first, tcpSocket)),
     };
     this.#edgeTls = edgeTls;
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
@@ -100,7 +103,7 @@ export class MemberGate implements GateControl {
     };
     const labels = { member: config.member };
     for (const [name, read] of Object.entries(gauges)) metrics.gauge(name, labels, read);
-    this.#forget = () => {
+    this.#removeGauges = () => {
       for (const name of Object.keys(gauges)) metrics.forget(name, labels);
     };
   }
@@ -121,7 +124,7 @@ export class MemberGate implements GateControl {
     return { writers: this.writers.state, readers: this.#readers.state };
   }
 
-  /** Before it listens: takes the `orders` of another process. */
+  /** Adopts the `orders` of another process. Call it before `listen`. */
   restore({ writers, readers }: GateOrders): void {
     this.writers.restore(writers);
     this.#readers.restore(readers);
@@ -162,9 +165,9 @@ export class MemberGate implements GateControl {
     return this.writers.cancel(request) ?? this.#readers.cancel(request);
   }
 
-  learn(news: GateUpdate): void {
-    if (news.kind === "edge-heard") this.#edges.recordLocally(news.region);
-    else for (const side of [this.writers, this.#readers]) side.catalogOf(news.database).invalidate();
+  learn(update: GateUpdate): void {
+    if (update.kind === "edge-heard") this.#edges.recordLocally(update.region);
+    else for (const side of [this.writers, this.#readers]) side.catalogOf(update.database).invalidate();
   }
 
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
@@ -212,7 +215,7 @@ export class MemberGate implements GateControl {
 
   close(): Promise<void> {
     if (this.#reportTimer) clearInterval(this.#reportTimer);
-    this.#forget();
+    this.#removeGauges();
     this.#listensAt = null;
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
@@ -225,11 +228,11 @@ export class MemberGate implements GateControl {
     });
   }
 
-  /** A standby that is draining accepts no new readers. `carrier`: the TCP connection below a TLS client. */
-  admit(client: Socket, carrier = client): void {
+  /** A standby that is draining accepts no new readers. `tcpSocket` is the TCP connection below a TLS client. */
+  admit(client: Socket, tcpSocket = client): void {
     const side = this.#isPrimary ? this.writers : this.#readers;
-    if (!this.#isPrimary && side.verdict() !== "pass") return this.#early.await(client, carrier);
-    side.admit(client, carrier);
+    if (!this.#isPrimary && side.verdict() !== "pass") return this.#early.await(client, tcpSocket);
+    side.admit(client, tcpSocket);
   }
 
   get #isPrimary(): boolean {

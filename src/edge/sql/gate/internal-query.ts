@@ -4,13 +4,13 @@ import { isUnconfirmed } from "../protocol/server-messages.ts";
 
 export interface QueriedSession {
   sendToServer(request: Buffer): void;
-  /** Notifications and changed parameters. */
+  /** Queues NotificationResponse and ParameterStatus messages, which belong to the client. */
   queueForClient(messages: Buffer): void;
 }
 
 export interface InternalResponse {
   readonly messages: readonly Message[];
-  /** The first SQLSTATE; null: the request succeeded. A cancelled wait for standbys counts as `queryCancelled`. */
+  /** The first SQLSTATE, or null if the request succeeded. A cancelled wait for standbys counts as `queryCancelled`. */
   readonly error: string | null;
 }
 

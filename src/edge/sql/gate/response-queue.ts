@@ -14,11 +14,11 @@ import type { StatementHistory } from "./statement-history.ts";
 
 export interface RespondingSession {
   readonly history: StatementHistory;
-  /** null: the session has not started, or is on a standby. */
+  /** The commit proof, or null if the session has not started, or is on a standby. */
   readonly proof: CommitProof | null;
-  /** It replaces a session at another member. */
+  /** Whether this session replaces one at another member. */
   readonly hasMoved: boolean;
-  /** Its login is complete, and its requests are the client's own. */
+  /** Whether the session's login is complete, and its requests are the client's own. */
   readonly isActive: boolean;
   /** Whether the gate could send a query of its own after so many more ReadyForQuery messages. */
   canQueryAfter(readyCount: number): boolean;
@@ -42,7 +42,7 @@ export class ResponseQueue {
     return this.#chunks.length === 0;
   }
 
-  /** Without a check. Only for the notifications of an idle session. */
+  /** The queued chunks, bypassing the check. Use this only for the notifications of an idle session. */
   get unchecked(): readonly Buffer[] {
     return this.#chunks;
   }
@@ -51,7 +51,7 @@ export class ResponseQueue {
     this.#chunks.push(chunk);
   }
 
-  /** The first chunk. null: there is none, or its check has closed the session or begun a commit proof. */
+  /** Returns the first chunk, or null if there is none, or its check has closed the session or begun a commit proof. */
   peek(): Buffer | null {
     const chunk = this.#chunks[0];
     if (chunk === undefined || this.#isFirstChecked) return chunk ?? null;

@@ -32,7 +32,10 @@ const replayEveryMs: SpanMs = 5;
 const replayWithinMs: SpanMs = 1000;
 /** An edge moves a session as soon as it has the offer. If it takes longer than this, it cannot move it. */
 const leavesWithinMs: SpanMs = 3000;
-/** The same in a switchover. Longer: after a cancelled switchover, sessions that did not move wait longer. */
+/**
+ * How long an edge has to accept an offer in a switchover. After a cancelled switchover, sessions that did not move wait
+ * up to this long.
+ */
 const leavesSoonMs: SpanMs = 1000;
 
 export interface ReportedSession {
@@ -46,7 +49,7 @@ export interface ReportedSession {
   readonly catalog: CatalogCache;
   /** Forwards the messages that were held during a query. */
   release(): void;
-  /** Sends it to the edge. False: the lease does not permit that now. */
+  /** Sends the offer to the edge. Returns false if the lease does not permit that now. */
   offer(offer: Buffer): boolean;
   /** Closes a session that can neither stay nor move. `finalError`: the cause, if that is not a change of primary. */
   close(finalError?: Buffer): void;
@@ -69,7 +72,7 @@ export class StateReporter {
   #owner: ReporterOwner;
   readonly #start: Pick<SessionStart, "user" | "database" | "isEarly">;
   readonly #startedAt = monotonicNow();
-  /** The last result, and `passedBytes` at that time; null: the session was not queried yet. */
+  /** The last result, and `passedBytes` at that time, or null if the session was not queried yet. */
   #known: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
@@ -79,9 +82,9 @@ export class StateReporter {
   /** STATEQUERY-2. */
   #replayTimer: NodeJS.Timeout | null = null;
   #mustMove = false;
-  /** STATEQUERY-3. null: the edge has no planned offer, or has not accepted it in time. */
+  /** STATEQUERY-3. This timer runs while the edge may still accept a planned offer. */
   #leaveTimer: NodeJS.Timeout | null = null;
-  /** EARLY-1. Sent with the next offer; null: no switchover is near. */
+  /** EARLY-1. The next primary to announce with the next offer, or null if no switchover is being prepared. */
   #next: NextPrimary | null = null;
   #isWarm = false;
 
@@ -104,7 +107,7 @@ export class StateReporter {
     return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
   }
 
-  /** Its commits do not wait for a standby. */
+  /** The session's commits do not wait for a standby. */
   get isAsynchronous(): boolean {
     return this.#session.history.isAsynchronous ?? this.#start.isEarly;
   }
@@ -168,7 +171,7 @@ export class StateReporter {
   /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
   announceNext(next: NextPrimary): void {
     this.#next = next;
-    // Its database or role may have got new defaults since it was last queried.
+    // The session's database or role may have got new defaults since it was last queried.
     this.#isWarm = this.isWarm;
     this.#known = null;
     this.report();
@@ -315,7 +318,7 @@ export class StateReporter {
     const offer = offerMessage({ isPlanned, passedBytes, remake, ...(next && { next }) });
     const isSent = this.#session.offer(offer);
     if (!isSent) this.#next = next;
-    // If it stayed, it could read stale data.
+    // If the session stayed, it could read stale data.
     if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), leavesWithinMs);
     else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#stay(), leavesSoonMs);
   }

@@ -32,7 +32,7 @@ export const anyStatement = "(any statement)";
 const [query, parse, bind] = [..."QPB"].map(code);
 const reportComment = `-- ${reportRequest}`;
 const namesMax = 50;
-/** About 300 KB. */
+/** This many words take about 300 KB. */
 const wordsMax = 5000;
 const always = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
@@ -48,7 +48,7 @@ export class StatementHistory implements MessageTap {
   hasNewPosition = false;
   /** A statement may have changed the catalog, and the gate has not announced that. */
   hasChangedCatalog = false;
-  /** Whether the client has set `synchronous_commit` below `on`; null: it has not set it. */
+  /** Whether the client has set `synchronous_commit` below `on`, or null if it has not set it. */
   isAsynchronous: boolean | null = null;
   readonly #names = new Set<string>();
   /** The last round in which each word was used. A round lasts until the session is idle. */
@@ -57,18 +57,18 @@ export class StatementHistory implements MessageTap {
   #isRoundOver = false;
   /** Old words were dropped to bound the memory. */
   #hasForgotten = false;
-  /** The body of its Parse. */
+  /** The body of the Parse message that created the unnamed statement. */
   #unnamed: string | null = null;
   #unnamedEffects: TextEffects | null = null;
   /** Prepared statements that set `holdfast.after`, or a setting whose name is a parameter. */
   readonly #positionSetters = new Map<string, "always" | "by-parameter">();
 
-  /** Of the custom settings that the statements have set. */
+  /** The names of the custom settings that the statements have set. */
   get settingNames(): readonly string[] {
     return [...this.#names];
   }
 
-  /** Empty if there is no unnamed statement. */
+  /** The unnamed prepared statement as a state item, or an empty list if there is none. */
   get unnamed(): readonly StateItem[] {
     if (this.#unnamed === null) return [];
     const { text, types } = parseIn(this.#unnamed);
@@ -145,12 +145,12 @@ export class StatementHistory implements MessageTap {
         : sets === "always";
   }
 
-  /** A FunctionCall message. */
+  /** Records a FunctionCall message. */
   #call(oid: number): void {
     if (firstUserOid <= oid || settingFunctions.includes(oid)) this.#use(marker.hidesState, this.#round);
   }
 
-  /** `statement`: the name in a Parse; null: it is a simple query. */
+  /** `statement` is the statement name in a Parse message, or null for a simple query. */
   #add({ words, assignments, isStored, changesCatalog }: TextEffects, statement: string | null): void {
     if (statement || isStored) for (const word of words) this.#use(word, always);
     else if (statement === null || words === unknownEffects.words)

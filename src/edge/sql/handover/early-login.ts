@@ -19,7 +19,7 @@ export class EarlyLogin {
   readonly next: NextPrimary;
   readonly upstream: Socket;
   readonly #successor: Successor;
-  /** Sent after the startup packet. */
+  /** The number of bytes sent after the startup packet. */
   #sentBytes = 0;
   #isBegun = false;
 
@@ -35,7 +35,7 @@ export class EarlyLogin {
     this.upstream.write(Buffer.concat([earlyGreeting, start]));
   }
 
-  /** False: the login has failed. */
+  /** Handles bytes from the next primary. Returns false if the login has failed. */
   receive(chunk: Buffer): boolean {
     const step = this.#successor.receive(chunk);
     if (step.kind === "continues") this.#send(step.send);

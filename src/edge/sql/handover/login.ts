@@ -16,11 +16,11 @@ import { int32, type Message, MessageReader, message, textsIn } from "../../../h
 const mechanism = "SCRAM-SHA-256";
 /** The codes of authentication requests. */
 const request = { ok: 0, mechanisms: 10, challenge: 11, outcome: 12 } as const;
-/** Longer than any login. */
+/** No valid login exchanges this many bytes. */
 const loginMaxBytes = 64 * 1024;
 
 export interface RecordedLogin {
-  /** null: PostgreSQL required no password. */
+  /** The client's SCRAM exchange, or null if PostgreSQL required no password. */
   readonly scram: { readonly authMessage: string; readonly proof: Buffer } | null;
   /** The cancel key that the client has received. */
   readonly key: Buffer | null;
@@ -45,7 +45,7 @@ export class LoginRecorder {
   #lastRequest: number | null = null;
   #hasSentOther = false;
 
-  /** null: the login cannot continue at another PostgreSQL. */
+  /** The stage of the SCRAM exchange, or null if the login cannot continue at another PostgreSQL. */
   get stage(): LoginStage | null {
     if (!this.#isKnown || this.#hasSentOther || this.#server.rest.length > 0) return null;
     if (this.#lastRequest === request.mechanisms) return "offered";
@@ -65,13 +65,13 @@ export class LoginRecorder {
     for (const { type, body } of this.#server.read(bytes)) this.#record(type, body);
   }
 
-  /** null: the login cannot be repeated. */
+  /** The recorded login, or null if it cannot be repeated. */
   get seen(): RecordedLogin | null {
     if (!this.#isKnown) return null;
     const common = { key: this.#key, settings: this.#settings };
     if (this.#proofs.length === 0) return { ...common, scram: null };
     const [first = "", last = ""] = this.#proofs;
-    // Mechanism, length, then the header of channel binding, which ends in a second comma.
+    // SASLInitialResponse has the mechanism, a length, and then the channel binding header, which ends in a second comma.
     const bare = /^SCRAM-SHA-256\0.{4}[ny],[^,]*,(.*)$/s.exec(first)?.[1];
     const [, withoutProof, proof] = /^(.*),p=([A-Za-z0-9+/=]+)$/s.exec(last) ?? [];
     if (bare === undefined || withoutProof === undefined || proof === undefined || this.#proofs.length !== 2)
@@ -106,13 +106,13 @@ function recordParameter(settings: Map<string, string>, body: Buffer): void {
 const hmac = (key: Buffer, text: string): Buffer => createHmac("sha256", key).update(text, "latin1").digest();
 const xor = (a: Buffer, b: Buffer): Buffer => Buffer.from(a.map((byte, at) => byte ^ (b[at] ?? 0)));
 
-/** null: the password has changed. */
+/** Derives the SCRAM ClientKey from the recorded proof. Returns null if the password has changed. */
 export function clientKeyOf(scram: NonNullable<RecordedLogin["scram"]>, storedKey: Buffer): Buffer | null {
   const key = xor(scram.proof, hmac(storedKey, scram.authMessage));
   return createHash("sha256").update(key).digest().equals(storedKey) ? key : null;
 }
 
-/** LOGIN-2. The messages that tell a client that its proof was accepted. */
+/** LOGIN-2. The messages that confirm to a client that its proof was accepted. */
 export function acceptanceOf(
   { authMessage }: NonNullable<RecordedLogin["scram"]>,
   serverKey: Buffer,
@@ -131,7 +131,7 @@ export class Login {
     this.#clientKey = clientKey;
   }
 
-  /** null: the request needs no response. Throws if the login cannot continue. */
+  /** Returns the response to an authentication request, or null if it needs none. Throws if the login cannot continue. */
   respond({ body }: Pick<Message, "type" | "body">): Buffer | null {
     const kind = body.readUInt32BE(0);
     const rest = body.toString("latin1", 4);

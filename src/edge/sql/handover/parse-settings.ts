@@ -27,7 +27,7 @@ const customNamesMax = 50;
 const relativeDates = ["'now", "'today", "'tomorrow", "'yesterday"];
 
 export class ParseSettings {
-  /** Grows with each change. */
+  /** This counter grows with each change. */
   version = 0;
   /** Custom settings that finished transactions have set. Even after SET LOCAL or a rollback they exist, with an empty value. */
   readonly customNames = new Set<string>();
@@ -57,13 +57,13 @@ export class ParseSettings {
     this.#changedInTransaction.add(aspect);
   }
 
-  /** A statement has certainly set it. */
+  /** Records a custom setting that a statement has certainly set. */
   defined(name: string): void {
     if (!this.customNames.has(name) && this.customNames.size + this.#newNames.size < customNamesMax)
       this.#newNames.add(detached(name));
   }
 
-  /** `isLost`: a failover has interrupted it. */
+  /** `isLost` is true if a failover has interrupted the transaction. */
   endTransaction(isLost: boolean): void {
     if (this.#newNames.size > 0) {
       if (!isLost) for (const name of this.#newNames) this.customNames.add(name);

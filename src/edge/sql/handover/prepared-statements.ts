@@ -13,13 +13,13 @@ import { ParseSettings } from "./parse-settings.ts";
 
 /** What a statement must be like in the next session. */
 export interface Expectation {
-  /** Type OIDs; null: they were never described. */
+  /** The type OIDs of the parameters, or null if PostgreSQL never described them. */
   readonly parameters: readonly number[] | null;
-  /** The body of a RowDescription, or empty for NoData; null: they were never described. */
+  /** The body of the RowDescription. It is empty for NoData, and null if PostgreSQL never described the columns. */
   readonly columns: string | null;
-  /** Its text may mean something else under the session's current settings. */
+  /** The statement's text may mean something else under the session's current settings. */
   readonly mayChangeMeaning: boolean;
-  /** It was prepared under another search path or role, so it may be valid there even if it is not now. */
+  /** The statement was prepared under another search path or role, so it may be valid there even if it is not now. */
   readonly hadOtherPath: boolean;
 }
 
@@ -27,12 +27,12 @@ export interface Expectations {
   of(name: string, text: string): Expectation;
   /** Custom settings that must exist, at least with an empty value. */
   readonly customSettings: readonly string[];
-  /** Prepared by the transaction that a failover has interrupted. The recovery prepares them again. */
+  /** The statements prepared by the transaction that a failover has interrupted. The recovery prepares them again. */
   readonly interrupted: readonly (PreparedStatement & Expectation)[];
 }
 
 interface Prepared {
-  /** null: it was made by PREPARE, or is no longer needed. */
+  /** The contents of the Parse message, or null if SQL's PREPARE created the statement or the contents are no longer needed. */
   source: PreparedStatement | null;
   /** null if the statement affects neither settings nor other prepared statements. */
   readonly effects: TextEffects | null;
@@ -92,7 +92,7 @@ export class PreparedStatements {
   #completed = 0;
   /** An extended-protocol message has failed, so PostgreSQL skips all up to the next Sync. */
   #isSkipping = false;
-  /** False: a response did not match its request, or there are too many statements. */
+  /** This becomes false when a response does not match its request, or there are too many statements. */
   #isReliable = true;
 
   /** No request is in flight. What is left are messages that PostgreSQL has ignored, such as a Sync during COPY. */
@@ -171,7 +171,7 @@ export class PreparedStatements {
   #prepared(name: string, prepared: Prepared): void {
     prepared.settingsVersion = this.#settings.version;
     const lost = this.#interrupted.get(name);
-    // A recovery prepares it again without describing it.
+    // A recovery prepares the statement again without describing it.
     if (lost !== undefined && lost.source?.text === prepared.source?.text) {
       prepared.parameters = lost.parameters;
       prepared.columns = lost.columns;

@@ -13,7 +13,7 @@ import type { Expectation, Expectations } from "./prepared-statements.ts";
 export type ExpectedState = Restore & { readonly expected?: Expectations };
 
 export interface RestoreStep {
-  /** Without their Sync. */
+  /** The messages of the request, without the final Sync. */
   readonly messages: readonly Buffer[];
   check(response: readonly Message[]): StepResult;
 }
@@ -35,14 +35,14 @@ const unknown: Expectation = {
 };
 /** SQLSTATE classes with which PostgreSQL rejects a statement after a schema change. */
 const invalidStatement = ["42", "3F", "22", "0A"];
-/** Without these, no result column comes from a table. */
+/** Without one of these keywords, no result column comes from a table. */
 const tableWords = ["from", "table", "returning"];
 
 export function restoreSteps(state: ExpectedState): readonly RestoreStep[] {
   const { settings, defaults = [], statements, unnamed, commands = "", expected } = state;
   const expectationOf = (name: string, text: string) => expected?.of(name, text) ?? unknown;
   return [
-    // Its failure is harmless: the role may not call `set_config`, and the setting then is as in any new session.
+    // A failure of this step is harmless: the role may not call `set_config`, and the setting then is as in any new session.
     ...unreportedSettings(state).map((name) => ({ messages: define(name), check: () => done })),
     required(
       ...settings.flatMap((setting) => setConfig(setting, false)),
@@ -89,7 +89,7 @@ function prepare(statement: PreparedStatement, expectation: Expectation): Restor
   return verified([parse(typed)], typed, expectation);
 }
 
-/** PREPARE or LISTEN. */
+/** Builds the step that repeats a PREPARE or LISTEN command. */
 function runCommand(command: PreparedStatement, expectationOf: Expectations["of"]): RestoreStep {
   const { text, parameterTypes: parameters } = command;
   const messages = [parse(command), bind, execute];
@@ -123,7 +123,7 @@ function verified(
       const error = errorOf(response);
       if (error !== null && !invalidStatement.includes(error.code.slice(0, 2))) return failed(error.message);
       if (error === null && !mayChangeMeaning && hasSameShape(response, expectation)) return done;
-      // The old session could still run it, and some drivers never prepare a named statement again.
+      // The old session could still run the statement, and some drivers never prepare a named statement again.
       if (name !== "" && (mayChangeMeaning || hadOtherPath))
         return failed(`the statement "${name}" was prepared under other settings`);
       return { kind: "follow-up", step: required(close(name), parse(placeholderFor(statement))) };
@@ -149,7 +149,10 @@ function hasSameShape(response: readonly Message[], { parameters, columns }: Exp
   return columns === null || namesAndTypes(columns) === namesAndTypes(bodyOf("T"));
 }
 
-/** Of a RowDescription. After each name come table (4 bytes), column (2), type (4), size (2), modifier (4) and format (2). */
+/**
+ * Extracts the column names and types from a RowDescription. Each name is followed by the table (4 bytes), column (2),
+ * type (4), size (2), modifier (4) and format (2).
+ */
 function namesAndTypes(body: string): string {
   let shape = "";
   for (let at = 2, end = body.indexOf("\0", at); 0 <= end; at = end + 19, end = body.indexOf("\0", at))

@@ -11,12 +11,12 @@ import { Successor, type SuccessorStep } from "./successor.ts";
 export class SessionMove {
   readonly since: InstantMs = monotonicNow();
   readonly login: RecordedLogin;
-  /** LOGIN-2. The messages that complete the client's own login; null: it is already logged in. */
+  /** LOGIN-2. The messages that complete the client's own login, or null if the client is already logged in. */
   readonly acceptance: Buffer | null;
   readonly #clientKey: Buffer | null;
   readonly #state: ExpectedState;
   #successor: Successor | null = null;
-  /** Sent after the startup packet in the current attempt. */
+  /** The number of bytes sent after the startup packet in the current attempt. */
   #sentBytes = 0;
   #isEarly = false;
 

@@ -21,7 +21,7 @@ export class ClientMessageQueue {
     return this.#passedBytes;
   }
 
-  /** null: the queue is empty. */
+  /** The next chunk, or null if the queue is empty. */
   get next(): Buffer | null {
     return this.#chunks[0] ?? null;
   }

@@ -14,7 +14,7 @@ export type OpeningStep =
   | { readonly kind: "no-tls" }
   /** An encryption request is declined, and the client may continue in plain text. */
   | { readonly kind: "refused" }
-  /** `handshake`: the bytes of a direct handshake so far; null: the client sent an SSLRequest, and waits for the response. */
+  /** `handshake`: the bytes of a direct handshake so far, or null if the client sent an SSLRequest, and waits for the response. */
   | { readonly kind: "tls"; readonly handshake: Buffer | null }
   | { readonly kind: "start" | "cancel"; readonly packet: Buffer; readonly rest: Buffer };
 
@@ -34,7 +34,7 @@ export class ClientOpening {
     return this.#isSecure;
   }
 
-  /** Received, and not consumed yet. */
+  /** The bytes that were received and not consumed yet. */
   get bytes(): Buffer {
     return this.#first;
   }

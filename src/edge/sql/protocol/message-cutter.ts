@@ -25,7 +25,7 @@ const [dataRow, copyData, offer] = [..."Dd~"].map(code);
 /** Receives the bodies of some types of message. */
 export interface MessageTap {
   readonly types: Uint8Array;
-  /** The body is `bytes[from..to)`, and valid only during the call. Of a longer body than `wholeMaxBytes`, it is the beginning. */
+  /** The body is `bytes[from..to)`, and valid only during the call. A body longer than `wholeMaxBytes` is truncated. */
   message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void;
 }
 
@@ -40,7 +40,7 @@ export class MessageCutter {
   #headerRead = 0;
   #length = 0;
   #bodyRead = 0;
-  /** Its body so far; null: the tap does not want it, or has got it. */
+  /** The body read so far, or null if the tap does not need it or has already received it. */
   #body: Buffer | null = null;
 
   /** `onMessage` is called when a body begins. Of consecutive rows it may get only the first. */
@@ -49,7 +49,7 @@ export class MessageCutter {
     this.#tap = tap;
   }
 
-  /** Where the current message begins in the current chunk; negative: in an earlier one. */
+  /** Where the current message begins in the current chunk. The offset is negative if it began in an earlier one. */
   get beganAt(): number {
     return this.#beganAt;
   }
@@ -117,7 +117,7 @@ export class MessageCutter {
   }
 }
 
-/** `at` if the message there is not whole. */
+/** Returns the end of the message that begins at `at`, or `at` itself if that message is incomplete. */
 function endOfWhole(chunk: Buffer, at: number): number {
   if (chunk.length < at + headerBytes) return at;
   const end = at + 1 + Math.max(4, lengthAt(chunk, at + 1));

@@ -32,13 +32,13 @@ export class SessionFollower {
   #syncs = 0;
   /** Extended-protocol messages were sent, and no Sync after them. */
   #unsynced = false;
-  /** The same, even if they follow a Query that is still in flight. */
+  /** Like `#unsynced`, but also set if the messages follow a Query that is still in flight. */
   #isInRequest = false;
   /** The queries that follow such messages. If the messages fail, the server skips everything up to the Sync. */
   #queriesBehind = 0;
   #hasFailed = false;
   #isCopying = false;
-  /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY; null: it has sent neither. */
+  /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY, or null if it has sent neither. */
   #syncsAfterCopy: number | null = null;
   /** The server has sent an error and no ReadyForQuery after it, or the client has sent Terminate. */
   #isAtEnd = false;
@@ -188,7 +188,7 @@ export class SessionFollower {
 
 const BACKEND_KEY = code("K");
 
-/** The body of BackendKeyData, a process ID and a secret; null: it is not among these messages. */
+/** The body of BackendKeyData, a process ID and a secret, or null if it is not among these messages. */
 export function backendKeyIn(messages: Buffer): Buffer | null {
   for (let at = 0; at + 9 <= messages.length; at += 1 + messages.readUInt32BE(at + 1))
     if (messages[at] === BACKEND_KEY)

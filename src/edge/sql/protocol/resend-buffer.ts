@@ -7,7 +7,7 @@ export const bufferedMaxBytes = 1024 * 1024;
 export class ResendBuffer {
   #pieces: Piece[] = [];
   #bufferedBytes = 0;
-  /** Sent to the current session after the startup packet. */
+  /** The number of bytes sent to the current session after the startup packet. */
   #sentBytes = 0;
 
   add(piece: Piece): void {
@@ -28,7 +28,7 @@ export class ResendBuffer {
     this.#sentBytes = sentBytes + this.#bufferedBytes;
   }
 
-  /** Drops the first `passedBytes` of the session. False: the bytes after them are no longer buffered. */
+  /** Drops the first `passedBytes` of the session. Returns false if the bytes after them are no longer buffered. */
   keepAfter(passedBytes: number): boolean {
     const from = passedBytes - (this.#sentBytes - this.#bufferedBytes);
     if (from < 0 || this.#bufferedBytes < from || bufferedMaxBytes < this.#bufferedBytes) return false;

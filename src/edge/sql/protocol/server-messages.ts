@@ -12,12 +12,12 @@ export interface ScanResult {
   hasUnconfirmedCommit: boolean;
   /** A statement failed with `query_canceled`. */
   hasCancelledStatement: boolean;
-  /** It has a COMMIT tag, or a ReadyForQuery outside a transaction block. */
+  /** The chunk has a COMMIT tag, or a ReadyForQuery outside a transaction block. */
   endsTransaction: boolean;
   readyCount: number;
-  /** Of the first error that says that `currval` or `lastval` has no value. */
+  /** The position of the first error that says that `currval` or `lastval` has no value. */
   noSequenceAt: number | null;
-  /** Of the errors from placeholders for stale prepared statements. */
+  /** The positions of the errors from placeholders for stale prepared statements. */
   staleAt: number[] | null;
 }
 
@@ -32,7 +32,7 @@ const otherReadTags = ["RESET", "RELEASE", "ROLLBACK", "DISCARD", "DEALLOCATE", 
   tagWord,
 );
 
-/** `body`: of a notice. */
+/** Whether the body of a NoticeResponse reports a cancelled wait for synchronous replication. */
 export function isUnconfirmed(body: Buffer): boolean {
   return hasField(body, "RSyncRepWaitForLSN");
 }

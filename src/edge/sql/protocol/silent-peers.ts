@@ -13,8 +13,11 @@ import { endianness } from "node:os";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { reset } from "../../clients/reset.ts";
 
-/** Retransmissions or probes. Their interval doubles from 0.2 s, so this is 25 s, a little more than keepalives take. */
-const unansweredMax = 7;
+/**
+ * The limit on unacknowledged retransmissions or probes. Their interval doubles from 0.2 s, so this is 25 s, a little more
+ * than keepalives take.
+ */
+const unacknowledgedMax = 7;
 const checkEveryMs: SpanMs = 5000;
 /** On a system without these files, no connection is reset early. */
 const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
@@ -28,12 +31,12 @@ const retrying =
 
 export class SilentPeers {
   readonly #sockets = new Set<Socket>();
-  readonly #unansweredMax: number;
+  readonly #unacknowledgedMax: number;
   readonly #everyMs: SpanMs;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(unanswered = unansweredMax, everyMs = checkEveryMs) {
-    this.#unansweredMax = unanswered;
+  constructor(unacknowledged = unacknowledgedMax, everyMs = checkEveryMs) {
+    this.#unacknowledgedMax = unacknowledged;
     this.#everyMs = everyMs;
   }
 
@@ -51,7 +54,7 @@ export class SilentPeers {
 
   async #check(): Promise<void> {
     const texts = await Promise.all(tables.map((file) => readFile(file, "latin1").catch(() => "")));
-    const silent = new Set(texts.flatMap((text) => silentPeersIn(text, this.#unansweredMax)));
+    const silent = new Set(texts.flatMap((text) => silentPeersIn(text, this.#unacknowledgedMax)));
     if (silent.size > 0)
       for (const socket of this.#sockets)
         if (silent.has(nameOf(socket.localPort, socket.remoteAddress, socket.remotePort))) reset(socket);
@@ -64,8 +67,8 @@ export class SilentPeers {
 export function silentPeersIn(table: string, least: number): readonly string[] {
   return [...table.matchAll(retrying)].flatMap(
     ([, , localPort = "", host = "", port = "", kind, retransmits = "", probes]) => {
-      const unanswered = kind === "1" ? Number.parseInt(retransmits, 16) : Number(probes);
-      if (unanswered < least) return [];
+      const unacknowledged = kind === "1" ? Number.parseInt(retransmits, 16) : Number(probes);
+      if (unacknowledged < least) return [];
       return [nameOf(Number.parseInt(localPort, 16), hostOf(host), Number.parseInt(port, 16))];
     },
   );
@@ -81,7 +84,7 @@ function hostOf(hex: string): string {
   if (endianness() === "LE") bytes.swap32();
   if (bytes.length === 4) return bytes.join(".");
   const groups = Array.from({ length: 8 }, (_, at) => bytes.readUInt16BE(2 * at).toString(16));
-  // As Node writes the addresses of sockets.
+  // Format the address as Node formats socket addresses.
   return new SocketAddress({ address: groups.join(":"), family: "ipv6" }).address;
 }
 

@@ -11,7 +11,10 @@ import { type CertificateOptions, Certificates } from "../../clients/certificate
 import type { Metrics } from "../../telemetry/metrics.ts";
 
 const protocol = "postgresql";
-/** As PostgreSQL's. libpq may read only this much of a record, and an asynchronous client then waits for ever for the rest. */
+/**
+ * PostgreSQL uses the same TLS record size. libpq may read only this much of a record, and an asynchronous client then
+ * waits for ever for the rest.
+ */
 const recordMaxBytes = 8192;
 
 export const tlsAccepted = Buffer.from("S");

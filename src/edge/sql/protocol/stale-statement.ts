@@ -12,13 +12,13 @@ export const staleMark = "holdfast: prepare this statement again";
 const textType = 25;
 const parametersMax = 65_535;
 
-/** Drivers recognize it by its routine. */
+/** Drivers recognize this error by its routine field. */
 const resultTypeChanged = message(
   "E",
   "SERROR\0VERROR\0C0A000\0Mcached plan must not change result type\0Fplancache.c\0RRevalidateCachedQuery\0\0",
 );
 
-/** It takes the same number of parameters, so that a Bind gets as far as planning. */
+/** The placeholder takes the same number of parameters, so that a Bind gets as far as planning. */
 export function placeholderFor({ name, text, types }: PreparedStatement): PreparedStatement {
   let count = types.length;
   for (const token of tokenize(text)?.[0]?.tokens ?? [])

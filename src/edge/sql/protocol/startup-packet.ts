@@ -24,9 +24,9 @@ const forGate = { [hostParameter]: null, [movesParameter]: null, [firstKeyParame
 export interface ClientOrigin {
   /** `host:port`. */
   readonly address: string;
-  /** The region of the client's edge; null: the client connected to the gate directly. */
+  /** The region of the client's edge, or null if the client connected to the gate directly. */
   readonly region: RegionName | null;
-  /** The host of that edge; absent: it has the name of the region. */
+  /** The host of that edge. It is absent if the host is named after its region. */
   readonly hostName?: string | undefined;
 }
 
@@ -35,7 +35,7 @@ export const startMaxBytes = 10_000;
 
 type Parameters = ReadonlyMap<string, string>;
 
-/** null: it is another kind of packet, or is malformed and will be rejected by PostgreSQL. */
+/** Returns null if the packet is not a StartupMessage, or is malformed and will be rejected by PostgreSQL. */
 function readParameters(packet: Buffer): Parameters | null {
   // Protocol version 3.x. Cancel and encryption requests have other codes.
   if (packet.length < 9 || packet.readUInt16BE(4) !== 3 || packet.at(-1) !== 0) return null;
@@ -92,11 +92,11 @@ export interface SessionStart {
   /** The client's edge accepts offers (OFFER-1). */
   readonly canMove: boolean;
   readonly firstKey: string | null;
-  /** Its options set `synchronous_commit` below `on`. */
+  /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. This is unrelated to early logins. */
   readonly isEarly: boolean;
-  /** A standby may serve it. */
+  /** A standby may serve the session. */
   readonly onlyReads: boolean;
-  /** It speaks the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
+  /** The client uses the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
   readonly isReplication: boolean;
   /** The packet for PostgreSQL, without the gate's parameters. */
   readonly rest: Buffer;
@@ -118,7 +118,7 @@ export function startOf(packet: Buffer): SessionStart {
   };
 }
 
-/** null: no edge has added it. */
+/** Returns the client's origin, or null if no edge has added it to the packet. */
 export function originIn(packet: Buffer): ClientOrigin | null {
   const parameters = readParameters(packet);
   const address = parameters?.get(addressParameter);

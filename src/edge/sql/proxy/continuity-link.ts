@@ -17,14 +17,14 @@ export interface LinkedSession {
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
   mayLogInAgain(): boolean;
-  /** `bytes`: the same as `text`. */
+  /** `bytes` and `text` hold the same data. */
   toServer(bytes: Buffer, text: string): void;
   toClient(piece: string | Buffer): void;
   pauseClient(): void;
   resumeClient(): void;
   /** Closes the sending side of the connection to the gate. */
   endServer(): void;
-  /** `finalMessage`: the error for the client; null: the outcome is unknown, and the connection is reset. */
+  /** `finalMessage`: the error for the client, or null if the outcome is unknown, and the connection is reset. */
   close(finalMessage: Buffer | null): void;
 }
 
@@ -32,13 +32,16 @@ export interface LinkedSession {
 interface Loss {
   /** The epoch of the lost primary. */
   readonly epoch: Epoch;
-  /** For `close`, if the recovery fails. */
+  /** The error that the client receives if the recovery fails. */
   readonly finalMessage: Buffer | null;
   readonly crashRole: () => CrashRole;
   readonly timer: NodeJS.Timeout;
 }
 
-/** How long the edge waits for the rest of a request. Shorter: more writes that arrive in several packets get no commit ticket. */
+/**
+ * How long the edge waits for the rest of a request. With a shorter wait, more writes that arrive in several packets get
+ * no commit ticket.
+ */
 const restWithinMs: SpanMs = 50;
 
 export class ContinuityLink {
@@ -75,7 +78,7 @@ export class ContinuityLink {
     return this.#continuity.isFollowing;
   }
 
-  /** Ends a recovery if the writer of the present route may lack a write that was acknowledged before. True: it has. */
+  /** Abandons a recovery if the current primary may lack an acknowledged write. Returns true if the recovery was abandoned. */
   endIfWritesAreLost(): boolean {
     const history = this.#host.route?.history;
     if (this.#loss === null || (history !== undefined && history.intactSince <= this.#loss.epoch))
@@ -104,8 +107,8 @@ export class ContinuityLink {
     this.#flush();
   }
 
-  report(remake: RestorableState): void {
-    this.#continuity.report(remake);
+  report(reported: RestorableState): void {
+    this.#continuity.report(reported);
   }
 
   /** A request to cancel the client's statement is on its way to PostgreSQL. */
@@ -120,7 +123,10 @@ export class ContinuityLink {
     this.#flush();
   }
 
-  /** The session at the primary of `epoch` is lost. `finalMessage`: of its gate. Returns what a new session needs; null: there can be none. */
+  /**
+   * Handles the loss of the session at the primary of `epoch`, whose gate sent `finalMessage`. Returns the state that a new
+   * session needs, or null if recovery is impossible.
+   */
   interrupt(epoch: Epoch, finalMessage: Buffer | null): Restore | null {
     const continuity = this.#continuity;
     const restore = continuity.interrupt();
@@ -168,7 +174,7 @@ export class ContinuityLink {
     this.#continuity.close();
   }
 
-  /** `received`: from the client. Most of it is sent on unchanged, and needs no second buffer. */
+  /** `received` is the client's latest data. Most of it is sent on unchanged, and needs no second buffer. */
   #flush(received?: { readonly bytes: Buffer; readonly text: string }): void {
     const continuity = this.#continuity;
     const session = this.#session;

@@ -26,7 +26,7 @@ import { isWriterOf, type SessionHost } from "./session-host.ts";
 const connectTimeoutMs = 500;
 /** A new routing table ends the backoff. This limit is for a primary that returns without one. */
 const backoffMaxMs = 200;
-/** From the promotion until an early login must respond. A hundred sessions that resume at once share the primary's CPU. */
+/** The time from the promotion until an early login must respond. A hundred sessions that resume at once share the primary's CPU. */
 const earlyLoginTimeoutMs = 3000;
 
 /** The session that a link connects. */
@@ -56,11 +56,11 @@ export class GateLink {
   readonly #host: SessionHost<unknown>;
   #phase: LinkPhase = { kind: "new" };
   #isCancel = false;
-  /** The replica that runs the statement to cancel; null: the primary; undefined: not known. */
+  /** The replica that runs the statement to cancel. It is null for the primary, and undefined if the member is unknown. */
   #cancelsAt: Replica | null | undefined;
   /** A login at the next primary, before a switchover. */
   #early: EarlyLogin | null = null;
-  /** LEFTGATE-1. null: no earlier gate can still execute a request. */
+  /** LEFTGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
   #previousGate: Socket | null = null;
 
   constructor(owner: GateLinkOwner, host: SessionHost<unknown>) {
@@ -76,7 +76,7 @@ export class GateLink {
     return this.#phase.kind === "established" ? this.#phase.target : null;
   }
 
-  /** Where the client's bytes go; null: they are only buffered. */
+  /** Where the client's bytes go, or null if they are only buffered. */
   get output(): Socket | null {
     const phase = this.#phase;
     const isOpen = phase.kind === "established" || (phase.kind === "starting" && phase.search.move === null);

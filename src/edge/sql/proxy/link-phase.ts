@@ -11,9 +11,9 @@ export interface GateTarget {
   readonly socket: Socket;
   readonly gate: Address;
   readonly region: RegionName;
-  /** null: the gate is the primary's. */
+  /** The replica behind the gate, or null if the gate is the primary's. */
   readonly replica: Replica | null;
-  /** The next primary, while no routing table names it yet; null: the table names this gate. */
+  /** The next primary, while no routing table names it yet, or null if the table names this gate. */
   expected: ExpectedWriter | null;
   /** The epoch of that primary. */
   epoch: Epoch;
@@ -21,7 +21,7 @@ export interface GateTarget {
 
 /** A series of attempts to find a gate that accepts the session. */
 export interface Search {
-  /** The session to restore; null: the client is still logging in. */
+  /** The session to restore, or null if the client is still logging in. */
   readonly move: SessionMove | null;
   /** The replica that the session has left, and does not return to. */
   readonly avoided: Replica | null;

@@ -16,7 +16,10 @@ export interface Replica {
   readonly gate: Address;
 }
 
-/** Longer: clients return later to a standby that has caught up. Shorter: more refused connections. */
+/**
+ * How long a standby is skipped after it refused a connection. A longer time delays the return of clients to a standby
+ * that has caught up; a shorter one causes more refused connections.
+ */
 const refusedForMs: SpanMs = 1000;
 
 export class ReplicaRouter {
@@ -26,7 +29,7 @@ export class ReplicaRouter {
   /** The standbys that the routing table allows; empty before the first table. */
   #standbys: readonly Replica[] = [];
 
-  /** `region`: of the clients. `replicas`: the nearest first. */
+  /** `region` is the clients' region. `replicas` are ordered nearest first. */
   constructor(region: RegionName, replicas: readonly Replica[]) {
     this.#region = region;
     this.#replicas = replicas;

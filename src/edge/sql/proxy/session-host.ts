@@ -20,12 +20,12 @@ export interface ExpectedWriter {
 
 /** Where the statement is that a cancel request names. */
 export type CancelTarget =
-  /** At the edge, which has cancelled it. */
+  /** The statement was waiting at the edge, which has cancelled it. */
   | { readonly kind: "waiting" }
-  /** `copy`: null at the primary. */
+  /** The statement was sent to a member. `copy` is the standby that runs it, or null for the primary. */
   | { readonly kind: "sent"; readonly copy: Replica | null };
 
-/** Notifies the session that a cancel request names; null: it was not found. */
+/** Notifies the session that a cancel request names. Resolves with null if there is no such session. */
 export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
 
 export interface SessionHost<Session> {
@@ -39,7 +39,7 @@ export interface SessionHost<Session> {
   /** How long a connection waits for a writer, at most. */
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
-  /** The replicas of a read-only listener; null: it connects to the primary. */
+  /** The replicas of a read-only listener, or null if the listener connects to the primary. */
   readonly copies: ReplicaRouter | null;
   /** SESSIONMOVE-2. A failover of this data store loses no acknowledged write. */
   readonly isSynchronous: boolean;
@@ -49,12 +49,12 @@ export interface SessionHost<Session> {
   readonly crashes: CrashEvidence;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
-  /** The promotions after `epoch` up to the route's, in order; null: not all are known. */
+  /** The promotions after `epoch` up to the route's, in order, or null if not all are known. */
   forksSince(epoch: Epoch): readonly TimelineFork[] | null;
   recovered(outcome: RecoveryEnd["kind"]): void;
-  /** The role's SCRAM StoredKey (RFC 5802); null: not known. */
+  /** The role's SCRAM StoredKey (RFC 5802), or null if unknown. */
   storedKeyOf(role: string): Buffer | null;
-  /** The role's SCRAM ServerKey; null: not known. */
+  /** The role's SCRAM ServerKey, or null if unknown. */
   serverKeyOf(role: string): Buffer | null;
   /** Records the outcome and duration of a session's move. */
   moved(outcome: "moved" | "failed", tookMs: SpanMs): void;

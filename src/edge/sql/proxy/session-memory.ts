@@ -34,9 +34,9 @@ export class SessionMemory {
   #follower = new SessionFollower(this.#prepared);
   readonly unanswered = new ResendBuffer();
   #recorder: LoginRecorder | null = new LoginRecorder();
-  /** null: the login cannot be repeated. */
+  /** The recorded login, or null if it cannot be repeated. */
   #login: RecordedLogin | null = null;
-  /** The gate's last offer; null: there is none. */
+  /** The gate's last offer, or null if there is none. */
   #offer: MoveOffer | null = null;
   /** The client has sent Terminate, or has closed its connection. */
   #isLeaving = false;
@@ -69,7 +69,7 @@ export class SessionMemory {
     return this.#follower.isQuiet;
   }
 
-  /** The cancel key that the client has; null: not known. */
+  /** The cancel key that the client has, or null if unknown. */
   get cancelKey(): Buffer | null {
     return this.#login?.key ?? null;
   }
@@ -89,12 +89,12 @@ export class SessionMemory {
 
   /** Returns the part that is for the client. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): Buffer {
-    const ownBytes = this.#follower.fromServer(chunk);
-    const own = ownBytes === chunk.length ? chunk : chunk.subarray(0, ownBytes);
-    if (this.#recorder !== null) this.#watchLogin(this.#recorder, own);
+    const responseBytes = this.#follower.fromServer(chunk);
+    const response = responseBytes === chunk.length ? chunk : chunk.subarray(0, responseBytes);
+    if (this.#recorder !== null) this.#watchLogin(this.#recorder, response);
     if (this.#follower.isAnswered) this.#prepared.allAnswered();
     if (this.#follower.isQuiet) this.unanswered.answered();
-    return own;
+    return response;
   }
 
   #watchLogin(recorder: LoginRecorder, bytes: Buffer): void {
@@ -109,7 +109,10 @@ export class SessionMemory {
     return this.#recorder?.stage ?? null;
   }
 
-  /** LOGIN-2. False: the client is logged in, or its login cannot continue at another PostgreSQL. */
+  /**
+   * LOGIN-2. Handles the loss of the server during a login. Returns false if the client is already logged in, or its login
+   * cannot continue at another server.
+   */
   loseLogin(): boolean {
     if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
     this.#repeated = this.loginStage === "offered" ? this.#loginReceived : null;
@@ -126,7 +129,10 @@ export class SessionMemory {
     return isSame ? chunk.subarray(length) : chunk;
   }
 
-  /** LOGIN-2. null: the proof is wrong, or the keys of its role are not known. */
+  /**
+   * LOGIN-2. Creates the move that completes an interrupted SCRAM login. Returns null if the client's proof is wrong or the
+   * role's keys are unknown.
+   */
   moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
     const scram = this.#recorder?.seen?.scram;
     const clientKey = scram && storedKey && clientKeyOf(scram, storedKey);
@@ -144,7 +150,7 @@ export class SessionMemory {
     this.#offer = offer;
   }
 
-  /** SESSIONMOVE-2. null: the client has sent something since the last offer, or the session cannot move. */
+  /** SESSIONMOVE-2. Returns null if the client has sent something since the last offer, or the session cannot move. */
   moveIdle(start: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const offer = this.#offer;
     if (offer === null || !this.#follower.isQuiet || !this.unanswered.isIdleAfter(offer.passedBytes))
@@ -152,19 +158,23 @@ export class SessionMemory {
     return this.move(offer, start, storedKeyOf);
   }
 
-  /** null: the session cannot move, and nothing has changed. */
+  /** Creates the move for an offer. Returns null, and changes nothing, if the session cannot move. */
   move(
     { passedBytes, remake }: MoveOffer,
     start: Buffer,
     storedKeyOf: (role: string) => Buffer | null,
   ): SessionMove | null {
-    const again = this.loginAgain(start, storedKeyOf);
+    const credentials = this.loginAgain(start, storedKeyOf);
     const state = { ...remake, expected: this.#prepared.expectations(false) };
     // A gate before 0.5.0 overlooks some spellings of a setting's name.
-    if (again === null || unreportedSettings(state).length > 0 || !this.unanswered.keepAfter(passedBytes))
+    if (
+      credentials === null ||
+      unreportedSettings(state).length > 0 ||
+      !this.unanswered.keepAfter(passedBytes)
+    )
       return null;
     this.#offer = null;
-    return new SessionMove(again.login, again.clientKey, state);
+    return new SessionMove(credentials.login, credentials.clientKey, state);
   }
 
   /** `hasStoredKey`: whether the edge has the StoredKey of the session's role. */
@@ -172,22 +182,22 @@ export class SessionMemory {
     return this.#login !== null && (this.#login.scram === null || hasStoredKey);
   }
 
-  /** For a session that `Continuity` recovers: the buffered requests are not sent again. */
-  moveWith(remake: RestorableState, again: LoginAgain, acceptance: Buffer | null = null): SessionMove {
+  /** Creates the move for a session that `Continuity` recovers: the buffered requests are not sent again. */
+  moveWith(remake: RestorableState, credentials: LoginAgain, acceptance: Buffer | null = null): SessionMove {
     this.#offer = null;
     this.#prepared.interrupt();
     this.#follower = new SessionFollower(this.#prepared);
     this.#follower.fromServer(idle);
     this.unanswered.answered();
     return new SessionMove(
-      again.login,
-      again.clientKey,
+      credentials.login,
+      credentials.clientKey,
       { ...remake, expected: this.#prepared.expectations(true) },
       acceptance,
     );
   }
 
-  /** null: the login cannot be repeated. Its `clientKey` is null if it required no password. */
+  /** Returns the credentials for repeating the login, or null if that is impossible. `clientKey` is null if no password was required. */
   loginAgain(start: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginAgain | null {
     const login = this.#login;
     const storedKey = storedKeyOf(startOf(start).user);

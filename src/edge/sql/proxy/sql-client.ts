@@ -11,7 +11,7 @@ import { encryptionDeclined, noTls, type SqlTls, tlsAccepted } from "../protocol
 import { send } from "../send.ts";
 import { closeInOrder, plainRefused } from "../session-end.ts";
 
-/** For TLS and the start-up packet. PostgreSQL gives a client 60 s for these and its password. */
+/** The timeout for TLS and the startup packet. PostgreSQL gives a client 60 s for these and its password. */
 const opensWithinMs: SpanMs = 10_000;
 
 export interface SqlClientOwner {
@@ -51,7 +51,7 @@ export class SqlClient {
     this.#openingTimer = setTimeout(() => this.destroy(), opensWithinMs);
   }
 
-  /** False: the caller must wait for `drained`. */
+  /** Returns false if the caller must wait for `drained`. */
   write(piece: Piece): boolean {
     return send(this.#socket, piece);
   }

@@ -13,9 +13,9 @@ import type { CancelTarget, ExpectedWriter } from "./session-host.ts";
 import { TcpProxy, type TcpProxyConfig } from "./tcp-proxy.ts";
 
 export interface SqlAddresses {
-  /** For clients that write. */
+  /** The addresses for clients that write. */
   readonly tcp: Readonly<Record<StoreName, SqlListenerAddress>>;
-  /** For clients that only read. */
+  /** The addresses for read-only clients. `copies` lists the members that may serve them, nearest first. */
   readonly tcpReads: Readonly<
     Record<StoreName, { readonly listen: Address; readonly copies: readonly Replica[] }>
   >;
@@ -32,7 +32,7 @@ export class SqlListeners {
   readonly #retired = new Set<TcpProxy>();
   readonly #terms = new Map<StoreName, MoveTerms>();
   #table: RoutingTable | null = null;
-  /** Why the last change could not open all listeners; empty: it could. */
+  /** Why the last change could not open all listeners, or an empty string if it succeeded. */
   listenError = "";
 
   constructor(
@@ -102,7 +102,7 @@ export class SqlListeners {
     for (const listener of this.#all) if (listener.config.store === store) listener.knowRoles(terms);
   }
 
-  /** Notifies the session that a cancel request names; null: it is not in this process. */
+  /** Notifies the session that a cancel request names. Returns null if that session is not in this process. */
   cancel(request: Buffer): CancelTarget | null {
     for (const listener of this.#all) {
       const session = listener.sessionToCancel(request);

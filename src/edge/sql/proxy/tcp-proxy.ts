@@ -33,7 +33,7 @@ const refusedMax = 100;
 /** Sessions that reconnect at a time. Each login costs the primary some milliseconds. */
 const movesMax = 50;
 const movesEveryMs = 1000;
-/** More failovers than fit into the time that a session waits. */
+/** The number of timeline forks to keep. It exceeds the number of failovers that can happen while a session waits. */
 const forksMax = 16;
 const sequenceUsesMax = 10_000;
 
@@ -41,18 +41,18 @@ export interface TcpProxyConfig {
   readonly store: string;
   /** The region of this edge. */
   readonly region: RegionName;
-  /** Absent: its host has the name of the region. */
+  /** The host of this edge. It is absent if the host is named after its region. */
   readonly hostName?: string | undefined;
   readonly listen: Address;
   /** How long a connection waits for a writer, at most. */
   readonly holdMaxMs: number;
   readonly sessionsMax: number;
-  /** null: clients are served in plain text. */
+  /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   readonly gates: GateDialer;
   /** Searches all listeners and processes of the edge. */
   readonly cancel: CancelSession;
-  /** The replicas of a read-only listener, nearest first. Absent: the listener connects to the primary. */
+  /** The replicas of a read-only listener, nearest first. If absent, the listener connects to the primary. */
   readonly copies?: readonly Replica[];
   /** Fallback data stores for when this one has no primary, nearest first. */
   readonly or?: readonly StoreName[];
@@ -161,8 +161,8 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   /** The members that may serve clients that only read, the nearest first. */
-  replaceCopies(copies: readonly Replica[], table: RoutingTable | null): void {
-    this.copies = new ReplicaRouter(this.config.region, copies);
+  replaceCopies(replicas: readonly Replica[], table: RoutingTable | null): void {
+    this.copies = new ReplicaRouter(this.config.region, replicas);
     if (table) this.copies.follow(table, this.#route?.writer?.member);
   }
 

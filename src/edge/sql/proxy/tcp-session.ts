@@ -46,9 +46,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   readonly #client: SqlClient;
   readonly #link: GateLink;
   readonly #host: SessionHost<TcpSession>;
-  /** Added to the startup packet for the gate. */
+  /** The client's origin, which is added to the startup packet for the gate. */
   readonly #origin: ClientOrigin;
-  /** The error that the client gets instead of a session; null: it is accepted. */
+  /** The error that the client gets instead of a session, or null if the client is accepted. */
   readonly #refusal: Buffer | null;
   readonly #memory = new SessionMemory();
   /** The client's startup packet or cancel request. */
@@ -77,7 +77,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     return this.isRecovering || this.#link.isMoving;
   }
 
-  /** The BackendKeyData that the client has received; null: not known. */
+  /** The BackendKeyData that the client has received, or null if unknown. */
   get cancelKey(): Buffer | null {
     return this.#memory.cancelKey;
   }
@@ -118,7 +118,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     this.#link.switchoverCancelled();
   }
 
-  /** GATETLS-3. Moves a session that is in plain text or on an outdated path. `busy`: it cannot move now. */
+  /** GATETLS-3. Moves a session that is in plain text or on an outdated path. Returns `busy` if it cannot move now. */
   reconnectIfOutdated(): "moved" | "busy" | "done" {
     const { target, established } = this.#link;
     if (target === null || !this.#host.config.gates.isOutdated(target.socket, target.gate, target.region))
@@ -316,7 +316,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     if (length < bytes.length) this.#link.receive(target.socket, bytes.subarray(length));
   }
 
-  /** EARLY-1. Not for a read-only client, which may continue at a replica. */
+  /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
   #logInEarly(next: NextPrimary): void {
     const credentials = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
     if (credentials === null || this.#host.copies !== null) return;
@@ -324,7 +324,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     this.#link.logInEarly(next, new Login(credentials.clientKey), startup);
   }
 
-  /** SESSIONMOVE-2. True: the session waits for the next primary, or another replica. `finalMessage`: from the lost gate. */
+  /**
+   * SESSIONMOVE-2. Returns true if the session now waits for the next primary or another replica. `finalMessage` is the lost
+   * gate's last message.
+   */
   #failOver({ replica, epoch }: GateTarget, finalMessage: Buffer | null = null): boolean {
     if (this.#memory.loseLogin()) {
       this.#link.connect(null, replica);
@@ -336,7 +339,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
       : this.#moveIdle(replica);
   }
 
-  /** False: `Continuity` cannot recover the session, and nothing has changed. */
+  /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
   #recover(continuity: ContinuityLink, epoch: Epoch, finalMessage: Buffer | null): boolean {
     // A fatal error of PostgreSQL is not a failover.
     if (this.#memory.isAtEnd && !this.isRecovering && !continuity.hasExpired) return false;
@@ -349,7 +352,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     return true;
   }
 
-  /** Moves a session that was idle since its gate's report. False: it cannot move, and nothing has changed. */
+  /** Moves a session that was idle since its gate's report. Returns false, and changes nothing, if it cannot move. */
   #moveIdle(avoided: Replica | null): boolean {
     if (this.isRecovering) return false;
     const move = this.#memory.moveIdle(this.#startup, this.#storedKeyOf);

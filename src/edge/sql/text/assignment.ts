@@ -2,11 +2,14 @@
 import { isPlainName, lowerCase, wordOf } from "./tokens.ts";
 
 export interface Assignment {
-  /** In lower case, or the first keyword of a form such as SET TIME ZONE; null: it is computed, or no plain name. */
+  /**
+   * The setting's name in lower case, or the first keyword of a form such as SET TIME ZONE. It is null if the name is
+   * computed or not plain.
+   */
   readonly name: string | null;
-  /** In lower case; null: it is no single constant. */
+  /** The value in lower case, or null if it is not a single constant. */
   readonly value: string | null;
-  /** It certainly ends with the transaction. */
+  /** Whether the assignment certainly lasts only until the end of the transaction. */
   readonly isLocal: boolean;
 }
 
@@ -20,7 +23,7 @@ const textTypes = new Set(["text", "varchar"]);
 /** Longer values are never compared. */
 const valueMaxBytes = 32;
 
-/** `at`: of the keyword SET or RESET. */
+/** `at` is the token index of the keyword SET or RESET. */
 export function parseSet(tokens: readonly string[], at: number): Assignment {
   const scope = tokens[at + 2] === "." ? "" : tokens[at + 1];
   const isLocal = scope === "local";
@@ -37,9 +40,9 @@ export function parseSet(tokens: readonly string[], at: number): Assignment {
 }
 
 export interface SetConfigCall extends Assignment {
-  /** Of its closing parenthesis. */
+  /** The token index of the call's closing parenthesis. */
   readonly end: number;
-  /** It sets a constant or a parameter for the session, so running it again has the same effect. */
+  /** The call sets a constant or a parameter for the session, so running it again has the same effect. */
   readonly isRepeatable: boolean;
 }
 

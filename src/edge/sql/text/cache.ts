@@ -15,7 +15,7 @@ export class TextCache<T> {
     this.#ignoresNumbers = ignoresNumbers;
   }
 
-  /** For the text of a Parse. */
+  /** Returns the analysis of the SQL text in a Parse message. */
   ofStatement(sql: string): T {
     return textMaxBytes < sql.length ? this.#analyze(sql) : this.#entry(sql).value;
   }
@@ -57,7 +57,7 @@ function keyOf(sql: string): string | null {
   return lastKey;
 }
 
-/** Replaces numeric constants by 0. null: the text may have a string or a comment, and such texts seldom repeat. */
+/** Replaces numeric constants by 0. Returns null if the text may have a string or a comment, and such texts seldom repeat. */
 function withoutNumbers(sql: string): string | null {
   if (
     sql.includes("'") ||

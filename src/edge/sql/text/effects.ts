@@ -12,13 +12,13 @@ export const afterSetting = "holdfast.after";
 
 /** Effects are listed among the words of a text, so that a caller inherits them like the names of the functions that it reaches. */
 export const marker = {
-  /** It may leave state in the session that no query can list. */
+  /** The SQL may leave state in the session that no query can list. */
   hidesState: "(hides state)",
-  /** It may set `client_min_messages` to `error`. */
+  /** The SQL may set `client_min_messages` to `error`. */
   hidesWarnings: "(hides warnings)",
-  /** It may set `client_min_messages` to its default, or to a level that shows warnings. */
+  /** The SQL may set `client_min_messages` to its default, or to a level that shows warnings. */
   changesLevel: "(changes level)",
-  /** It may write, although its command tag is that of a read. */
+  /** The SQL may write, although its command tag is that of a read. */
   writes: "(writes)",
 } as const;
 
@@ -34,13 +34,13 @@ export interface TextEffects {
   readonly assignments: readonly Assignment[];
   /** One entry for each statement. */
   readonly commands: readonly (PreparedCommand | null)[];
-  /** It may create or change a function, or an object that calls one. */
+  /** The SQL may create or change a function, or an object that calls one. */
   readonly changesCatalog: boolean;
-  /** It has a PREPARE, so later statements can run it. */
+  /** The SQL contains a PREPARE, so later statements can run it. */
   readonly isStored: boolean;
 }
 
-/** Of a text that is malformed, ambiguous or too long to analyze. */
+/** The effects assumed for a text that is malformed, ambiguous or too long to analyze. */
 export const unknownEffects: TextEffects = {
   words: new Set(Object.values(marker)),
   assignments: [],
@@ -63,7 +63,7 @@ const callingObjects = setOf("function procedure routine aggregate extension vie
 const blockKeywords = setOf("begin then else loop");
 /** GRANT EXECUTE ON, and the action of a trigger. */
 const afterStaticExecute = setOf("on function procedure");
-/** Of code in strings. Each level reads the text once more. */
+/** The maximum nesting depth of code in strings. Each level reads the text once more. */
 const depthMax = 4;
 
 export const cachedEffects = new TextCache(effectsOf, ({ assignments }) => assignments.length === 0);
@@ -79,7 +79,10 @@ export function effectsOf(sql: string): TextEffects {
   return analysis;
 }
 
-/** Of a function in SQL or PL/pgSQL. A trigger gets no SQL from its caller, so its dynamic SQL is taken to consist of its own strings. */
+/**
+ * Analyzes a function body in SQL or PL/pgSQL. A trigger gets no SQL from its caller, so its dynamic SQL is taken to
+ * consist of its own strings.
+ */
 export function effectsOfBody(body: string, isTrigger: boolean): TextEffects {
   const analysis = new Analysis(isTrigger);
   analysis.addCode(tokenize(body), 1);
@@ -164,7 +167,7 @@ class Analysis implements TextEffects {
     if (hasCode) this.#addBodies(tokens, command === "do", depth);
   }
 
-  /** `at`: of the first keyword of a statement. */
+  /** `at` is the token index of the first keyword of a statement. */
   #addCommand(tokens: readonly string[], at: number): void {
     const keyword = tokens[at];
     if (keyword === "set" || keyword === "reset") this.#addAssignment(parseSet(tokens, at));
@@ -183,14 +186,14 @@ class Analysis implements TextEffects {
       this.words.add(visibleLevels.has(value ?? "") ? marker.changesLevel : marker.hidesWarnings);
   }
 
-  /** The name of the setting may reach `set_config` as an argument. `callee`: of the call that the string is the first argument of. */
+  /** The name of the setting may reach `set_config` as an argument. `callee` is the function whose first argument is this string. */
   #addString(token: string, callee = ""): void {
     if (token.length <= warningsSetting.length || callee === "set_config" || callee === "current_setting")
       return;
     if (token.toLowerCase().includes(warningsSetting)) this.words.add(marker.hidesWarnings);
   }
 
-  /** Of DO or CREATE FUNCTION. A function may be called and dropped before the gate has read the catalog. */
+  /** Analyzes the body of DO or CREATE FUNCTION. A function may be called and dropped before the gate has read the catalog. */
   #addBodies(tokens: readonly string[], isDo: boolean, depth: number): void {
     for (const [at, token] of tokens.entries()) {
       const before = tokens[at - 1];
@@ -201,7 +204,7 @@ class Analysis implements TextEffects {
     }
   }
 
-  /** PL/pgSQL's EXECUTE. False: not even the command that it runs is written out. */
+  /** Analyzes PL/pgSQL's EXECUTE. Returns false if even the command keyword is computed at run time. */
   #addDynamicSql(tokens: readonly string[], depth: number): boolean {
     const at = tokens.indexOf("execute");
     if (at < 0 || afterStaticExecute.has(tokens[at + 1] ?? "")) return true;

@@ -21,7 +21,7 @@ const dollar = 0x24;
 /** The edge and the gate of one process read the same text one after the other. */
 let last: { readonly sql: string; readonly statements: readonly Tokenized[] | null } | null = null;
 
-/** Splits a text into statements. null: it is malformed, or its meaning depends on the session's settings. */
+/** Splits a text into statements. Returns null if the text is malformed, or its meaning depends on the session's settings. */
 export function tokenize(sql: string): readonly Tokenized[] | null {
   if (last?.sql !== sql) last = { sql, statements: unambiguousReading(sql) };
   return last.statements;
@@ -47,7 +47,7 @@ function unambiguousReading(sql: string): readonly Tokenized[] | null {
 class Reading {
   readonly statements: Tokenized[] = [];
   isMalformed = false;
-  /** It has a Unicode identifier, or depends on the encoding: in SJIS, the second byte of a character can look like punctuation. */
+  /** The text has a Unicode identifier, or depends on the encoding: in SJIS, the second byte of a character can look like punctuation. */
   isAmbiguous = false;
   /** A plain string has a backslash before a quote. */
   dependsOnEscapes = false;
@@ -256,19 +256,19 @@ export function lowerCase(text: string): string {
   return lower;
 }
 
-/** The keyword or identifier in a token, as PostgreSQL stores it; null: it is another token. */
+/** The keyword or identifier in a token, as PostgreSQL stores it, or null for any other token. */
 export function identifierOf(token = ""): string | null {
   if (token[0] === '"') return token.slice(1, 1 + nameMaxBytes);
   return isLetter(token.charCodeAt(0)) ? token.slice(0, nameMaxBytes) : null;
 }
 
-/** The same in lower case, even if it was quoted. */
+/** Returns the keyword or identifier in lower case, even if it was quoted. */
 export function wordOf(token = ""): string | null {
   const identifier = identifierOf(token);
   return identifier !== null && token[0] === '"' ? lowerCase(identifier) : identifier;
 }
 
-/** Whether it has only ASCII letters, digits, underscores and dots, so that it needs no escape in any string or encoding. */
+/** Whether the name has only ASCII letters, digits, underscores and dots, so that it needs no escape in any string or encoding. */
 export function isPlainName(name: string): boolean {
   for (let at = 0; at < name.length; at++) {
     const code = name.charCodeAt(at);

@@ -1,11 +1,11 @@
-/** Recognizes how drivers ask for the ID of the last insert: a SELECT of only `lastval()` or `currval(...)`. */
+/** Recognizes how drivers query the ID of the last insert: a SELECT of only `lastval()` or `currval(...)`. */
 import { isStringOrParameter } from "./assignment.ts";
 import { identifierOf } from "./tokens.ts";
 
-/** Its parts, as SQL. */
+/** The parts of such a query, as SQL text. */
 export interface ValueQuery {
   readonly call: string;
-  /** The argument of `currval`; null: it calls `lastval`. */
+  /** The argument of `currval`, or null if the query calls `lastval`. */
   readonly sequence: string | null;
   /** A cast, an alias, both or nothing. */
   readonly rest: string;
