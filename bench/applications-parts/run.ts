@@ -72,8 +72,9 @@ export class Run {
   /** The edge picks a user's region by client address. Tries addresses until each region has its share. */
   async #spread(names: readonly string[]): Promise<readonly User[]> {
     const until = monotonicNow() + 120_000;
+    const reached = new Set<User["region"]>();
     for (let tries = 0; this.users.length < names.length; tries++) {
-      const found = this.users.map(({ region }) => region).join(", ");
+      const found = [...reached].join(", ");
       if (until < monotonicNow())
         throw new Error(`the edge does not route to every region, only to ${found}`);
       // A region that has just started gets no traffic yet.
@@ -81,7 +82,9 @@ export class Run {
       const user = new User(names[this.users.length] ?? "", this.dev.places.front.http, tries % addressCount);
       await user.send("GET", "/robots.txt", ({ status }) => status < 500);
       const others = this.users.filter(({ region }) => region === user.region);
-      if (others.length < this.#options.usersPerRegion) this.users.push(user);
+      // An address can change its region until the edge routes to all of them.
+      if (user.region) reached.add(user.region);
+      if (reached.size === regionCount && others.length < this.#options.usersPerRegion) this.users.push(user);
       else user.close();
     }
     return this.users;
