@@ -119,7 +119,8 @@ async function measure(): Promise<boolean> {
   const { host, ports } = demo.world.region(regionNames[1]);
   const url = demo.world.databaseUrl(ports.edgeTcp, host);
   const setup = await connect(url);
-  await setup.query("create table ticks (id int)").finally(() => setup.end());
+  await setup.query("create table ticks (id int)");
+  await setup.end();
   demo.setRoundTrips(roundTripsMs);
   await pause(15_000);
 

@@ -6,7 +6,7 @@ import { ForwardingTrial } from "../../../../src/core/traffic/distance/forwardin
 /** How many of 2,000 requests, ten a second, are served locally. `queriesOf` null: a local request fails. */
 function servedLocally(
   queriesOf: (request: number) => number | null,
-  forwardedMs = (_: number) => 75,
+  forwardedMs: (request: number) => number = () => 75,
 ): number {
   const trial = new ForwardingTrial();
   let local = 0;
