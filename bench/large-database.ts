@@ -267,9 +267,14 @@ async function switchover() {
       await sql(`alter system set ${setting}`);
     await sql("select pg_reload_conf()");
     await sql("checkpoint");
-    await updatePages(fifthMb);
-    await untilReplayed();
-    const dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
+    let dirtyMb = 0;
+    // One pass evicts some of the pages that it has dirtied.
+    for (let pass = 0; pass < 5 && dirtyMb < fifthMb; pass++) {
+      await updatePages(1.1 * fifthMb);
+      await untilReplayed();
+      dirtyMb = Number(await sql(`select count(*) / ${pagesPerMb} from pg_buffercache where isdirty`));
+      console.error(`${dirtyMb} MB of ${await sql("show shared_buffers")} are dirty`);
+    }
     const from = performance.now();
     const isDone = await requestSwitchover();
     const seconds = secondsSince(from);
