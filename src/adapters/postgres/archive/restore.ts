@@ -70,16 +70,8 @@ interface Journal {
 
 const journalName = "restore.json";
 
-/** Does for the recovery what `WritePacer` does for the copy. */
-const pacedRecovery = {
-  // PostgreSQL starts no writeback without it.
-  fsync: "on",
-  backend_flush_after: "512kB",
-  // A checkpoint queues all of them at once.
-  shared_buffers: "64MB",
-  // syncfs would also queue everything that the member has written.
-  recovery_init_sync_method: "fsync",
-};
+/** Does for the recovery what `WritePacer` does for the copy. PostgreSQL starts no writeback without `fsync`. */
+const pacedRecovery = { fsync: "on", backend_flush_after: "512kB" };
 
 export async function restoreFromArchive(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
   const { place, plan, folder, clock } = request;
