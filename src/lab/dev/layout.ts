@@ -46,11 +46,18 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
     ...others.filter(({ name }) => name !== client.database),
   ];
   const names = regionsOf(own);
-  const regions = await layOutRegions({ root, names, witness: false });
-  const taken = regions.flatMap(({ ports }) => Object.values(ports));
+  let regions: Awaited<ReturnType<typeof layOutRegions>>;
   let further: readonly number[];
-  do further = await findFreePorts(2 + 2 * regions.length);
-  while (further.some((port) => taken.includes(port)));
+  let taken: readonly number[];
+  // No process listens on these ports yet, so each search can find one that is already assigned.
+  do {
+    regions = await layOutRegions({ root, names, witness: false });
+    further = await findFreePorts(2 + 2 * regions.length);
+    taken = regions.flatMap(({ ports }) => Object.values(ports));
+  } while (
+    further.includes(options.front) ||
+    [options.front, ...further].some((port) => taken.includes(port))
+  );
   const [admin = 0, sql = 0, ...more] = further;
   const service = ownService?.name ?? nameFrom(basename(options.folder));
   const profile = own?.profile.name ?? "balanced";
