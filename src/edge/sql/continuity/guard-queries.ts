@@ -10,8 +10,8 @@ export interface Batch {
 }
 
 /**
- * CONTINUITY-13. How long PostgreSQL waits for the edge's COMMIT. With a lower value, a few lost packets between regions
- * would terminate sessions.
+ * How long PostgreSQL waits for the edge's COMMIT. With a lower value, a few lost packets between regions
+ * would terminate sessions (CONTINUITY-13).
  */
 const commitWithinMs = 1800;
 

@@ -50,8 +50,8 @@ export function phaseAfterResponse(
 type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenResponses" | "isAtEnd">;
 
 /**
- * SESSION-7. Returns the error for a session that is closed now, or null if the connection must be reset because the
- * outcome is unknown or the edge retries the login.
+ * Returns the error for a session that is closed now, or null if the connection must be reset because the
+ * outcome is unknown or the edge retries the login (SESSION-7).
  */
 export function finalErrorIn(
   phase: GatePhase,

@@ -110,8 +110,8 @@ export class SessionMemory {
   }
 
   /**
-   * LOGIN-2. Handles the loss of the server during a login. Returns false if the client is already logged in, or its login
-   * cannot continue at another server.
+   * Handles the loss of the server during a login. Returns false if the client is already logged in, or its login
+   * cannot continue at another server (LOGIN-2).
    */
   loseLogin(): boolean {
     if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
@@ -130,8 +130,8 @@ export class SessionMemory {
   }
 
   /**
-   * LOGIN-2. Creates the move that completes an interrupted SCRAM login. Returns null if the client's proof is wrong or the
-   * role's keys are unknown.
+   * Creates the move that completes an interrupted SCRAM login. Returns null if the client's proof is wrong or the
+   * role's keys are unknown (LOGIN-2).
    */
   moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
     const scram = this.#recorder?.seen?.scram;

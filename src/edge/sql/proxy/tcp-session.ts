@@ -325,8 +325,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   }
 
   /**
-   * SESSIONMOVE-2. Returns true if the session now waits for the next primary or another replica. `finalMessage` is the lost
-   * gate's last message.
+   * Returns true if the session now waits for the next primary or another replica. `finalMessage` is the lost
+   * gate's last message (SESSIONMOVE-2).
    */
   #failOver({ replica, epoch }: GateTarget, finalMessage: Buffer | null = null): boolean {
     if (this.#memory.loseLogin()) {
