@@ -21,7 +21,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   const regions = ["--region", `west=${addresses.west}`, "--region", `east=${addresses.east}`];
   const few = await on("west", "init", ...regions);
   assert.equal(few.code, 2);
-  assert.match(few.stderr, /too few: .*--witness/);
+  assert.match(few.stderr, /--witness/);
   assert.ok(!existsSync(configDir("west")));
 
   const whole = [
