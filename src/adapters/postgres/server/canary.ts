@@ -25,10 +25,11 @@ const withoutPreloads = `
 /** On a primary: replaces the empty lists that earlier releases stored. */
 export async function repairReplicator(server: Server): Promise<void> {
   const session = server.openSession("holdfast-repair");
-  const isBroken = `select from pg_roles
+  const emptyListsQuery = `select from pg_roles
     where rolname = 'replicator' and rolconfig && '{session_preload_libraries=,local_preload_libraries=}'`;
   try {
-    if ((await session.query(isBroken, [], 5000)).length > 0) await session.query(withoutPreloads, [], 5000);
+    if ((await session.query(emptyListsQuery, [], 5000)).length > 0)
+      await session.query(withoutPreloads, [], 5000);
   } finally {
     session.close();
   }
@@ -116,15 +117,15 @@ export async function writeCanary(
        on conflict (singleton) do update set epoch = excluded.epoch, member = excluded.member, at = clock_timestamp()
        where holdfast.epoch.epoch < excluded.epoch or holdfast.epoch.member = excluded.member`,
     );
-  const ensure = (query: RunQuery) =>
+  const writeOrCreate = (query: RunQuery) =>
     write(query).catch(async (error: unknown) => {
       if (!isMissing(error)) throw error;
       await query(canarySchema(appRole));
       await write(query);
     });
   await Promise.all([
-    ensure((text, values) => server.query(text, values)),
-    tryInAppDatabase(server, ensure, appSession),
+    writeOrCreate((text, values) => server.query(text, values)),
+    tryInAppDatabase(server, writeOrCreate, appSession),
   ]);
 }
 

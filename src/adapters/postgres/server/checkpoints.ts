@@ -24,18 +24,18 @@ type Result = Awaited<ReturnType<Checkpoints["flush"]>>;
 interface Run {
   readonly result: Promise<Result>;
   readonly stall: StallDetector;
-  readonly control: AbortController;
+  readonly controller: AbortController;
   polledAt: InstantMs;
 }
 
 export class MemberCheckpoints implements Checkpoints {
   readonly #server: Server;
-  readonly #process: AuxiliaryProcess;
+  readonly #checkpointer: AuxiliaryProcess;
   #run: Run | null = null;
 
   constructor(server: Server) {
     this.#server = server;
-    this.#process = new AuxiliaryProcess(server.dataDir, "checkpointer");
+    this.#checkpointer = new AuxiliaryProcess(server.dataDir, "checkpointer");
   }
 
   async flush(): Promise<Result> {
@@ -54,32 +54,41 @@ export class MemberCheckpoints implements Checkpoints {
   progress(): string {
     // A long fsync writes no bytes, but wakes up whenever the disk completes a request. Other wake-ups are no progress.
     const wakeUps = /^State:\s+D.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(
-      this.#process.read("status"),
+      this.#checkpointer.read("status"),
     )?.[1];
     return `${this.#writtenBytes()} ${wakeUps ?? ""}`;
   }
 
   close(): void {
-    this.#run?.control.abort();
+    this.#run?.controller.abort();
     this.#run = null;
   }
 
   #start(): Run {
-    const control = new AbortController();
-    const result = this.#repeat(control.signal).then<Result, Result>(
+    const controller = new AbortController();
+    const result = this.#checkpointUntilShort(controller.signal).then<Result, Result>(
       () => ({ kind: "succeeded", isDone: true }),
       (error) => ({ kind: "failed", because: `checkpoint: ${messageOf(error)}` }),
     );
-    return { result, control, stall: new StallDetector(stalledAfterMs, () => this.progress()), polledAt: 0 };
+    return {
+      result,
+      controller,
+      stall: new StallDetector(stalledAfterMs, () => this.progress()),
+      polledAt: 0,
+    };
   }
 
-  async #repeat(signal: AbortSignal): Promise<void> {
+  async #checkpointUntilShort(signal: AbortSignal): Promise<void> {
     let previousMs = Number.POSITIVE_INFINITY;
     for (let round = 0; round < roundsMax; round++) {
-      const [startedAt, before] = [performance.now(), this.#writtenBytes()];
+      const [startedAt, bytesBefore] = [performance.now(), this.#writtenBytes()];
       await this.#server.checkpoint(signal);
       const tookMs = performance.now() - startedAt;
-      if (tookMs < shortMs || this.#writtenBytes() - before < smallBytes || shrinkRatio * previousMs < tookMs)
+      if (
+        tookMs < shortMs ||
+        this.#writtenBytes() - bytesBefore < smallBytes ||
+        shrinkRatio * previousMs < tookMs
+      )
         return;
       previousMs = tookMs;
     }
@@ -87,6 +96,6 @@ export class MemberCheckpoints implements Checkpoints {
 
   /** NaN: unknown. */
   #writtenBytes(): number {
-    return Number(/^wchar: (\d+)/m.exec(this.#process.read("io"))?.[1]);
+    return Number(/^wchar: (\d+)/m.exec(this.#checkpointer.read("io"))?.[1]);
   }
 }

@@ -71,8 +71,11 @@ export function configuredSettings(
 ): CoupledSettings {
   const defaults = defaultsOf(major);
   const values = coupledNames.map((name) => {
-    const given = Number(settings[name] ?? "");
-    return [name, settings[name] === undefined || !Number.isInteger(given) ? defaults[name] : given];
+    const configured = Number(settings[name] ?? "");
+    return [
+      name,
+      settings[name] === undefined || !Number.isInteger(configured) ? defaults[name] : configured,
+    ];
   });
   return Object.fromEntries(values) as CoupledSettings;
 }

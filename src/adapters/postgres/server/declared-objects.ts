@@ -15,7 +15,7 @@ import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
 
 /** Creating a database copies a template of 7 MB. */
-const statementWithinMs: SpanMs = 60_000;
+const statementTimeoutMs: SpanMs = 60_000;
 /** How often passwords are reread, and failed creations are retried. */
 const everyMs: SpanMs = 30_000;
 /** Right after a failover, other tasks need the CPU more. */
@@ -30,7 +30,7 @@ export class DeclaredObjects {
   #nextAt: number | null = null;
   #isBusy = false;
   #isComplete = false;
-  #passwords = "";
+  #appliedPasswords = "";
   /** What could not be created, each with the reason. The string is empty if everything exists. */
   problem = "";
 
@@ -52,7 +52,7 @@ export class DeclaredObjects {
   /** Whether the database has the passwords of `roles.json`. If not, the next inspection applies them. */
   isCurrent(): boolean {
     const { roles = [] } = this.#server.context.conf.store;
-    if (roles.length === 0 || JSON.stringify(this.#readPasswords()) === this.#passwords) return true;
+    if (roles.length === 0 || JSON.stringify(this.#readPasswords()) === this.#appliedPasswords) return true;
     this.#nextAt = Math.min(this.#nextAt ?? 0, performance.now());
     return false;
   }
@@ -71,9 +71,9 @@ export class DeclaredObjects {
     try {
       const passwords = this.#readPasswords();
       const text = JSON.stringify(passwords);
-      if (this.#isComplete && text === this.#passwords) return;
+      if (this.#isComplete && text === this.#appliedPasswords) return;
       await createDeclared(this.#server, passwords, isNew, problems);
-      this.#passwords = text;
+      this.#appliedPasswords = text;
     } catch (error) {
       problems.push(`cannot check the databases and roles of the topology: ${messageOf(error)}`);
     } finally {
@@ -133,15 +133,15 @@ async function createRoles(
   passwords: Readonly<Record<string, string>>,
   problems: string[],
 ): Promise<void> {
-  const known = await query<{ name: string; verifier: string | null; limit: number }>(
+  const existingRoles = await query<{ name: string; verifier: string | null; limit: number }>(
     session,
     "select rolname as name, rolpassword as verifier, rolconnlimit as limit from pg_authid",
   );
-  const find = (name: string) => known.find((row) => row.name === name);
+  const find = (name: string) => existingRoles.find((row) => row.name === name);
   for (const { name, login } of roles)
     if (!find(name))
       await query(session, `create role ${quoteIdentifier(name)} ${login ? "login" : "nologin"}`);
-  const members = await query<{ name: string; of: string }>(
+  const memberships = await query<{ name: string; of: string }>(
     session,
     "select m.rolname as name, r.rolname as of from pg_auth_members join pg_roles m on m.oid = member join pg_roles r on r.oid = roleid",
   );
@@ -149,14 +149,14 @@ async function createRoles(
     if (connectionsMax !== undefined && find(name)?.limit !== connectionsMax)
       await query(session, `alter role ${quoteIdentifier(name)} connection limit ${connectionsMax}`);
     for (const group of memberOf)
-      if (!members.some((row) => row.name === name && row.of === group))
+      if (!memberships.some((row) => row.name === name && row.of === group))
         await query(session, `grant ${quoteIdentifier(group)} to ${quoteIdentifier(name)}`).catch((error) => {
           problems.push(`cannot make role ${name} a member of ${group}: ${messageOf(error)}`);
         });
     // The password of this role has always been in `postgres.json`.
     if (!login || name === defaultRole) continue;
     const passwordOf = (role: string) => (Object.hasOwn(passwords, role) ? passwords[role] : undefined);
-    const renew = async (role: string, password: string) => {
+    const setPassword = async (role: string, password: string) => {
       const verifier = find(role)?.verifier ?? null;
       if (verifier !== null && (await hasPassword(verifier, password))) return;
       // The statement contains a verifier instead of the password, so it may appear in a log.
@@ -166,12 +166,14 @@ async function createRoles(
       );
     };
     const password = passwordOf(name);
-    if (password !== undefined) await renew(name, password);
-    const second = secondOf(name);
-    const secondPassword = roles.some((role) => role.name === second) ? undefined : passwordOf(second);
+    if (password !== undefined) await setPassword(name, password);
+    const secondLogin = secondOf(name);
+    const secondPassword = roles.some((role) => role.name === secondLogin)
+      ? undefined
+      : passwordOf(secondLogin);
     if (secondPassword !== undefined) {
-      await query(session, mirrorRoleSql(name, second));
-      await renew(second, secondPassword);
+      await query(session, mirrorRoleSql(name, secondLogin));
+      await setPassword(secondLogin, secondPassword);
     }
     if (password === undefined && (find(name)?.verifier ?? null) === null)
       problems.push(
@@ -219,5 +221,5 @@ async function setUpDatabase(
 }
 
 function query<R extends Record<string, unknown>>(session: Session, text: string): Promise<readonly R[]> {
-  return session.query<R>(text, [], statementWithinMs);
+  return session.query<R>(text, [], statementTimeoutMs);
 }

@@ -68,15 +68,15 @@ export async function initializeMember(
         cwd: stateDir,
         signal,
       });
-    const wanted = localeArguments(locale, binaries.major);
-    await initdb(wanted).catch(async (error: Error) => {
+    const localeArgs = localeArguments(locale, binaries.major);
+    await initdb(localeArgs).catch(async (error: Error) => {
       const isRequired = locale?.provider === "builtin" && binaries.major < 17;
-      if (isRequired || !wanted.includes(unicodeCtype) || !/invalid locale name/.test(error.message))
+      if (isRequired || !localeArgs.includes(unicodeCtype) || !/invalid locale name/.test(error.message))
         throw error;
       server.log(
         "this system has no locale C.UTF-8, so text search and case conversion may handle only ASCII letters",
       );
-      await initdb(wanted.filter((option) => option !== unicodeCtype));
+      await initdb(localeArgs.filter((option) => option !== unicodeCtype));
     });
   } finally {
     await rm(passwordFile, { force: true });

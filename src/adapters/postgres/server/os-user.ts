@@ -13,27 +13,27 @@ export interface OsUser {
 }
 
 /**
- * If the agent runs as root, returns `wanted`, else `postgres`, else `nobody`. Otherwise returns the agent's own user,
- * which `wanted` must match.
+ * If the agent runs as root, returns `requestedName`, else `postgres`, else `nobody`. Otherwise returns the agent's own user,
+ * which `requestedName` must match.
  */
-export function findOsUser(wanted: string | undefined, passwd = readAccounts()): OsUser {
+export function findOsUser(requestedName: string | undefined, passwd = readAccounts()): OsUser {
   const uid = process.getuid?.() ?? -1;
   if (uid !== 0) {
-    const own = passwd.find((each) => each.uid === uid);
-    if (wanted !== undefined && wanted !== own?.name)
+    const current = passwd.find((entry) => entry.uid === uid);
+    if (requestedName !== undefined && requestedName !== current?.name)
       throw new DatabaseError(
         "HOLDFAST_PG_USER",
-        `cannot run PostgreSQL as ${wanted}: only root may change its user, and this process is ${own?.name ?? uid}`,
+        `cannot run PostgreSQL as ${requestedName}: only root may change its user, and this process is ${current?.name ?? uid}`,
       );
-    return { name: own?.name ?? String(uid), uid, gid: process.getgid?.() ?? -1, switches: false };
+    return { name: current?.name ?? String(uid), uid, gid: process.getgid?.() ?? -1, switches: false };
   }
-  for (const name of wanted === undefined ? ["postgres", "nobody"] : [wanted]) {
-    const found = passwd.find((each) => each.name === name);
+  for (const name of requestedName === undefined ? ["postgres", "nobody"] : [requestedName]) {
+    const found = passwd.find((entry) => entry.name === name);
     if (found && found.uid !== 0) return { ...found, switches: true };
   }
   throw new DatabaseError(
     "HOLDFAST_PG_USER",
-    `PostgreSQL refuses to run as root, and there is no unprivileged user ${wanted ?? "postgres or nobody"}; create one ("useradd --system postgres") or name another with runAs`,
+    `PostgreSQL refuses to run as root, and there is no unprivileged user ${requestedName ?? "postgres or nobody"}; create one ("useradd --system postgres") or name another with runAs`,
   );
 }
 

@@ -36,31 +36,31 @@ const verifiersQuery: Prepared = {
  * The last verifier and password that matched for each role. Comparing them again would take 4,096 rounds of PBKDF2 every
  * few seconds.
  */
-const matchedOn = new WeakMap<Server, Map<string, string>>();
+const lastMatches = new WeakMap<Server, Map<string, string>>();
 
 /** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */
 export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
   const { conf, secrets } = server.context;
   const rows = await server.watch<{ role: string; verifier: string }>(verifiersQuery, timeoutMs);
-  const matched = matchedOn.get(server) ?? new Map<string, string>();
-  matchedOn.set(server, matched);
-  const has = async (role: string, password: string, isNeeded = false) => {
-    const row = rows.find((each) => each.role === role);
-    if (row === undefined) return !isNeeded;
+  const matched = lastMatches.get(server) ?? new Map<string, string>();
+  lastMatches.set(server, matched);
+  const isCurrent = async (role: string, password: string, mustExist = false) => {
+    const row = rows.find((candidate) => candidate.role === role);
+    if (row === undefined) return !mustExist;
     const pair = `${row.verifier} ${password}`;
     if (matched.get(role) !== pair && !(await hasPassword(row.verifier, password))) return false;
     matched.set(role, pair);
     return true;
   };
-  const isReplicatorCurrent = await has("replicator", secrets.replicator);
+  const isReplicatorCurrent = await isCurrent("replicator", secrets.replicator);
   if (isReplicatorCurrent && server.files.replicatorPassword !== secrets.replicator)
     await server.files.useReplicatorPassword(secrets.replicator);
   const { appRole } = conf;
   const logins = appRole === null ? [] : loginsOf(appRole, secrets);
-  if (appRole !== null && logins.length > 1) await admitSecondLogin(server, appRole);
+  if (appRole !== null && logins.length > 1) await allowSecondLogin(server, appRole);
   const hasAppRole = rows.some(({ role }) => role === appRole);
-  const matches = await Promise.all(logins.map(([role, password]) => has(role, password, hasAppRole)));
-  return !(isReplicatorCurrent && (await has("holdfast", secrets.admin)) && !matches.includes(false));
+  const matches = await Promise.all(logins.map(([role, password]) => isCurrent(role, password, hasAppRole)));
+  return !(isReplicatorCurrent && (await isCurrent("holdfast", secrets.admin)) && !matches.includes(false));
 }
 
 /** Roles that the application logs in as, each with its password. */
@@ -69,7 +69,7 @@ function loginsOf(appRole: string, { app, app_b }: Secrets): readonly (readonly 
 }
 
 /** A server that an older version has started accepts only one login role. */
-async function admitSecondLogin(server: Server, appRole: string): Promise<void> {
+async function allowSecondLogin(server: Server, appRole: string): Promise<void> {
   const text = readFileSync(join(server.dataDir, "pg_hba.conf"), "utf8");
   if (!text.includes(quoteIdentifier(secondLogin(appRole)))) await server.files.rewriteAccessFiles();
 }
@@ -86,16 +86,16 @@ export async function renewPasswords(server: Server): Promise<void> {
     ...Object.fromEntries(logins),
   };
   if (appRole !== null && logins.length > 1) {
-    await admitSecondLogin(server, appRole);
+    await allowSecondLogin(server, appRole);
     await server.query(mirrorRoleSql(appRole, secondLogin(appRole)));
   }
   const rows = await server.query<{ role: string; verifier: string | null }>(
     "select rolname as role, rolpassword as verifier from pg_authid",
   );
-  const known = new Map(rows.map(({ role, verifier }) => [role, verifier ?? ""]));
+  const verifiers = new Map(rows.map(({ role, verifier }) => [role, verifier ?? ""]));
   const statements = await Promise.all(
     Object.entries(roles).map(async ([role, password]) => {
-      const verifier = known.get(role);
+      const verifier = verifiers.get(role);
       // Keep the verifier of an unchanged password. Open sessions move to the next primary with their SCRAM keys, which a new
       // salt would invalidate.
       if (verifier === undefined || (await hasPassword(verifier, password))) return "";
@@ -179,8 +179,8 @@ export async function inspectLogins(
   }>(sessionsQuery, timeoutMs);
   const isPrimary = row?.standby === false;
   const sessionsOf = (role: string) => row?.sessions?.[role] ?? 0;
-  const named = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondOf(name)]);
-  const withLogin = named.filter((role) => row?.able?.includes(role));
+  const declared = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondOf(name)]);
+  const withLogin = declared.filter((role) => row?.able?.includes(role));
   const roles = { roleSessions: Object.fromEntries(withLogin.map((role) => [role, sessionsOf(role)])) };
   if (appRole === null) return { isPrimary, isInForce, sessions: null, ...roles };
   const sessions = { app: sessionsOf(appRole), app_b: sessionsOf(secondLogin(appRole)) };
@@ -202,8 +202,8 @@ export async function hasPassword(verifier: string, password: string): Promise<b
   if (!match) return false;
   const [, count, salt, stored] = match as unknown as [string, string, string, string];
   const { storedKey } = await keysOf(password, Buffer.from(salt, "base64"), Number(count));
-  const known = Buffer.from(stored, "base64");
-  return known.length === storedKey.length && timingSafeEqual(known, storedKey);
+  const expectedKey = Buffer.from(stored, "base64");
+  return expectedKey.length === storedKey.length && timingSafeEqual(expectedKey, storedKey);
 }
 
 async function keysOf(password: string, salt: Buffer, count: number) {

@@ -30,7 +30,7 @@ const terminateUntrustedEveryMs: SpanMs = 5000;
 /** The timeout of one administrative statement. A healthy server responds in a millisecond. */
 const statementTimeoutMs = 2000;
 /** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
-const checkpointWithinMs: SpanMs = 3_600_000;
+const checkpointTimeoutMs: SpanMs = 3_600_000;
 /** An inspection query that has no response after this time is considered lost. */
 const inspectionLostAfterMs: SpanMs = 1000;
 
@@ -45,7 +45,7 @@ export class Server {
   /** The session for operations. */
   readonly #session: Session;
   /** The session for `inspect`, which must not wait for an operation. */
-  readonly #watch: Session;
+  readonly #inspectionSession: Session;
   #child: ChildProcess | null = null;
   #isStopping = false;
   #terminatingUntrusted: Promise<void> = Promise.resolve();
@@ -63,7 +63,7 @@ export class Server {
     this.dataDir = context.conf.member.dataDir;
     this.logFile = join(context.stateDir, "postgresql.log");
     this.#session = this.openSession("holdfast-agent");
-    this.#watch = this.openSession(
+    this.#inspectionSession = this.openSession(
       "holdfast-watch",
       undefined,
       "",
@@ -82,8 +82,8 @@ export class Server {
     user = "holdfast",
   ): Session {
     const candidates = () =>
-      (database === undefined ? loginDatabases(this.context.conf.database) : [database]).map((one) => ({
-        ...this.connectionOptions(one, user),
+      (database === undefined ? loginDatabases(this.context.conf.database) : [database]).map((candidate) => ({
+        ...this.connectionOptions(candidate, user),
         application_name: name,
         options: `${agentOptions(this.context.binaries.major)} ${options}`,
       }));
@@ -107,8 +107,8 @@ export class Server {
   watch<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
-    return this.#watch.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
-      if (hasLostPrivileges(error)) this.#watch.drop();
+    return this.#inspectionSession.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
+      if (hasLostPrivileges(error)) this.#inspectionSession.drop();
       throw error;
     });
   }
@@ -119,7 +119,7 @@ export class Server {
    */
   beginStop(): Watch {
     this.#isStopping = true;
-    return (statement, timeoutMs) => this.#watch.query(statement, [], timeoutMs);
+    return (statement, timeoutMs) => this.#inspectionSession.query(statement, [], timeoutMs);
   }
 
   /** A directory that cannot be read does not count as empty; otherwise its data could be overwritten. */
@@ -167,7 +167,7 @@ export class Server {
 
   /** Terminates connections with untrusted certificates. Runs in the background, because it waits for standbys to reconnect. */
   async #terminateUntrusted(): Promise<void> {
-    for (let left = terminateUntrustedTries; left > 0 && this.hasProcesses(); left--) {
+    for (let triesLeft = terminateUntrustedTries; triesLeft > 0 && this.hasProcesses(); triesLeft--) {
       const { conf, trust } = this.context;
       if (!conf.tls || !trust?.credentials) return;
       const session = this.openSession("holdfast-trust");
@@ -188,19 +188,19 @@ export class Server {
     await requireTablespaceData(this.dataDir, member.name);
     const lastGoodFile = join(context.stateDir, "settings.json");
     const current = JSON.stringify(overrides);
-    const before = existsSync(lastGoodFile) ? readFileSync(lastGoodFile, "utf8") : current;
+    const lastGood = existsSync(lastGoodFile) ? readFileSync(lastGoodFile, "utf8") : current;
     try {
       await this.#start(signal, mode);
     } catch (error) {
-      const isRefusal = error instanceof DatabaseError && !(error instanceof RecoveryStuck);
+      const isStartFailure = error instanceof DatabaseError && !(error instanceof RecoveryStuck);
       // PostgreSQL does not start with a line that it cannot read.
-      if (isRefusal && /pg_hba\.conf/.test(error.message) && store.hba?.length) {
-        const { hba: _hba, ...others } = store;
+      if (isStartFailure && /pg_hba\.conf/.test(error.message) && store.hba?.length) {
+        const { hba: _hba, ...withoutHba } = store;
         const refused = `${member.name} did not start with the rules of DataStore/${store.name} spec.hba, and runs without them: ${error.message}`;
-        await this.files.fallBack({ conf: { ...context.conf, store: others }, refused }, refused);
+        await this.files.fallBack({ conf: { ...context.conf, store: withoutHba }, refused }, refused);
         return this.start(signal, mode);
       }
-      if (!isRefusal || this.hasProcesses()) throw error;
+      if (!isStartFailure || this.hasProcesses()) throw error;
       // A host that is too small for the settings that other members want still runs its standby, with lower values. The
       // primary must not exceed them (COUPLED-2).
       if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
@@ -215,10 +215,10 @@ export class Server {
         await this.files.fallBack({ conf }, text);
         return this.start(signal, mode);
       }
-      if (before === current) throw error;
+      if (lastGood === current) throw error;
       // Some faults, such as too little memory or a missing file, only show at a start, and must not cost a region its member.
       const refused = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
-      const conf = { ...context.conf, overrides: JSON.parse(before) as Settings };
+      const conf = { ...context.conf, overrides: JSON.parse(lastGood) as Settings };
       await this.files.fallBack({ conf, refused }, refused);
       return this.#start(signal, mode).catch(() => {
         // The settings were not the reason.
@@ -226,7 +226,7 @@ export class Server {
         throw error;
       });
     }
-    if (before !== current || !existsSync(lastGoodFile))
+    if (lastGood !== current || !existsSync(lastGoodFile))
       await writeDurable(lastGoodFile, current, context.account);
   }
 
@@ -252,7 +252,7 @@ export class Server {
     const { dataDir, logFile } = this;
     signal.throwIfAborted();
     this.#session.drop();
-    this.#watch.drop();
+    this.#inspectionSession.drop();
     const { socketDir, member } = conf;
     const onLaunched = (child: ChildProcess) => {
       this.#child = child;
@@ -281,7 +281,7 @@ export class Server {
     signal.addEventListener("abort", abort);
     try {
       signal.throwIfAborted();
-      await session.query("checkpoint", [], checkpointWithinMs);
+      await session.query("checkpoint", [], checkpointTimeoutMs);
     } finally {
       signal.removeEventListener("abort", abort);
       session.close();
@@ -320,7 +320,7 @@ export class Server {
     const { ended } = await killTree(treePathsOf(this.dataDir), signal);
     this.#isStopping = false;
     this.#session.drop();
-    this.#watch.drop();
+    this.#inspectionSession.drop();
     this.#child = null;
     return ended;
   }
@@ -333,7 +333,7 @@ export class Server {
   /** Closes only the agent's sessions; the server keeps running. */
   close(): void {
     this.#session.close();
-    this.#watch.close();
+    this.#inspectionSession.close();
     this.#child?.removeAllListeners();
   }
 }

@@ -14,8 +14,8 @@ export interface Prepared {
 
 export class Session {
   readonly #candidates: () => readonly PrivilegedConfig[];
-  #client: Promise<Client> | null = null;
-  #open: Client | null = null;
+  #connected: Promise<Client> | null = null;
+  #currentClient: Client | null = null;
   readonly #onLost: () => void;
   readonly #dropAfterMs: SpanMs;
   /** When the oldest unanswered query was sent. */
@@ -57,8 +57,8 @@ export class Session {
     });
     const run = async (): Promise<readonly R[]> => {
       this.#pendingSince ??= performance.now();
-      this.#client ??= this.#connect(Math.max(timeoutMs, this.#dropAfterMs));
-      const client = await this.#client;
+      this.#connected ??= this.#connect(Math.max(timeoutMs, this.#dropAfterMs));
+      const client = await this.#connected;
       const result = this.#queue.then(async () => {
         if (hasTimedOut) throw new Error("the caller cancelled the query");
         const config = typeof statement === "string" ? { text: statement } : statement;
@@ -81,8 +81,8 @@ export class Session {
       const code = (error as { code?: unknown }).code;
       const isConnectionUsable =
         typeof code === "string" && /^[0-4][0-9A-Z]{4}$/.test(code) && code !== "42704";
-      const silentMs = performance.now() - (this.#pendingSince ?? performance.now());
-      if (!isConnectionUsable && !(hasTimedOut && silentMs < this.#dropAfterMs)) this.drop();
+      const pendingMs = performance.now() - (this.#pendingSince ?? performance.now());
+      if (!isConnectionUsable && !(hasTimedOut && pendingMs < this.#dropAfterMs)) this.drop();
       throw error;
     } finally {
       clearTimeout(timer);
@@ -91,7 +91,7 @@ export class Session {
 
   /** Process id of the backend behind the open connection. */
   get backendPid(): number | null {
-    return (this.#open as (Client & { processID?: number }) | null)?.processID ?? null;
+    return (this.#currentClient as (Client & { processID?: number }) | null)?.processID ?? null;
   }
 
   async #connect(timeoutMs: number, [candidate, ...others] = this.#candidates()): Promise<Client> {
@@ -101,12 +101,12 @@ export class Session {
       keepAlive: true,
       connectionTimeoutMillis: timeoutMs,
     });
-    this.#open = client;
+    this.#currentClient = client;
     let wasOpen = false;
     const onClosed = () => {
-      if (this.#open !== client) return;
-      this.#open = null;
-      this.#client = null;
+      if (this.#currentClient !== client) return;
+      this.#currentClient = null;
+      this.#connected = null;
       if (wasOpen) this.#onLost();
     };
     client.on("error", onClosed);
@@ -116,7 +116,7 @@ export class Session {
       wasOpen = true;
     } catch (error) {
       destroy(client);
-      const isCurrent = this.#open === client;
+      const isCurrent = this.#currentClient === client;
       if (isCurrent && 0 < others.length && isDatabaseUnavailable(error))
         return this.#connect(timeoutMs, others);
       onClosed();
@@ -126,10 +126,10 @@ export class Session {
   }
 
   drop(): void {
-    const client = this.#open;
-    const pending = this.#client;
-    this.#open = null;
-    this.#client = null;
+    const client = this.#currentClient;
+    const pending = this.#connected;
+    this.#currentClient = null;
+    this.#connected = null;
     this.#pendingSince = null;
     this.#queue = Promise.resolve();
     // The connection may still be opening; its result no longer matters.

@@ -44,7 +44,7 @@ const sessionsQuery: Prepared = {
   from pg_stat_activity where backend_type = 'client backend' and usename <> 'holdfast' group by 1, 2`,
 };
 
-interface Sessions {
+interface OldestSession {
   readonly role: string;
   readonly database: string;
   readonly since: number;
@@ -68,7 +68,7 @@ interface DuplicateStandby {
 
 export class AsyncCommitWatch {
   readonly #server: Server;
-  #before: readonly AsyncCommitRow[] = [];
+  #previousSettings: readonly AsyncCommitRow[] = [];
   /** Settings that were reset, and when that was noticed, by the server's clock. */
   #resetSettings: readonly (AsyncCommitRow & { readonly at: number })[] = [];
   #duplicates: readonly DuplicateStandby[] = [];
@@ -80,16 +80,18 @@ export class AsyncCommitWatch {
   /** Call this on a primary. Reports nothing with asynchronous replication, where no commit waits and the RPO reflects that. */
   async check(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     if (this.#server.context.conf.store.replication !== "synchronous") return [];
-    const found = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
+    const settings = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
     const isSame = (a: AsyncCommitRow) => (b: AsyncCommitRow) =>
       a.role === b.role && a.database === b.database && a.subscription === b.subscription;
-    const gone = this.#before.filter((row) => row.subscription === null && !found.some(isSame(row)));
-    this.#before = found;
-    this.#resetSettings = this.#resetSettings.filter((row) => !found.some(isSame(row)));
-    if (gone.length + this.#resetSettings.length > 0) {
-      const sessions = await this.#server.watch<Sessions>(sessionsQuery, timeoutMs);
+    const removed = this.#previousSettings.filter(
+      (row) => row.subscription === null && !settings.some(isSame(row)),
+    );
+    this.#previousSettings = settings;
+    this.#resetSettings = this.#resetSettings.filter((row) => !settings.some(isSame(row)));
+    if (removed.length + this.#resetSettings.length > 0) {
+      const sessions = await this.#server.watch<OldestSession>(sessionsQuery, timeoutMs);
       const now = sessions[0]?.now ?? 0;
-      this.#resetSettings = [...this.#resetSettings, ...gone.map((row) => ({ ...row, at: now }))].filter(
+      this.#resetSettings = [...this.#resetSettings, ...removed.map((row) => ({ ...row, at: now }))].filter(
         (row) =>
           sessions.some(
             ({ role, database, since }) =>
@@ -98,7 +100,7 @@ export class AsyncCommitWatch {
       );
     }
     return [
-      ...found.map((row) => ({
+      ...settings.map((row) => ({
         who: describeScope(row),
         mend: psqlInstruction(
           this.#server,
@@ -116,13 +118,15 @@ export class AsyncCommitWatch {
 
   /** Reports only duplicates seen in two consecutive checks: a standby that reconnects is listed twice until `wal_sender_timeout`. */
   async #findDuplicateStandbys(timeoutMs: number): Promise<readonly AsyncCommits[]> {
-    const before = this.#duplicates;
+    const previous = this.#duplicates;
     this.#duplicates = await this.#server.watch<DuplicateStandby>(duplicateStandbysQuery, timeoutMs);
     return this.#duplicates
-      .filter(({ places }) => before.some((duplicate) => duplicate.places.join() === places.join()))
-      .map(({ name, places }) => ({
+      .filter(({ places: addresses }) =>
+        previous.some((duplicate) => duplicate.places.join() === addresses.join()),
+      )
+      .map(({ name, places: addresses }) => ({
         who: "all sessions",
-        cause: `${places.length} WAL receivers confirm commits as ${name}, from ${places.join(", ")}`,
+        cause: `${addresses.length} WAL receivers confirm commits as ${name}, from ${addresses.join(", ")}`,
         mend: `stop the receiver that is not a member, or give it another application_name than ${name}`,
       }));
   }

@@ -11,10 +11,10 @@ import type { Prepared, Session } from "../session.ts";
 
 const everyMs: SpanMs = 1000;
 /** A new session would only add another waiting process. */
-const commitWithinMs: SpanMs = 3_600_000;
+const commitTimeoutMs: SpanMs = 3_600_000;
 
 /** PostgreSQL 17 changed the case of some of these names. */
-const walWaiters: Prepared = {
+const walWaitersQuery: Prepared = {
   name: "wal-waiters",
   text: "select from pg_stat_activity where backend_type = 'client backend' and wait_event_type in ('IO', 'LWLock') and wait_event ilike 'wal%' limit 1",
 };
@@ -54,13 +54,17 @@ export class CommitProbe {
 
   async #commit(isSyncOverdue: boolean): Promise<void> {
     // WAL of an open transaction may stay unflushed for long without any fault.
-    if (!isSyncOverdue && (await this.#server.watch(walWaiters, everyMs)).length === 0) return;
+    if (!isSyncOverdue && (await this.#server.watch(walWaitersQuery, everyMs)).length === 0) return;
     if (this.#server.isStopping) return;
     const session = this.#server.openSession("holdfast-commit-probe");
     this.#session = session;
     this.#isPending = true;
     try {
-      await session.query("select pg_logical_emit_message(true, 'holdfast', 'commits?')", [], commitWithinMs);
+      await session.query(
+        "select pg_logical_emit_message(true, 'holdfast', 'commits?')",
+        [],
+        commitTimeoutMs,
+      );
       this.#isPending = false;
     } finally {
       session.close();

@@ -12,12 +12,12 @@ const installedQuery: Prepared = {
 /** Returns a one-sentence warning, or an empty string if all extensions are installed or the topology names none. */
 export async function missingExtensions(server: Server, timeoutMs: number): Promise<string> {
   const { member, store } = server.context.conf;
-  const wanted = extensionsOf(store);
-  if (wanted.length === 0) return "";
+  const declared = extensionsOf(store);
+  if (declared.length === 0) return "";
   const installed = await server.watch<{ name: string }>(installedQuery, timeoutMs);
   return describeMissing(
     member,
-    wanted.filter((one) => !installed.some(({ name }) => name === one)),
+    declared.filter((extension) => !installed.some(({ name }) => name === extension)),
   );
 }
 

@@ -38,18 +38,21 @@ export async function readEffectiveSettings(
 ): Promise<EffectiveSettings> {
   const rows = await server.watch<Row>(pendingQuery, timeoutMs);
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
-  return { pending: [...pending, ...loweredByRestart(server, role, rows)], coupled: coupledIn(server, rows) };
+  return {
+    pending: [...pending, ...loweredByRestart(server, role, rows)],
+    coupled: coupledReportOf(server, rows),
+  };
 }
 
-function coupledIn(server: Server, rows: readonly Row[]): CoupledReport {
-  const wanted = coupledSettingsOf(server.context);
-  const each = coupledNames.map((name) => {
-    const has = Number(rows.find((row) => row.name === name)?.is ?? wanted[name]);
-    return { name, has, wants: wanted[name] };
+function coupledReportOf(server: Server, rows: readonly Row[]): CoupledReport {
+  const configured = coupledSettingsOf(server.context);
+  const values = coupledNames.map((name) => {
+    const has = Number(rows.find((row) => row.name === name)?.is ?? configured[name]);
+    return { name, has, wants: configured[name] };
   });
-  const differing = each.filter(({ has, wants }) => has !== wants);
+  const differing = values.filter(({ has, wants }) => has !== wants);
   return {
-    has: Object.fromEntries(each.map(({ name, has }) => [name, has])),
+    has: Object.fromEntries(values.map(({ name, has }) => [name, has])),
     ...(0 < differing.length && {
       wants: Object.fromEntries(differing.map(({ name, wants }) => [name, wants])),
     }),
@@ -65,11 +68,13 @@ function loweredByRestart(
   role: "standby" | "primary",
   rows: readonly Row[],
 ): readonly PendingSetting[] {
-  const wanted = coupledSettingsOf(server.context);
-  const needed = role === "primary" ? wanted : readRequiredSettings(server.dataDir);
+  const configured = coupledSettingsOf(server.context);
+  const needed = role === "primary" ? configured : readRequiredSettings(server.dataDir);
   return coupledNames.flatMap((name) => {
-    const row = rows.find((one) => one.name === name && !one.pending);
-    const will = Math.max(wanted[name], needed?.[name] ?? Number.POSITIVE_INFINITY);
-    return row !== undefined && will < Number(row.is) ? [{ name, is: row.is, will: String(will) }] : [];
+    const row = rows.find((setting) => setting.name === name && !setting.pending);
+    const afterRestart = Math.max(configured[name], needed?.[name] ?? Number.POSITIVE_INFINITY);
+    return row !== undefined && afterRestart < Number(row.is)
+      ? [{ name, is: row.is, will: String(afterRestart) }]
+      : [];
   });
 }

@@ -18,15 +18,15 @@ export interface HostOptions {
 export async function findRefusedSettings(
   topology: Topology,
   region: RegionName,
-  { binDir, runAs, settings: own = {} }: HostOptions,
+  { binDir, runAs, settings: hostSettings = {} }: HostOptions,
 ): Promise<readonly string[]> {
   const refused: string[] = [];
   for (const store of topology.dataStores)
-    for (const member of store.members.filter((one) => hostOf(one) === region)) {
+    for (const member of store.members.filter((candidate) => hostOf(candidate) === region)) {
       const account = findOsUser(runAs);
       try {
         const binaries = await findBinaries({ binDir, account, major: majorOf(member.dataDir) });
-        const settings = mergeUserSettings(store, own);
+        const settings = mergeUserSettings(store, hostSettings);
         const { messages } = await findRefused({ member, settings, store }, { binaries, account });
         refused.push(...messages);
       } catch {

@@ -19,9 +19,9 @@ export class ReplacedPrograms {
   readonly #server: Server;
   readonly #now: () => InstantMs;
   readonly #task: BackgroundTask;
-  #found: { readonly pid: number; readonly diagnostic: MemberDiagnostic } | null = null;
-  #change = { files: "", at: 0 };
-  #test = { problem: "", dueAt: 0 };
+  #lastResult: { readonly pid: number; readonly diagnostic: MemberDiagnostic } | null = null;
+  #lastChange = { files: "", at: 0 };
+  #installationCheck = { problem: "", dueAt: 0 };
 
   constructor(server: Server, now: () => InstantMs) {
     this.#server = server;
@@ -33,19 +33,19 @@ export class ReplacedPrograms {
   diagnosticFor(pid: number): MemberDiagnostic | null {
     this.#task.run(checkEveryMs, async () => {
       const diagnostic = await this.#check(pid);
-      this.#found = diagnostic && { pid, diagnostic };
+      this.#lastResult = diagnostic && { pid, diagnostic };
     });
-    return this.#found?.pid === pid ? this.#found.diagnostic : null;
+    return this.#lastResult?.pid === pid ? this.#lastResult.diagnostic : null;
   }
 
   async #check(pid: number): Promise<MemberDiagnostic | null> {
     const replaced = await replacedFiles(pid);
     if (replaced.size === 0) return null;
     const [files, now] = [JSON.stringify([...replaced]), this.#now()];
-    const isChanged = files !== this.#change.files;
-    if (isChanged) this.#change = { files, at: now };
-    if (isChanged || this.#test.dueAt <= now)
-      this.#test = { problem: await this.#whyUnusable(), dueAt: now + settledAfterMs };
+    const isChanged = files !== this.#lastChange.files;
+    if (isChanged) this.#lastChange = { files, at: now };
+    if (isChanged || this.#installationCheck.dueAt <= now)
+      this.#installationCheck = { problem: await this.#installationProblem(), dueAt: now + settledAfterMs };
     const names = [...replaced.keys()].map((path) => basename(path));
     const listed = names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
     const diagnostic = (code: UpdateState, advice: string): MemberDiagnostic => ({
@@ -54,17 +54,17 @@ export class ReplacedPrograms {
       urgency: "look",
       text: `PostgreSQL still runs files that were replaced or removed (${listed}), and may fail to load extensions; ${advice}`,
     });
-    if (this.#test.problem !== "")
-      return diagnostic("unusable", `it would not start again: ${this.#test.problem}`);
+    if (this.#installationCheck.problem !== "")
+      return diagnostic("unusable", `it would not start again: ${this.#installationCheck.problem}`);
     const advice = `"holdfast restart ${this.#server.context.conf.store.name}" activates the update`;
-    return diagnostic(now < this.#change.at + settledAfterMs ? "installing" : "installed", advice);
+    return diagnostic(now < this.#lastChange.at + settledAfterMs ? "installing" : "installed", advice);
   }
 
   /**
    * Returns why the installation is unusable, or an empty string if the installed program runs and the preloaded libraries
    * exist.
    */
-  async #whyUnusable(): Promise<string> {
+  async #installationProblem(): Promise<string> {
     const { context, dataDir } = this.#server;
     try {
       const binaries = await context.findPrograms(majorOf(dataDir));
@@ -84,9 +84,9 @@ async function replacedFiles(pid: number): Promise<ReadonlyMap<string, number>> 
   const maps = await readFile(`/proc/${pid}/maps`, "utf8");
   const found = new Map<string, number>();
   for (const [, path = ""] of maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/.*) \(deleted\)$/gm)) {
-    const successor = await stat(path).catch(() => null);
+    const replacement = await stat(path).catch(() => null);
     // A library's successor may have another version in its name. Other code without a file was generated, and no restart changes that.
-    if (successor || /(\/postgres|\.so\.[\d.]+)$/.test(path)) found.set(path, successor?.ctimeMs ?? 0);
+    if (replacement || /(\/postgres|\.so\.[\d.]+)$/.test(path)) found.set(path, replacement?.ctimeMs ?? 0);
   }
   return found;
 }

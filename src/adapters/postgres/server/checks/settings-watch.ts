@@ -25,7 +25,7 @@ const settledAfterMs: SpanMs = 300;
 export class SettingsWatch {
   readonly #server: Server;
   #nextAt = 0;
-  #filesAt = 0;
+  #nextFileCheckAt = 0;
   #hasAllExtensions = false;
   #loadedAt = "";
   #userAltered: readonly string[] = [];
@@ -46,15 +46,15 @@ export class SettingsWatch {
 
   /** `loadedAt`: when the server last read its files. */
   async refresh(role: "standby" | "primary", loadedAt: string, timeoutMs: number): Promise<void> {
-    if (loadedAt !== this.#loadedAt && this.#filesAt < performance.now()) {
+    if (loadedAt !== this.#loadedAt && this.#nextFileCheckAt < performance.now()) {
       // Limit retries, because a server that always times out on this query would count as hung.
-      this.#filesAt = performance.now() + everyMs;
+      this.#nextFileCheckAt = performance.now() + everyMs;
       const found = await changedSettings(this.#server, timeoutMs);
       this.changed = found.names.length > 0 ? found : null;
       if (found.userAltered.join() !== this.#userAltered.join()) this.refreshSoon();
       this.#userAltered = found.userAltered;
       this.#loadedAt = loadedAt;
-      this.#filesAt = 0;
+      this.#nextFileCheckAt = 0;
     }
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
@@ -105,8 +105,8 @@ export async function hbaWarning(server: Server, timeoutMs: number): Promise<str
   if (!store.hba?.length) return "";
   const rows = await server.watch<{ line: number; error: string }>(hbaErrorsQuery, timeoutMs);
   if (rows.length === 0) return "";
-  const each = rows.map(({ line, error }) => `line ${line}: ${error}`).join("; ");
-  return `${member.name} keeps its old pg_hba.conf, because it cannot read the rules in DataStore/${store.name} spec.hba (${each})`;
+  const errors = rows.map(({ line, error }) => `line ${line}: ${error}`).join("; ");
+  return `${member.name} keeps its old pg_hba.conf, because it cannot read the rules in DataStore/${store.name} spec.hba (${errors})`;
 }
 
 /**
@@ -150,9 +150,9 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
   const rows = await server.watch<{ role: string; at: string }>(expiredPasswordsQuery, timeoutMs);
   const [first] = rows;
   if (first === undefined) return "";
-  const each = rows.map(({ role, at }) => `${role} (${at} UTC)`).join(", ");
+  const roles = rows.map(({ role, at }) => `${role} (${at} UTC)`).join(", ");
   const fix = psqlInstruction(server, `alter role ${quoteIdentifier(first.role)} valid until 'infinity'`);
-  return `PostgreSQL refuses new sessions of roles whose password has expired: ${each}; to make the password valid again, ${fix}`;
+  return `PostgreSQL refuses new sessions of roles whose password has expired: ${roles}; to make the password valid again, ${fix}`;
 }
 
 /**

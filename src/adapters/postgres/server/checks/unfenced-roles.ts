@@ -7,7 +7,7 @@ import type { Server } from "../server.ts";
 const everyMs = 60_000;
 const firstAfterMs = 5000;
 const pausePerSearchTime = 200;
-const respondsWithinMs = 2000;
+const queryTimeoutMs = 2000;
 const namesMax = 10;
 
 /** The most specific default applies. The gate reads the catalog with `query_to_xml`, and proves a commit with either of two functions. */
@@ -68,7 +68,7 @@ async function findUnfencedRoles(server: Server): Promise<readonly MemberDiagnos
   for (const { name } of databases) {
     const session = server.openSession("holdfast-roles", name);
     try {
-      roles.push(await session.query<Role>(rolesQuery, [], respondsWithinMs));
+      roles.push(await session.query<Role>(rolesQuery, [], queryTimeoutMs));
     } finally {
       session.close();
     }

@@ -35,7 +35,7 @@ export class UnloggedTables {
   #queriedFingerprint = "";
   #nextQueryAt = 0;
   /** The WAL position at which there was no such table. Creating one writes WAL, so an idle cluster is not searched again. */
-  #noneAt = "";
+  #emptyScanPosition = "";
   /** Up to ten qualified names, such as `orders.public.carts`. */
   found: readonly string[] = [];
 
@@ -45,7 +45,7 @@ export class UnloggedTables {
 
   /** Scans in the background. `position` is the primary's WAL insert position. */
   refresh(position: string): void {
-    if (position === this.#noneAt) return;
+    if (position === this.#emptyScanPosition) return;
     const startedAt = performance.now();
     const pause = () =>
       this.#task.scheduleIn(Math.max(everyMs, pausePerScanTime * (performance.now() - startedAt)));
@@ -58,23 +58,23 @@ export class UnloggedTables {
       directories.set(path, await this.#read(path));
     this.#directories = directories;
     const withInitForks = [...directories].filter(([, { files }]) => files !== "");
-    this.#noneAt = withInitForks.length === 0 ? position : "";
+    this.#emptyScanPosition = withInitForks.length === 0 ? position : "";
     const fingerprint = JSON.stringify(withInitForks.map(([path, { files }]) => [path, files]));
     if (
       fingerprint === this.#queriedFingerprint &&
       (withInitForks.length === 0 || performance.now() < this.#nextQueryAt)
     )
       return;
-    const ids = withInitForks.map(([path]) => path.slice(path.lastIndexOf("/") + 1));
-    this.found = ids.length === 0 ? [] : await this.#names([...new Set(ids)]);
+    const databaseOids = withInitForks.map(([path]) => path.slice(path.lastIndexOf("/") + 1));
+    this.found = databaseOids.length === 0 ? [] : await this.#queryTableNames([...new Set(databaseOids)]);
     this.#queriedFingerprint = fingerprint;
     this.#nextQueryAt = performance.now() + queryEveryMs;
   }
 
   async #read(path: string): Promise<DirectoryScan> {
-    const before = this.#directories.get(path);
+    const previous = this.#directories.get(path);
     const { mtimeMs } = await stat(path);
-    if (before?.changedAt === mtimeMs) return before;
+    if (previous?.changedAt === mtimeMs) return previous;
     const files: string[] = [];
     // Read in batches: 100,000 names at once block the agent for 0.1 s, and each table has several files.
     for await (const { name } of await opendir(path, { bufferSize: 1000 }))
@@ -83,10 +83,10 @@ export class UnloggedTables {
     return { changedAt: isSettled ? mtimeMs : Number.NaN, files: files.sort().join(" ") };
   }
 
-  async #names(ids: readonly string[]): Promise<readonly string[]> {
+  async #queryTableNames(databaseOids: readonly string[]): Promise<readonly string[]> {
     const databases = await this.#server.query<{ name: string }>(
       "select datname as name from pg_database where datallowconn and oid::text = any($1) order by 1",
-      [ids],
+      [databaseOids],
     );
     const found: string[] = [];
     for (const { name } of databases) {

@@ -38,7 +38,11 @@ export async function findExtensions(query: Query) {
   }
   const available = await query(undefined, "select name from pg_available_extensions()");
   const used = [...names].sort();
-  return { used, isPartial, unavailable: used.filter((one) => !available.some(({ name }) => name === one)) };
+  return {
+    used,
+    isPartial,
+    unavailable: used.filter((extension) => !available.some(({ name }) => name === extension)),
+  };
 }
 
 /** Needs no running server. False if the installation has an unknown layout. */

@@ -73,12 +73,12 @@ async function search(
   const searched: { place: string; result: string }[] = [];
   const { major } = request;
   const isCompatible = (candidate: Binaries) => major === undefined || candidate.major === major;
-  const named = request.binDir ?? environment.HOLDFAST_PG_BIN;
-  if (named) {
+  const configuredDir = request.binDir ?? environment.HOLDFAST_PG_BIN;
+  if (configuredDir) {
     const origin = request.binDir ? "configured" : "environment";
-    const candidate = await inspectDirectory(named, origin, unsupported);
+    const candidate = await inspectDirectory(configuredDir, origin, unsupported);
     searched.push({
-      place: `${origin} ${named}`,
+      place: `${origin} ${configuredDir}`,
       result: typeof candidate === "string" ? candidate : candidate.version,
     });
     if (typeof candidate !== "string" && isCompatible(candidate))
@@ -91,7 +91,7 @@ async function search(
       );
       return { ...other, searched: [...searched, ...other.searched] };
     }
-    const advice = `the directory named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${named}, cannot be used (${candidate}): name the directory that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
+    const advice = `the directory named by ${request.binDir ? "binDir" : "HOLDFAST_PG_BIN"}, ${configuredDir}, cannot be used (${candidate}): name the directory that contains initdb and postgres of version ${oldestMajor} to ${newestMajor}, or name none`;
     return { found: null, searched, advice };
   }
   let best: Binaries | null = null;
@@ -102,9 +102,12 @@ async function search(
       result: typeof candidate === "string" ? candidate : candidate.version,
     });
     if (typeof candidate === "string") continue;
-    const barrier = findInaccessibleParent(candidate.postgres, request.account);
-    if (barrier !== null) {
-      searched.push({ place: directory, result: `user ${request.account.name} cannot enter ${barrier}` });
+    const inaccessible = findInaccessibleParent(candidate.postgres, request.account);
+    if (inaccessible !== null) {
+      searched.push({
+        place: directory,
+        result: `user ${request.account.name} cannot enter ${inaccessible}`,
+      });
       continue;
     }
     if (!isCompatible(candidate)) continue;
@@ -334,9 +337,13 @@ async function unpackEmbedded(
 
 function cacheDirectories(environment: NodeJS.ProcessEnv): readonly string[] {
   if (environment.HOLDFAST_CACHE) return [environment.HOLDFAST_CACHE];
-  const own = environment.XDG_CACHE_HOME ?? join(homeDirectory(), ".cache");
+  const userCache = environment.XDG_CACHE_HOME ?? join(homeDirectory(), ".cache");
   const shared = process.getuid?.() === 0 ? ["/var/cache/holdfast"] : [];
-  return [...shared, join(own, "holdfast"), join(tmpdir(), `holdfast-cache-${process.getuid?.() ?? 0}`)];
+  return [
+    ...shared,
+    join(userCache, "holdfast"),
+    join(tmpdir(), `holdfast-cache-${process.getuid?.() ?? 0}`),
+  ];
 }
 
 /** Each link points to a file beside it. A link into a project's packages would break when the project is removed. */

@@ -48,9 +48,9 @@ export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{
     }
     while (found.some(isAlive)) {
       if (signal.aborted) {
-        const left = found.filter(isAlive).map((each) => each.pid);
+        const survivors = found.filter(isAlive).map((each) => each.pid);
         throw new Error(
-          `processes ${left.join(", ")} of ${paths.dataDir} were sent SIGKILL and still exist; a process that is blocked in disk I/O exits only when the disk responds`,
+          `processes ${survivors.join(", ")} of ${paths.dataDir} were sent SIGKILL and still exist; a process that is blocked in disk I/O exits only when the disk responds`,
           { cause: signal.reason },
         );
       }
@@ -69,12 +69,12 @@ export function killOrphans(paths: TreePaths): void {
 
 /** Sends SIGSTOP to the postmaster in postmaster.pid, and returns whether it is now suspended; false if there is no live one. */
 async function suspendPostmaster(paths: TreePaths): Promise<boolean> {
-  const recorded = findPostmasterByPidFile(paths);
-  if (recorded === null) return false;
-  send("SIGSTOP", recorded.pid, paths);
+  const inPidFile = findPostmasterByPidFile(paths);
+  if (inPidFile === null) return false;
+  send("SIGSTOP", inPidFile.pid, paths);
   // A fork in progress is completed first.
   for (let poll = 0; poll < 10; poll++) {
-    if (isStopped(recorded.pid)) return true;
+    if (isStopped(inPidFile.pid)) return true;
     await new Promise((wake) => setTimeout(wake, 1));
   }
   return false;
@@ -114,7 +114,7 @@ export function readPostmasterPid(pidFile: string): number | null {
 
 function findByWorkingDirectory(paths: TreePaths): readonly TreeProcess[] {
   const directory = realDirectory(paths.dataDir);
-  const recorded = readPostmasterPid(paths.pidFile);
+  const inPidFile = readPostmasterPid(paths.pidFile);
   const inDirectory: (ProcessStat & { readonly isPostgres: boolean })[] = [];
   for (const entry of readdirSync("/proc")) {
     const pid = Number(entry);
@@ -123,8 +123,9 @@ function findByWorkingDirectory(paths: TreePaths): readonly TreeProcess[] {
     try {
       cwd = readlinkSync(`/proc/${entry}/cwd`);
     } catch (error) {
-      const hidden = (error as NodeJS.ErrnoException).code === "EACCES";
-      if (hidden && pid === recorded && wasStartedOn(pid, paths.dataDir)) throwPermissionDenied(pid, paths);
+      const isDenied = (error as NodeJS.ErrnoException).code === "EACCES";
+      if (isDenied && pid === inPidFile && wasStartedOn(pid, paths.dataDir))
+        throwPermissionDenied(pid, paths);
       continue;
     }
     if (cwd !== directory && cwd !== `${directory} (deleted)`) continue;
@@ -141,7 +142,7 @@ function findByWorkingDirectory(paths: TreePaths): readonly TreeProcess[] {
       pid: each.pid,
       startedAt: each.startedAt,
       isPostmaster:
-        each.isPostgres && !postgresPids.has(each.parent) && (recorded === null || recorded === each.pid),
+        each.isPostgres && !postgresPids.has(each.parent) && (inPidFile === null || inPidFile === each.pid),
       isStopped: each.isStopped,
     }))
     .sort((a, b) => Number(b.isPostmaster) - Number(a.isPostmaster) || a.pid - b.pid);
@@ -280,14 +281,14 @@ function realDirectory(dataDir: string): string {
  * that it no longer forks.
  */
 function findWithPs(paths: TreePaths): readonly TreeProcess[] {
-  const recorded = readPostmasterPid(paths.pidFile);
+  const inPidFile = readPostmasterPid(paths.pidFile);
   const directory = realDirectory(paths.dataDir);
   const rows = processTable();
   const roots = rows.filter(
     (row) =>
       row.command.includes("postgres") &&
       // After a reboot the file may name the process of another server.
-      ((row.pid === recorded && !row.command.includes(" -D ")) ||
+      ((row.pid === inPidFile && !row.command.includes(" -D ")) ||
         row.command.endsWith(`-D ${directory}`) ||
         row.command.endsWith(`-D ${paths.dataDir}`)),
   );

@@ -50,10 +50,9 @@ export async function startUntilReady(start: StartOptions, signal: AbortSignal):
     () => {
       if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) {
         const tail = readLogTail(logFile, logFrom);
-        const busy = /Address already in use|already running on port|could not create listen socket/.test(
-          tail,
-        );
-        const advice = busy
+        const isPortInUse =
+          /Address already in use|already running on port|could not create listen socket/.test(tail);
+        const advice = isPortInUse
           ? `; port ${port} is taken: stop the program that listens there, or give the member another port`
           : "";
         throw new DatabaseError(
@@ -92,15 +91,15 @@ export function statusOf(dataDir: string): string {
 const readEveryMs: SpanMs = 500;
 
 export class StallDetector {
-  readonly #forMs: SpanMs;
+  readonly #timeoutMs: SpanMs;
   readonly #readPosition: () => string;
   #position = "";
   #since = performance.now();
   #nextReadAt = 0;
 
   /** `readPosition` returns the current position, or an empty string if it is unknown, which counts as progress. */
-  constructor(forMs: SpanMs, readPosition: () => string) {
-    this.#forMs = forMs;
+  constructor(timeoutMs: SpanMs, readPosition: () => string) {
+    this.#timeoutMs = timeoutMs;
     this.#readPosition = readPosition;
   }
 
@@ -113,6 +112,6 @@ export class StallDetector {
       this.#position = position;
       this.#since = now;
     }
-    return this.#forMs < now - this.#since;
+    return this.#timeoutMs < now - this.#since;
   }
 }

@@ -11,14 +11,14 @@ import { findTree, isAlive, titleOf } from "./process-tree.ts";
  * How long a shutdown waits for the user's archiver, which PostgreSQL lets finish all pending WAL before it exits. The next
  * primary archives the rest.
  */
-const archiveWithinMs: SpanMs = 1000;
+const archiverTimeoutMs: SpanMs = 1000;
 
 /**
  * PostgreSQL waits without limit for a logical consumer to confirm the last change, and for a standby to receive it. Both continue from
  * the next primary, so clients wait no longer than this for them.
  */
-const consumersWithinMs: SpanMs = 2000;
-const standbysWithinMs: SpanMs = 3000;
+const consumersTimeoutMs: SpanMs = 2000;
+const standbysTimeoutMs: SpanMs = 3000;
 
 /** Fast shutdown; resolves when the data directory is cleanly shut down. The caller must kill the remaining processes. */
 export async function shutDownData(dataDir: string, signal: AbortSignal): Promise<void> {
@@ -26,38 +26,40 @@ export async function shutDownData(dataDir: string, signal: AbortSignal): Promis
   if (postmaster === null) return;
   process.kill(postmaster.pid, "SIGINT");
   // From now on the postmaster starts only processes that refuse connections.
-  const others = findTree(treePathsOf(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
-  let disconnectAt = performance.now() + consumersWithinMs;
-  let downAt = Number.POSITIVE_INFINITY;
+  const children = findTree(treePathsOf(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
+  let disconnectAt = performance.now() + consumersTimeoutMs;
+  let shutDownAt = Number.POSITIVE_INFINITY;
   const isFinished = () => {
     if (!isAlive(postmaster)) return true;
-    const [left, now] = [others.filter(isAlive), performance.now()];
+    const [remaining, now] = [children.filter(isAlive), performance.now()];
     if (disconnectAt < now) {
       disconnectAt = now + 100;
-      for (const { pid } of left) if (servesConsumer(pid)) signalTo(pid, "SIGTERM");
+      for (const { pid } of remaining) if (isConsumerWalSender(pid)) signalTo(pid, "SIGTERM");
     }
-    if (!isDown(dataDir)) return undefined;
-    downAt = Math.min(downAt, now);
-    const withinMs = left.some(({ pid }) => mayStillSend(pid)) ? standbysWithinMs : archiveWithinMs;
-    return left.length === 0 || downAt + withinMs < now || undefined;
+    if (!isCleanlyShutDown(dataDir)) return undefined;
+    shutDownAt = Math.min(shutDownAt, now);
+    const timeoutMs = remaining.some(({ pid }) => mayBeWalSender(pid))
+      ? standbysTimeoutMs
+      : archiverTimeoutMs;
+    return remaining.length === 0 || shutDownAt + timeoutMs < now || undefined;
   };
   // The postmaster itself would wait for each connection that still arrives.
   await until(isFinished, 1, signal);
 }
 
 /** Whether pg_control records a clean shutdown. Standbys may still be receiving the last record. */
-function isDown(dataDir: string): boolean {
+function isCleanlyShutDown(dataDir: string): boolean {
   const state = readControlFile(dataDir)?.state;
   return state === "shut down" || state === "shut down in recovery";
 }
 
 /** Whether the process may be a WAL sender, judging by its title. After the shutdown checkpoint, all others wait for the archiver. */
-function mayStillSend(pid: number): boolean {
+function mayBeWalSender(pid: number): boolean {
   const title = titleOf(pid);
   return title === "" || title.includes(" walsender ");
 }
 
 /** Standbys log in as `replicator`. */
-function servesConsumer(pid: number): boolean {
+function isConsumerWalSender(pid: number): boolean {
   return /: walsender (?!replicator )/.test(titleOf(pid));
 }

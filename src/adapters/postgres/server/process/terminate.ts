@@ -16,8 +16,8 @@ export async function terminateServer(dataDir: string): Promise<boolean> {
     signalProcess(pid, "SIGCONT");
     if (isPostmaster) signalProcess(pid, "SIGINT");
   }
-  const until = performance.now() + shutdownTimeoutMs;
-  while (findTree(paths).length > 0 && performance.now() < until) await sleep(20);
+  const deadline = performance.now() + shutdownTimeoutMs;
+  while (findTree(paths).length > 0 && performance.now() < deadline) await sleep(20);
   await killTree(paths, AbortSignal.timeout(10_000));
   await dropSharedMemory(dataDir);
   return tree.length > 0;

@@ -34,8 +34,8 @@ interface ConfigurationContext {
 /** Whether a standby starts with higher coupled settings than its configuration and its data require (COUPLED-1). */
 export function startsWithRaisedSettings(context: ConfigurationContext): boolean {
   const { conf, atLeast } = context;
-  const own = maxSettings(readRequiredSettings(conf.member.dataDir), coupledSettingsOf(context));
-  return 0 < findLowSettings(own, maxSettings(null, atLeast)).length;
+  const required = maxSettings(readRequiredSettings(conf.member.dataDir), coupledSettingsOf(context));
+  return 0 < findLowSettings(required, maxSettings(null, atLeast)).length;
 }
 
 /** Name in the data directory -> text. */
@@ -80,7 +80,7 @@ function accessFiles(
   { account, conf }: ConfigurationContext,
   resolved: ReadonlyMap<string, readonly string[]>,
 ): Files {
-  const users = [...new Set([account.name, ownUser()])].filter((name) => name !== "");
+  const users = [...new Set([account.name, agentUserName()])].filter((name) => name !== "");
   return { "pg_ident.conf": identConf(users, conf.adopted), "pg_hba.conf": hbaConf(conf, resolved, users) };
 }
 
@@ -93,8 +93,8 @@ export async function writeFiles({ conf, account }: ConfigurationContext, files:
 export async function changedFiles({ conf }: ConfigurationContext, files: Files): Promise<Files> {
   const changed: Record<string, string> = {};
   for (const [name, text] of Object.entries(files)) {
-    const before = await readFile(join(conf.member.dataDir, name), "utf8").catch(() => null);
-    if (before !== text) changed[name] = text;
+    const onDisk = await readFile(join(conf.member.dataDir, name), "utf8").catch(() => null);
+    if (onDisk !== text) changed[name] = text;
   }
   return changed;
 }
@@ -114,7 +114,7 @@ export async function autoConfWithoutManaged(dataDir: string): Promise<string | 
 }
 
 /** The name of the agent's own user, as PostgreSQL sees it at its socket. Returns an empty string if the user has no name. */
-function ownUser(): string {
+function agentUserName(): string {
   try {
     return userInfo().username;
   } catch {

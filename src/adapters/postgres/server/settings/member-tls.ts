@@ -57,7 +57,9 @@ export async function writeMemberTls(
   const { authorities, leaf, revoked } = credentials.texts;
   const read = (file: string) => readFile(file, "utf8").catch(() => "");
   const trusted = certificatesIn(authorities);
-  const retired = certificatesIn(await read(files.authoritiesFile)).filter((one) => !trusted.includes(one));
+  const retired = certificatesIn(await read(files.authoritiesFile)).filter(
+    (entry) => !trusted.includes(entry),
+  );
   if (retired.length > 0)
     await writeDurable(files.retiredFile, (await read(files.retiredFile)) + retired.join(""), account);
   await writeDurable(files.leafFile, leaf, account);
@@ -133,7 +135,7 @@ export function withoutTls(conninfo: string): string {
 const reloadedAfterMs: SpanMs = 300;
 /** A standby reconnects within half a second, or later on a busy host. One that is down must not block the others. */
 const reconnectTimeoutMs: SpanMs = 5000;
-const statementWithinMs: SpanMs = 2000;
+const statementTimeoutMs: SpanMs = 2000;
 
 /** Call this after writing the certificate files and signalling PostgreSQL to reload. */
 export async function terminateUntrusted(
@@ -145,7 +147,7 @@ export async function terminateUntrusted(
   const retired = namesIn(await readFile(retiredFile, "utf8").catch(() => ""));
   if (lists.length === 0 && retired.length === 0) return;
   const query = <R extends object>(text: string, values: readonly unknown[] = []) =>
-    session.query<R & Record<string, unknown>>(text, values, statementWithinMs);
+    session.query<R & Record<string, unknown>>(text, values, statementTimeoutMs);
   // A process that connects again must find the new files in force.
   await sleep(reloadedAfterMs);
   if (lists.length > 0)
@@ -169,10 +171,10 @@ export async function terminateUntrusted(
       [pid, serial],
     );
     if (standby === null) continue;
-    const streams =
+    const streamingQuery =
       "select from pg_stat_replication where application_name = $1 and pid <> $2 and state = $3";
     const hasReconnected = async () =>
-      (await query(streams, [standby, pid, "streaming"])).length > 0 || undefined;
+      (await query(streamingQuery, [standby, pid, "streaming"])).length > 0 || undefined;
     await until(hasReconnected, 50, AbortSignal.timeout(reconnectTimeoutMs)).catch(() => undefined);
   }
   await rm(retiredFile, { force: true });
@@ -180,8 +182,8 @@ export async function terminateUntrusted(
 
 /** CA names as PostgreSQL shows them: on one line, truncated to 63 bytes. */
 function namesIn(pem: string): readonly string[] {
-  return certificatesIn(pem).map((one) => {
-    const name = `/${new X509Certificate(one).subject.replaceAll("\n", "/")}`;
+  return certificatesIn(pem).map((entry) => {
+    const name = `/${new X509Certificate(entry).subject.replaceAll("\n", "/")}`;
     return Buffer.from(name).subarray(0, 63).toString();
   });
 }
@@ -191,7 +193,7 @@ function namesIn(pem: string): readonly string[] {
  * in it, only the serial number is compared.
  */
 function revokedCondition({ authority, serials }: RevocationList): string {
-  const numbers = [...serials].map((one) => BigInt(`0x${one}`)).join();
+  const numbers = [...serials].map((entry) => BigInt(`0x${entry}`)).join();
   const isPlain = /^[\w.:@()-]+( [\w.:@()-]+)*$/.test(authority);
   const issuerMatches = `(octet_length(issuer_dn) >= 63 or position(lower('${authority}') in lower(issuer_dn)) > 0)`;
   return `(client_serial = any('{${numbers}}'::numeric[])${isPlain ? ` and ${issuerMatches}` : ""})`;

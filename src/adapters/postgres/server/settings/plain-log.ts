@@ -13,9 +13,9 @@ export const plainLog: Settings = {
 const english = /^(|c|posix|en[._].*)$/i;
 
 export function isLogPlain(conf: ServerConfig): boolean {
-  const { lc_messages = "C", ...given } = userSettingsOf(conf);
+  const { lc_messages = "C", ...userSettings } = userSettingsOf(conf);
   return (
     english.test(lc_messages) &&
-    Object.entries(plainLog).every(([name, value]) => (given[name] ?? value) === value)
+    Object.entries(plainLog).every(([name, value]) => (userSettings[name] ?? value) === value)
   );
 }

@@ -35,7 +35,7 @@ const listenAddresses = (host: string, resolved: ResolvedAddresses) =>
   (resolved.get(host) ?? [host]).join(",");
 
 /** Settings that Holdfast's guarantees depend on. They cannot be changed (`user-settings.ts` says why). */
-const fixed = (config: ServerConfig, resolved: ResolvedAddresses): Settings => ({
+const managedSettings = (config: ServerConfig, resolved: ResolvedAddresses): Settings => ({
   listen_addresses: listenAddresses(localHost(config.member.address.host), resolved),
   port: String(config.member.address.port),
   unix_socket_directories: config.socketDir,
@@ -88,7 +88,7 @@ const defaults: Settings = {
  * The libraries that Holdfast depends on. After a package update, a running server may be unable to load the new files. Loading
  * libpqwalreceiver late would also cost each WAL receiver half of its start, just when commits wait for it.
  */
-const ownLibraries = ["libpqwalreceiver", "plpgsql"];
+const requiredLibraries = ["libpqwalreceiver", "plpgsql"];
 
 export interface ServerConfig {
   readonly member: Member;
@@ -125,17 +125,17 @@ export function staticConf(
   resolved: ResolvedAddresses = new Map(),
   low: readonly LowSetting[] = [],
 ): string {
-  const own = fixed(config, resolved);
-  const given = userSettingsOf(config);
-  const preloaded = [...ownLibraries, given.shared_preload_libraries].filter(Boolean).join(", ");
+  const managed = managedSettings(config, resolved);
+  const userSettings = userSettingsOf(config);
+  const preloaded = [...requiredLibraries, userSettings.shared_preload_libraries].filter(Boolean).join(", ");
   const raised: Settings = Object.fromEntries(low.map((each) => [each.name, String(each.needed)]));
   const all = {
     ...defaults,
     ...config.sized,
-    ...given,
+    ...userSettings,
     ...raised,
     ...(config.tls && serverTls(config.tls)),
-    ...own,
+    ...managed,
     shared_preload_libraries: preloaded,
   };
   const lines = Object.entries(all).map(([name, value]) => `${name} = ${quoteSetting(value)}`);
@@ -227,8 +227,8 @@ export function hbaConf(
 ): string {
   // With active-active replication, this includes the members in other regions.
   const members = hostsOfMembers(config.store);
-  const known = [...[...resolved.values()].flat(), ...members].map(hbaAddress);
-  const hosts = new Set(["samehost", ...known, ...config.replicationFrom]);
+  const memberAddresses = [...[...resolved.values()].flat(), ...members].map(hbaAddress);
+  const hosts = new Set(["samehost", ...memberAddresses, ...config.replicationFrom]);
   const { adopted, appRole } = config;
   const [type, method] = replicatorAccess(config.tls);
   const replicator = [...hosts].flatMap((host) => [
@@ -236,11 +236,11 @@ export function hbaConf(
     // In those databases, the role may only look for Holdfast's tables.
     `${type} all replicator ${host} ${method}`,
   ]);
-  const [, sharingMethod] = replicatorAccess(config.tls, true);
-  const sharing = config.store.shared
+  const [, activeActiveMethod] = replicatorAccess(config.tls, true);
+  const activeActiveRules = config.store.shared
     ? [
         `local all ${sharingRole} scram-sha-256`,
-        ...[...hosts].map((host) => `${type} all ${sharingRole} ${host} ${sharingMethod}`),
+        ...[...hosts].map((host) => `${type} all ${sharingRole} ${host} ${activeActiveMethod}`),
       ]
     : [];
   return [
@@ -256,7 +256,7 @@ export function hbaConf(
           `host ${quoteName(config.database)} ${quoteName(appRole)},${quoteName(secondLogin(appRole))} samehost scram-sha-256`,
         ]),
     ...replicator,
-    ...sharing,
+    ...activeActiveRules,
     ...(adopted && adopted.superuser !== "holdfast"
       ? [`local all ${quoteName(adopted.superuser)} peer map=${agentMap}`]
       : []),
@@ -268,9 +268,9 @@ export function hbaConf(
 
 /** These clients connect through the gate too. The database itself decides what a role may do in it. */
 function rulesForDeclared({ databases, roles }: PostgresConfig): readonly string[] {
-  const named = (databases ?? []).map(({ name }) => quoteName(name)).join(",");
+  const databaseList = (databases ?? []).map(({ name }) => quoteName(name)).join(",");
   return [
-    ...(named === "" ? [] : [`host ${named} +${defaultRole} samehost scram-sha-256`]),
+    ...(databaseList === "" ? [] : [`host ${databaseList} +${defaultRole} samehost scram-sha-256`]),
     ...(roles ?? [])
       .filter(({ name, login }) => login && name !== defaultRole)
       .map(({ name }) => `host all ${quoteName(name)},${quoteName(secondOf(name))} samehost scram-sha-256`),
@@ -292,8 +292,10 @@ const agentMap = "holdfast_agent";
 export function identConf(users: readonly string[], adopted: AdoptedSettings | null = null): string {
   const superuser = adopted && adopted.superuser !== "holdfast" ? [quoteName(adopted.superuser)] : [];
   const roles = ["holdfast", readerRole, ...superuser];
-  const own = users.flatMap((user) => roles.map((role) => `${agentMap} ${quoteName(user)} ${role}`));
-  return [...own, ...(adopted?.ident ?? [])].map((line) => `${line}\n`).join("");
+  const agentMappings = users.flatMap((user) =>
+    roles.map((role) => `${agentMap} ${quoteName(user)} ${role}`),
+  );
+  return [...agentMappings, ...(adopted?.ident ?? [])].map((line) => `${line}\n`).join("");
 }
 
 function hbaAddress(host: string): string {
@@ -307,10 +309,10 @@ function hbaAddress(host: string): string {
  * count towards the quorum. PostgreSQL ignores case and cuts names at 63 bytes, so a digest keeps such names apart.
  */
 export function standbyName(member: MemberName, epoch: Epoch): string {
-  const plain = member.toLowerCase().replace(/[^a-z0-9_-]/g, "_");
-  if (plain === member && plain.length <= 40) return `${plain}_e${epoch}`;
+  const sanitized = member.toLowerCase().replace(/[^a-z0-9_-]/g, "_");
+  if (sanitized === member && sanitized.length <= 40) return `${sanitized}_e${epoch}`;
   const digest = createHash("sha256").update(member).digest("hex").slice(0, 8);
-  return `${plain.slice(0, 40)}_${digest}_e${epoch}`;
+  return `${sanitized.slice(0, 40)}_${digest}_e${epoch}`;
 }
 
 /** No standby has this name: standbyName always ends in an epoch of digits. */
@@ -344,15 +346,17 @@ export function conninfo(
 ): string {
   const { member, tls } = config;
   const { host, port } = upstream.address;
-  const known = resolved.length === 0 ? [""] : resolved;
+  const hostaddrs = resolved.length === 0 ? [""] : resolved;
   const candidates = [
-    ...(preferred ? [{ ...preferred, known: "" }] : []),
-    ...known.map((one) => ({ host, port, known: one })),
+    ...(preferred ? [{ ...preferred, hostaddr: "" }] : []),
+    ...hostaddrs.map((hostaddr) => ({ host, port, hostaddr })),
   ];
   return conninfoText({
     host: candidates.map((candidate) => candidate.host).join(","),
     port: candidates.map((candidate) => candidate.port).join(","),
-    ...(resolved.length === 0 ? {} : { hostaddr: candidates.map((candidate) => candidate.known).join(",") }),
+    ...(resolved.length === 0
+      ? {}
+      : { hostaddr: candidates.map((candidate) => candidate.hostaddr).join(",") }),
     user: "replicator",
     passfile: passFile,
     application_name: standbyName(member.name, upstream.epoch),

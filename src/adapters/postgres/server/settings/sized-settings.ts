@@ -27,9 +27,11 @@ export function defaultsForMemory(memoryBytes: number): Settings {
 
 /** This member's share of what the host or its unit allows: with the embedded store, all members are on one host. */
 export function memoryFor({ store, dataStores }: Topology, { address }: Member): number {
-  const members = dataStores.flatMap((each) => each.members);
-  const here = members.filter((one) => store.kind === "embedded" || one.address.host === address.host);
+  const members = dataStores.flatMap((dataStore) => dataStore.members);
+  const colocated = members.filter(
+    (member) => store.kind === "embedded" || member.address.host === address.host,
+  );
   // Without a limit, this returns 0 or more than the total memory.
   const limit = constrainedMemory() || Number.POSITIVE_INFINITY;
-  return Math.min(totalmem(), limit) / Math.max(1, here.length);
+  return Math.min(totalmem(), limit) / Math.max(1, colocated.length);
 }

@@ -21,13 +21,13 @@ function slotOfStandbyName(name: string): string {
 }
 
 /**
- * `known`: physical slots that this server has for its standbys. A primary sends a change to a consumer only after every standby that
+ * `standbySlots`: physical slots that this server has for its standbys. A primary sends a change to a consumer only after every standby that
  * commits wait for has it (SLOT-2); a frozen primary waits for all standbys. `major`: PostgreSQL copies slots from 17 on; before,
  * Holdfast does (`logical-slot-sync.ts`).
  */
 export function slotSettings(
   { conninfo, syncNames, slot }: RoleSettings,
-  known: ReadonlySet<string>,
+  standbySlots: ReadonlySet<string>,
   major: number,
 ): string {
   if (conninfo !== "") {
@@ -35,11 +35,12 @@ export function slotSettings(
     const syncLine = major < 17 ? "" : "sync_replication_slots = on\n";
     return `primary_slot_name = '${slot}'\nhot_standby_feedback = on\n${syncLine}`;
   }
-  if (known.size === 0) return "";
+  if (standbySlots.size === 0) return "";
   const syncSlots = [...syncNames.matchAll(/"([^"]+)"/g)].map(([, name]) =>
     slotOfStandbyName(name as string),
   );
-  const awaited = syncNames === frozenNames ? [...known] : syncSlots.filter((name) => known.has(name));
+  const awaited =
+    syncNames === frozenNames ? [...standbySlots] : syncSlots.filter((name) => standbySlots.has(name));
   return `synchronized_standby_slots = '${awaited.sort().join(", ")}'\n`;
 }
 

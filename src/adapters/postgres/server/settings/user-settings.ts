@@ -19,11 +19,13 @@ import type { Settings } from "./settings.ts";
 
 /** The agent's own options override the topology. PostgreSQL ignores case in names. */
 export function mergeUserSettings(store: PostgresConfig, agentSettings: Settings): Settings {
-  const plain = Object.entries(agentSettings).map(([name, value]) => [name.toLowerCase(), value] as const);
+  const lowercased = Object.entries(agentSettings).map(
+    ([name, value]) => [name.toLowerCase(), value] as const,
+  );
   return {
     ...(store.preload?.length && { shared_preload_libraries: store.preload.join(", ") }),
     ...store.settings,
-    ...Object.fromEntries(plain),
+    ...Object.fromEntries(lowercased),
   };
 }
 
@@ -112,12 +114,12 @@ async function refusedSettings(
   signal: AbortSignal,
 ): Promise<readonly RefusedSetting[]> {
   const entries = Object.entries(settings);
-  const plain = entries.map(([name, value]) => ({
+  const checked = entries.map(([name, value]) => ({
     name,
     because: whyUnwritable(name, value) || managedSettingReason(name, value),
   }));
-  const invalid = plain.filter(({ because }) => because !== "");
-  const others = entries.filter(([name]) => !invalid.some((one) => one.name === name));
+  const invalid = checked.filter(({ because }) => because !== "");
+  const others = entries.filter(([name]) => !invalid.some((setting) => setting.name === name));
   if (others.length === 0 || (await startupError(installed, others, signal)) === "") return invalid;
   const found: RefusedSetting[] = [];
   for (const [name, value] of others) {
@@ -143,10 +145,11 @@ async function startupError(
     return `there is no library ${missing.join(", ")} in the PostgreSQL of ${binaries.binDir}`;
   // PostgreSQL applies options in order. With `lc_messages` last, errors in the other settings are reported in English.
   const isLanguage = ([name]: readonly [string, string]) => name.toLowerCase() === "lc_messages";
-  const given = [...settings.filter((one) => !isLanguage(one)), ...settings.filter(isLanguage)].flatMap(
-    ([name, value]) => ["-c", `${name}=${value}`],
-  );
-  const args = ["-D", binaries.binDir, "-c", "config_file=/dev/null", ...given, "-C", "max_connections"];
+  const options = [
+    ...settings.filter((setting) => !isLanguage(setting)),
+    ...settings.filter(isLanguage),
+  ].flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+  const args = ["-D", binaries.binDir, "-c", "config_file=/dev/null", ...options, "-C", "max_connections"];
   try {
     await runTool({ binaries, account, program: binaries.postgres, args, cwd: "/", signal });
     return "";
@@ -174,8 +177,8 @@ async function explain(
     cwd: "/",
     signal,
   }).catch(() => "");
-  const known = text.split("\n").map((line) => line.split("\t")[0] as string);
-  const suggestion = nearest(name, known.filter(Boolean));
+  const knownNames = text.split("\n").map((line) => line.split("\t")[0] as string);
+  const suggestion = nearest(name, knownNames.filter(Boolean));
   return `PostgreSQL ${binaries.major} has no such setting${suggestion === null ? "" : `; did you mean ${suggestion}?`}`;
 }
 

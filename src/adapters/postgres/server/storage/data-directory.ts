@@ -72,9 +72,9 @@ export async function openStaging(file: MemberFile, dataDir: string, account: Os
 }
 
 async function createReplacedDirectory({ replaced, wal }: Staging, account: OsUser): Promise<void> {
-  for (const each of wal ? [replaced, wal.replaced] : [replaced]) {
-    await makePrivateDirectory(dirname(each), account);
-    await makePrivateDirectory(each, account);
+  for (const directory of wal ? [replaced, wal.replaced] : [replaced]) {
+    await makePrivateDirectory(dirname(directory), account);
+    await makePrivateDirectory(directory, account);
   }
 }
 
@@ -91,8 +91,8 @@ const closing = new Map<string, Promise<void>>();
 
 /** Removes replaced data, and moves users' files from it back to the data directory. Calls for one directory run sequentially. */
 export function closeStaging(dataDir: string): Promise<void> {
-  const before = closing.get(dataDir) ?? Promise.resolve();
-  const done = before.catch(() => undefined).then(() => clearStaging(dataDir));
+  const previous = closing.get(dataDir) ?? Promise.resolve();
+  const done = previous.catch(() => undefined).then(() => clearStaging(dataDir));
   closing.set(dataDir, done);
   return done;
 }
@@ -143,11 +143,11 @@ export async function dropUnfinished(
   staging: Staging,
   systemId: string | null,
 ): Promise<void> {
-  const found = readControlFile(dataDir)?.systemId;
-  if (found !== undefined && found !== systemId && !(await file.owns(dataDir)))
+  const systemIdOnDisk = readControlFile(dataDir)?.systemId;
+  if (systemIdOnDisk !== undefined && systemIdOnDisk !== systemId && !(await file.owns(dataDir)))
     throw new DatabaseError(
       "HOLDFAST_PG_FOREIGN_DATA",
-      `the data directory ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${found}), which stays unchanged: move it away`,
+      `the data directory ${dataDir} of ${file.state.member} contains the data of another PostgreSQL (system ${systemIdOnDisk}), which stays unchanged: move it away`,
     );
   await moveAside(dataDir, staging);
   await closeStaging(dataDir);
@@ -182,8 +182,8 @@ export async function setAside(dataDir: string, directory: string, account: OsUs
 
 /** A bind mount from the same file system looks like an ordinary directory. */
 export async function isMountPoint(dataDir: string): Promise<boolean> {
-  const [own, parent] = await Promise.all([stat(dataDir).catch(() => null), stat(dirname(dataDir))]);
-  return own !== null && own.dev !== parent.dev;
+  const [directory, parent] = await Promise.all([stat(dataDir).catch(() => null), stat(dirname(dataDir))]);
+  return directory !== null && directory.dev !== parent.dev;
 }
 
 /** PostgreSQL requires a private directory, and each base backup reads everything in it. */
@@ -237,8 +237,9 @@ async function isInterruptedInitdb(directory: string): Promise<boolean> {
   const wal = (await listDirectory(join(directory, "pg_wal"))).find(({ name }) =>
     /^[0-9A-F]{24}$/.test(name),
   );
-  const isOurs = wal !== undefined && (await stat(join(directory, "pg_wal", wal.name))).size === 4 << 20;
-  if (!isOurs || !(await hasOnlyManagedFiles(directory))) return false;
+  const hasHoldfastSegmentSize =
+    wal !== undefined && (await stat(join(directory, "pg_wal", wal.name))).size === 4 << 20;
+  if (!hasHoldfastSegmentSize || !(await hasOnlyManagedFiles(directory))) return false;
   const names = await readdir(join(directory, "base"), { recursive: true });
   return names.every((path) => !(firstNormalObjectId <= Number.parseInt(basename(path), 10)));
 }

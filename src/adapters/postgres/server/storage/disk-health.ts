@@ -34,7 +34,7 @@ export class DiskErrorBackoff {
   readonly #account: OsUser;
   readonly #now: () => InstantMs;
   #failures = 0;
-  #because = "";
+  #lastError = "";
   #retryAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: {
@@ -66,12 +66,12 @@ export class DiskErrorBackoff {
     if (!isIoError(error)) return;
     const backoffMs = Math.min(backoffMaxMs, backoffFirstMs * 2 ** Math.min(this.#failures, 10));
     this.#failures += 1;
-    this.#because = messageOf(error);
+    this.#lastError = messageOf(error);
     this.#retryAt = this.#now() + backoffMs;
   }
 
   async #check(): Promise<void> {
-    const failed = `the disk of ${this.#member} has failed (${this.#because})`;
+    const failed = `the disk of ${this.#member} has failed (${this.#lastError})`;
     const advice =
       "check it (dmesg, smartctl), and repair or replace it; move unreadable data away; restart the agent to try at once";
     try {
@@ -131,12 +131,12 @@ export class DiskSpace {
     const others = [];
     // Measure sequentially, so that a hung disk blocks only one of the four threads that serve all file and DNS calls.
     for (const path of tablespaces) others.push(await spaceIn(path).catch(() => data));
-    const [least = data] = [data, wal, ...others].sort((a, b) => (a.percent ?? 100) - (b.percent ?? 100));
+    const [fullest = data] = [data, wal, ...others].sort((a, b) => (a.percent ?? 100) - (b.percent ?? 100));
     return {
       // A full tablespace stops only the writes to its own tables.
       full: data.isFull || wal.isFull,
-      freePercent: least.percent,
-      ...(least !== data && { leastFree: await realpath(least.path) }),
+      freePercent: fullest.percent,
+      ...(fullest !== data && { leastFree: await realpath(fullest.path) }),
     };
   }
 }

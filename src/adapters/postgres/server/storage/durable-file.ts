@@ -122,19 +122,19 @@ interface CachedMarker {
 
 const cache = new Map<string, CachedMarker>();
 
-/** Returns null if the file does not exist. `meaning` describes the file's purpose, for the error if it is corrupt. */
-export function readMarker<T>(path: string, meaning: string): T | null {
-  const found = statSync(path, { throwIfNoEntry: false });
-  if (found === undefined) return null;
-  const before = cache.get(path);
-  const version = `${found.ctimeMs} ${found.ino}`;
-  if (before?.version === version) return before.content as T;
+/** Returns null if the file does not exist. `purpose` describes the file's purpose, for the error if it is corrupt. */
+export function readMarker<T>(path: string, purpose: string): T | null {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return null;
+  const cached = cache.get(path);
+  const version = `${stats.ctimeMs} ${stats.ino}`;
+  if (cached?.version === version) return cached.content as T;
   try {
     const content = JSON.parse(readFileSync(path, "utf8")) as T;
     cache.set(path, { version, content });
     return content;
   } catch (cause) {
-    throw new DatabaseError("HOLDFAST_PG_FOREIGN_DATA", `${path} is damaged: ${meaning}; restore it`, {
+    throw new DatabaseError("HOLDFAST_PG_FOREIGN_DATA", `${path} is damaged: ${purpose}; restore it`, {
       cause,
     });
   }

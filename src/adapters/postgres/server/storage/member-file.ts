@@ -85,10 +85,10 @@ export class MemberFile {
     const { dataDir, topology, store, member, account } = request;
     const stateDir = join(dirname(dataDir), `${basename(dataDir)}.holdfast`);
     const owner = { topology, store, member };
-    const known = await readJson<MemberFileState>(join(stateDir, "member.json"));
+    const stored = await readJson<MemberFileState>(join(stateDir, "member.json"));
     const marker = await readJson<Marker>(join(dataDir, markerFile));
-    for (const found of [known, marker]) if (found !== null) refuseForeign(found, owner, dataDir);
-    const state: MemberFileState = known ?? {
+    for (const found of [stored, marker]) if (found !== null) refuseForeign(found, owner, dataDir);
+    const state: MemberFileState = stored ?? {
       schema: 1,
       ...owner,
       incarnation: null,
@@ -120,7 +120,7 @@ export class MemberFile {
       );
     }
     const file = new MemberFile(stateDir, dataDir, state, account);
-    if (known === null) await file.update({});
+    if (stored === null) await file.update({});
     return file;
   }
 
@@ -141,8 +141,8 @@ export class MemberFile {
   /** Remembers a publication of `epoch`, unless the floor is another epoch by then. */
   recordPublication(epoch: Epoch, publication: number): Promise<void> {
     return this.#enqueue(async () => {
-      const { floor, publication: known = 0 } = this.#state;
-      if (floor === epoch && known < publication) await this.#update({ publication });
+      const { floor, publication: stored = 0 } = this.#state;
+      if (floor === epoch && stored < publication) await this.#update({ publication });
     });
   }
 
@@ -218,12 +218,12 @@ export async function exists(path: string): Promise<boolean> {
 
 type Owner = Pick<MemberFileState, "topology" | "store" | "member">;
 
-function refuseForeign(found: Owner, wanted: Owner, dataDir: string): void {
-  for (const what of ["topology", "store", "member"] as const)
-    if (found[what] !== wanted[what])
+function refuseForeign(found: Owner, expected: Owner, dataDir: string): void {
+  for (const field of ["topology", "store", "member"] as const)
+    if (found[field] !== expected[field])
       throw new DatabaseError(
         "HOLDFAST_PG_FOREIGN_DATA",
-        `the data directory ${dataDir} belongs to ${what} ${found[what]}, not to ${wanted[what]}; give ${wanted.member} a directory of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
+        `the data directory ${dataDir} belongs to ${field} ${found[field]}, not to ${expected[field]}; give ${expected.member} a directory of its own, or, if this one was copied by hand, move it away: its agent then copies the primary`,
       );
 }
 

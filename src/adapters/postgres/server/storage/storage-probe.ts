@@ -17,7 +17,7 @@ const pauseMs: SpanMs = 900;
 /** A throttled or failing volume transfers far less; a bulk load, a checkpoint or a backup far more. */
 const busyBytesPerSecond = 8 * 2 ** 20;
 /** Throughput is measured over this time. */
-const busyOverMs: SpanMs = 1000;
+const throughputWindowMs: SpanMs = 1000;
 /** A younger sync is not worth a scan of the agent's threads. */
 const starvedAfterMs: SpanMs = 100;
 
@@ -34,9 +34,9 @@ export class StorageProbe {
   #volumes: Volume[] = [];
   /** Incremented by each `close`, which cancels the round in progress. */
   #generation = 0;
-  #last: Pick<StorageSample, "syncMs" | "controlMs"> | null = null;
-  #waiting: { readonly since: InstantMs; readonly volume: number } | null = null;
-  #counted: {
+  #lastSample: Pick<StorageSample, "syncMs" | "controlMs"> | null = null;
+  #pendingSync: { readonly since: InstantMs; readonly volume: number } | null = null;
+  #lastCounters: {
     readonly at: InstantMs;
     readonly device: bigint | undefined;
     readonly bytes: number;
@@ -55,15 +55,15 @@ export class StorageProbe {
    */
   sample(position: Lsn): StorageSample | undefined {
     const now = performance.now();
-    const waitingMs = this.#waiting ? now - this.#waiting.since : 0;
+    const waitingMs = this.#pendingSync ? now - this.#pendingSync.since : 0;
     this.#task.run(0, () => this.#round().finally(() => this.#task.scheduleIn(pauseMs)));
     this.#countTransfers(now, position);
-    if (!this.#last && waitingMs === 0) return undefined;
+    if (!this.#lastSample && waitingMs === 0) return undefined;
     return {
-      ...(this.#last ?? { syncMs: 0, controlMs: 0 }),
+      ...(this.#lastSample ?? { syncMs: 0, controlMs: 0 }),
       waitingMs: Math.round(waitingMs),
-      ...(this.#waiting?.volume === 1 && { isDataVolume: true }),
-      ...(starvedAfterMs < waitingMs && isStarved() && { isStarved: true }),
+      ...(this.#pendingSync?.volume === 1 && { isDataVolume: true }),
+      ...(starvedAfterMs < waitingMs && isCpuStarved() && { isStarved: true }),
       ...(this.#isBusy && { isBusy: true }),
     };
   }
@@ -76,7 +76,9 @@ export class StorageProbe {
   /** Whether a sync is overdue and has not returned, not even with an error. */
   get isWaiting(): boolean {
     return (
-      this.#isInRound && this.#waiting !== null && this.#waiting.since + syncOverdueMs <= performance.now()
+      this.#isInRound &&
+      this.#pendingSync !== null &&
+      this.#pendingSync.since + syncOverdueMs <= performance.now()
     );
   }
 
@@ -85,15 +87,15 @@ export class StorageProbe {
     this.#generation += 1;
     for (const { file } of this.#volumes) void file.close().catch(() => undefined);
     this.#volumes = [];
-    this.#last = null;
-    this.#waiting = null;
-    this.#counted = null;
+    this.#lastSample = null;
+    this.#pendingSync = null;
+    this.#lastCounters = null;
   }
 
   async #round(): Promise<void> {
     const generation = this.#generation;
     const startedAt = performance.now();
-    this.#waiting ??= { since: startedAt, volume: 0 };
+    this.#pendingSync ??= { since: startedAt, volume: 0 };
     this.#isInRound = true;
     try {
       await access("/");
@@ -101,13 +103,13 @@ export class StorageProbe {
       if (this.#volumes.length === 0) await this.#open(generation);
       for (const [volume, { file }] of this.#volumes.entries()) {
         const since = performance.now();
-        if (this.#waiting && this.#waiting.volume < volume) this.#waiting = { since, volume };
+        if (this.#pendingSync && this.#pendingSync.volume < volume) this.#pendingSync = { since, volume };
         await file.write(this.#block, 0, this.#block.length, 0);
         if (generation !== this.#generation) return;
         if (volume === 0)
-          this.#last = { syncMs: tenths(performance.now() - since), controlMs: tenths(controlMs) };
+          this.#lastSample = { syncMs: tenths(performance.now() - since), controlMs: tenths(controlMs) };
       }
-      this.#waiting = null;
+      this.#pendingSync = null;
     } catch (error) {
       // After an I/O error the sync is still outstanding. A full disk has its own rule.
       if (!isIoError(error)) this.close();
@@ -137,15 +139,16 @@ export class StorageProbe {
 
   /** Network file systems have no block device, and there only the WAL shows the load. */
   #countTransfers(at: InstantMs, position: Lsn): void {
-    const before = this.#counted;
-    if (before && at < before.at + busyOverMs) return;
-    const isOverdue = this.#waiting !== null && this.#waiting.since + busyOverMs < at;
-    const device = this.#volumes[isOverdue ? (this.#waiting?.volume ?? 0) : 0]?.device;
+    const previous = this.#lastCounters;
+    if (previous && at < previous.at + throughputWindowMs) return;
+    const isOverdue = this.#pendingSync !== null && this.#pendingSync.since + throughputWindowMs < at;
+    const device = this.#volumes[isOverdue ? (this.#pendingSync?.volume ?? 0) : 0]?.device;
     const bytes = device === undefined ? 0 : transferredBytes(device);
-    this.#counted = { at, device, bytes, position };
-    if (!before || before.device !== device) return;
-    const walBytes = before.position === 0 ? 0 : position - before.position;
-    this.#isBusy = busyBytesPerSecond <= (Math.max(bytes - before.bytes, walBytes) * 1000) / (at - before.at);
+    this.#lastCounters = { at, device, bytes, position };
+    if (!previous || previous.device !== device) return;
+    const walBytes = previous.position === 0 ? 0 : position - previous.position;
+    this.#isBusy =
+      busyBytesPerSecond <= (Math.max(bytes - previous.bytes, walBytes) * 1000) / (at - previous.at);
   }
 }
 
@@ -165,7 +168,7 @@ function transferredBytes(device: bigint): number {
 }
 
 /** Whether a background thread of this process waits for a CPU, and none for a disk. False without /proc. */
-function isStarved(): boolean {
+function isCpuStarved(): boolean {
   try {
     const states = readdirSync("/proc/self/task")
       .filter((thread) => Number(thread) !== process.pid)

@@ -20,15 +20,15 @@ export class WritePacer {
   async afterWrite(file: Syncable, bytes: number): Promise<void> {
     this.#totalBytes += bytes;
     this.#unsyncedBytes += bytes;
-    await this.#syncFrom(syncEveryBytes, file);
+    await this.#syncIfAtLeast(syncEveryBytes, file);
   }
 
   async beforeClose(file: Syncable): Promise<void> {
-    await this.#syncFrom(smallBytes, file);
+    await this.#syncIfAtLeast(smallBytes, file);
     this.#unsyncedBytes = 0;
   }
 
-  async #syncFrom(bytesMin: number, file: Syncable): Promise<void> {
+  async #syncIfAtLeast(bytesMin: number, file: Syncable): Promise<void> {
     if (this.#totalBytes <= unpacedBytes || this.#unsyncedBytes < bytesMin) return;
     this.#unsyncedBytes = 0;
     await file.datasync();
