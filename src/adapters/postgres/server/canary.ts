@@ -1,7 +1,7 @@
 /**
  * Writes and reads the canary row, which records the epoch and primary that a database's writes belong to.
  *
- * - CANARY-1. Agents depend on nothing that belongs to users. They log in to the first database in `homes` that accepts the
+ * - CANARY-1. Agents depend on nothing that belongs to users. They log in to the first database in `loginDatabases` that accepts the
  *   connection, and members of other regions search for the row in the same order.
  * - CANARY-2. The application database has a copy of the row, for users and for agents before 0.3, which read only that copy.
  *   The copy may be missing, and so may its database.
@@ -102,7 +102,7 @@ export async function tryInAppDatabase<T>(
   }
 }
 
-/** Commits the row locally, without waiting for a standby. `inAppDatabase`: a session that was opened in advance. */
+/** Commits the row locally, without waiting for a standby. The caller may open `appSession` in advance. */
 export async function writeCanary(
   server: Server,
   epoch: Epoch,

@@ -7,11 +7,12 @@ import { AuxiliaryProcess } from "./process/activity.ts";
 import { StallDetector } from "./process/starting.ts";
 import type { Server } from "./server.ts";
 
-/** The agent runs no other operation during one call, such as a change of the commit quorum. */
+/** How long one `flush` call waits. Meanwhile the agent runs no other operation, such as a change of the commit quorum. */
 const waitPerCallMs: SpanMs = 1000;
 const stalledAfterMs: SpanMs = 30_000;
-/** An older result belongs to a change that was cancelled. */
+/** A run that was not polled for this long belongs to a cancelled stop, and is discarded. */
 const resultTtlMs: SpanMs = 10_000;
+/** Checkpoints are repeated until one is shorter than this. */
 const shortMs: SpanMs = 1000;
 /** The duration of a smaller checkpoint is the disk's latency, which another one would not reduce. */
 const smallBytes = 16 * 2 ** 20;
@@ -94,7 +95,7 @@ export class MemberCheckpoints implements Checkpoints {
     }
   }
 
-  /** NaN: unknown. */
+  /** The bytes that the checkpointer has written, or NaN if that is unknown. */
   #writtenBytes(): number {
     return Number(/^wchar: (\d+)/m.exec(this.#checkpointer.read("io"))?.[1]);
   }

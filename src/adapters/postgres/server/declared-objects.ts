@@ -14,11 +14,11 @@ import { quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
 import type { Session } from "./session.ts";
 
-/** Creating a database copies a template of 7 MB. */
+/** Long enough for CREATE DATABASE, which copies a template of 7 MB. */
 const statementTimeoutMs: SpanMs = 60_000;
 /** How often passwords are reread, and failed creations are retried. */
 const everyMs: SpanMs = 30_000;
-/** Right after a failover, other tasks need the CPU more. */
+/** Delays the first check, because other tasks need the CPU more right after a failover. */
 const firstAfterMs: SpanMs = 3000;
 
 /** Role -> password, as currently in the secrets directory. */
@@ -153,7 +153,7 @@ async function createRoles(
         await query(session, `grant ${quoteIdentifier(group)} to ${quoteIdentifier(name)}`).catch((error) => {
           problems.push(`cannot make role ${name} a member of ${group}: ${messageOf(error)}`);
         });
-    // The password of this role has always been in `postgres.json`.
+    // The default role's password comes from `postgres.json` (`passwords.ts`).
     if (!login || name === defaultRole) continue;
     const passwordOf = (role: string) => (Object.hasOwn(passwords, role) ? passwords[role] : undefined);
     const setPassword = async (role: string, password: string) => {

@@ -1,4 +1,4 @@
-/** Creates the first primary of an empty data store: initdb, start, roles, database, canary. */
+/** Creates the first primary of an empty data store: initdb, start, roles, database and the canary row (`canary.ts`). */
 
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -62,7 +62,7 @@ export async function initializeMember(
         binaries,
         account,
         program: binaries.initdb,
-        // A promotion copies and syncs the segment that it begins in. That took 80 ms of a switchover with 16 MB, 30 ms with 4
+        // A promotion copies and syncs the current WAL segment. That took 80 ms of a switchover with 16 MB, 30 ms with 4
         // MB, and no less with 1 MB (medians of five).
         args: [...args, ...localeOptions, "--data-checksums", "--no-instructions", "--wal-segsize=4"],
         cwd: stateDir,

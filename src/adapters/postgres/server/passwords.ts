@@ -68,7 +68,7 @@ function loginsOf(appRole: string, { app, app_b }: Secrets): readonly (readonly 
   return [[appRole, app], ...(app_b === undefined ? [] : [[secondLogin(appRole), app_b] as const])];
 }
 
-/** A server that an older version has started accepts only one login role. */
+/** Adds the second login role to a pg_hba.conf that an older Holdfast version wrote. */
 async function allowSecondLogin(server: Server, appRole: string): Promise<void> {
   const text = readFileSync(join(server.dataDir, "pg_hba.conf"), "utf8");
   if (!text.includes(quoteIdentifier(secondLogin(appRole)))) await server.files.rewriteAccessFiles();
@@ -175,6 +175,7 @@ export async function inspectLogins(
   const [row] = await server.watch<{
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
+    /** The roles that can log in with a password. */
     able: readonly string[] | null;
   }>(sessionsQuery, timeoutMs);
   const isPrimary = row?.standby === false;
@@ -215,8 +216,6 @@ async function keysOf(password: string, salt: Buffer, count: number) {
   };
 }
 
-/** Password verifiers from PostgreSQL, with which edges log in for clients whose sessions move (`edge/sql/handover/login.ts`). */
-
 /** RFC 5803: `SCRAM-SHA-256$ITERATIONS:SALT$StoredKey:ServerKey`. Sessions of superusers and replication roles never move. */
 const keysQuery: Prepared = {
   name: "stored-keys",
@@ -224,7 +223,10 @@ const keysQuery: Prepared = {
     where rolcanlogin and not rolsuper and not rolreplication and rolpassword like 'SCRAM-SHA-256$%'`,
 };
 
-/** Reads the SCRAM keys of all roles whose sessions can move. A standby returns the same keys as its primary. */
+/**
+ * Reads the SCRAM keys of all roles whose sessions can move to another primary. Edges log in with them on behalf of clients
+ * (`edge/sql/handover/login.ts`). A standby returns the same keys as its primary.
+ */
 export async function roleKeysOf(server: Server, timeoutMs: number): Promise<RoleKeys> {
   const rows = await server.watch<{ role: string; keys: string }>(keysQuery, timeoutMs);
   const part = (at: number) =>

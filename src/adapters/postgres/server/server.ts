@@ -104,6 +104,7 @@ export class Server {
     return this.#session.query<R>(statement, values, timeoutMs);
   }
 
+  /** Runs a monitoring query in the inspection session. */
   watch<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
@@ -149,6 +150,7 @@ export class Server {
     return this.files.context;
   }
 
+  /** Describes the configured settings that the server runs without; empty if there are none. */
   get refused(): string {
     return [this.context.refused, this.#logProblem].filter(Boolean).join("; ");
   }
@@ -216,7 +218,7 @@ export class Server {
         return this.start(signal, mode);
       }
       if (lastGood === current) throw error;
-      // Some faults, such as too little memory or a missing file, only show at a start, and must not cost a region its member.
+      // Some faults, such as too little memory or a missing file, only show at a start, and must not keep the member down.
       const refused = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
       const conf = { ...context.conf, overrides: JSON.parse(lastGood) as Settings };
       await this.files.fallBack({ conf, refused }, refused);
@@ -274,7 +276,7 @@ export class Server {
     this.onLost();
   }
 
-  /** Runs in its own session: it may take minutes, and must not delay a freeze. */
+  /** Runs in its own session: it may take minutes, and must not delay an operation that blocks commits. */
   async checkpoint(signal: AbortSignal): Promise<void> {
     const session = this.openSession("holdfast-checkpoint");
     const abort = () => session.drop();

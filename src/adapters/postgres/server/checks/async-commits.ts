@@ -63,6 +63,7 @@ const duplicateStandbysQuery: Prepared = {
 
 interface DuplicateStandby {
   readonly name: string;
+  /** The client address of each connection. */
   readonly places: readonly string[];
 }
 
@@ -77,7 +78,10 @@ export class AsyncCommitWatch {
     this.#server = server;
   }
 
-  /** Call this on a primary. Reports nothing with asynchronous replication, where no commit waits and the RPO reflects that. */
+  /**
+   * Returns the affected sessions (`who`), each with the fix (`mend`). Call this on a primary. Reports nothing with
+   * asynchronous replication, where no commit waits and the RPO reflects that.
+   */
   async check(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     if (this.#server.context.conf.store.replication !== "synchronous") return [];
     const settings = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
@@ -132,7 +136,7 @@ export class AsyncCommitWatch {
   }
 }
 
-/** `role app in database orders` */
+/** Describes where a setting applies, such as `role app in database orders`. */
 export function describeScope({ role, database, subscription }: AsyncCommitRow): string {
   if (subscription !== null) return `subscription ${subscription} in database ${database}`;
   if (role === null) return database === null ? "every role" : `database ${database}`;

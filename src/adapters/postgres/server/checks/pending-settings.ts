@@ -13,7 +13,10 @@ interface Row extends PendingSetting {
   readonly pending: boolean;
 }
 
-/** The file is read only if a setting is pending. If several lines set it, the last one counts. */
+/**
+ * `is` is the current value, and `will` the value after a restart. The configuration is read only if a setting is pending. If
+ * several lines set it, the last one counts.
+ */
 const pendingQuery: Prepared = {
   name: "pending-settings",
   text: `
@@ -44,6 +47,10 @@ export async function readEffectiveSettings(
   };
 }
 
+/**
+ * Coupled settings must be at least as high on a standby as on its primary. `has` holds their current values, and `wants` the
+ * configured values that differ.
+ */
 function coupledReportOf(server: Server, rows: readonly Row[]): CoupledReport {
   const configured = coupledSettingsOf(server.context);
   const values = coupledNames.map((name) => {

@@ -12,7 +12,7 @@ import { userSettingsOf } from "../settings/settings.ts";
 import { missingLibraries } from "../settings/user-settings.ts";
 
 const checkEveryMs: SpanMs = 5000;
-/** A package manager replaces one package after the other. */
+/** An update counts as complete after this long without a change, because packages are replaced one at a time. */
 const settledAfterMs: SpanMs = 60_000;
 
 export class ReplacedPrograms {
@@ -79,13 +79,13 @@ export class ReplacedPrograms {
   }
 }
 
-/** Path of each executable mapping whose file was unlinked (proc_pid_maps(5)) -> the change time of its successor, or 0. */
+/** Path of each executable mapping whose file was unlinked (proc_pid_maps(5)) -> the change time of its replacement, or 0. */
 async function replacedFiles(pid: number): Promise<ReadonlyMap<string, number>> {
   const maps = await readFile(`/proc/${pid}/maps`, "utf8");
   const found = new Map<string, number>();
   for (const [, path = ""] of maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/.*) \(deleted\)$/gm)) {
     const replacement = await stat(path).catch(() => null);
-    // A library's successor may have another version in its name. Other code without a file was generated, and no restart changes that.
+    // A library's replacement may have another version in its name. Other code without a file was generated, and no restart changes that.
     if (replacement || /(\/postgres|\.so\.[\d.]+)$/.test(path)) found.set(path, replacement?.ctimeMs ?? 0);
   }
   return found;

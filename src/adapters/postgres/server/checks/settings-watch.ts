@@ -1,4 +1,7 @@
-/** Checks from time to time, and soon after a change, whether a running server has all the settings that it should have. */
+/**
+ * Checks a running server's settings, access rules, collation versions and password expiry: periodically, and soon after a
+ * change.
+ */
 import {
   type AsyncCommits,
   type CoupledReport,
@@ -36,7 +39,7 @@ export class SettingsWatch {
   coupled: CoupledReport | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
-  /** The settings that differ, each with the reason. The string is empty if no difference is known. */
+  /** The warnings of the last check, joined by semicolons; empty if there are none. */
   warnings = "";
 
   constructor(server: Server) {
@@ -110,11 +113,9 @@ export async function hbaWarning(server: Server, timeoutMs: number): Promise<str
 }
 
 /**
- * Checks that this host sorts text as the host where the indexes were built. Standbys copy indexes, but not the library that
- * sorts.
+ * Finds databases whose indexes were built with another version of the collation library (`made`) than this host has (`here`).
+ * Built-in collations have no version, or one that is the same in all builds.
  */
-
-/** Collations that are built into PostgreSQL have no version, or one that is the same in all builds. */
 const collationVersionsQuery: Prepared = {
   name: "collations",
   text: `
@@ -135,9 +136,10 @@ export async function collationWarning(server: Server, timeoutMs: number): Promi
   return `${member.name} has version ${first.here} of the collation library, and the indexes of ${rows.map(({ name }) => name).join(", ")} were made with ${first.made}: as primary it could miss rows; install the same version on all hosts, or REINDEX after a failover`;
 }
 
-/** Finds roles whose password has expired. PostgreSQL reports a wrong password to the client, and the real reason only in its log. */
-
-/** Only recent expiries are reported, because operators also let passwords expire on purpose. */
+/**
+ * Finds roles whose password has expired, which PostgreSQL reports to clients as a wrong password. Only recent expiries are
+ * reported, because operators also let passwords expire on purpose.
+ */
 const expiredPasswordsQuery: Prepared = {
   name: "expired-passwords",
   text: `select rolname as role, to_char(rolvaliduntil at time zone 'UTC', 'YYYY-MM-DD HH24:MI') as at from pg_authid
@@ -155,11 +157,6 @@ export async function expiredPasswords(server: Server, timeoutMs: number): Promi
   return `PostgreSQL refuses new sessions of roles whose password has expired: ${roles}; to make the password valid again, ${fix}`;
 }
 
-/**
- * Finds Holdfast-managed settings that were changed externally on a running server.
- *
- * ALTER SYSTEM writes a file that PostgreSQL reads last, so it would override every value that Holdfast writes.
- */
 const fileSettingsQuery: Prepared = {
   name: "settings-in-files",
   text: `
@@ -182,6 +179,10 @@ export interface ChangedSettings {
   readonly userAltered: readonly string[];
 }
 
+/**
+ * Finds Holdfast-managed settings that were changed externally on a running server. ALTER SYSTEM writes a file that PostgreSQL
+ * reads last, so it would override every value that Holdfast writes.
+ */
 export async function changedSettings(server: Server, timeoutMs: number): Promise<ChangedSettings> {
   const rows = await server.watch<FileRow>(fileSettingsQuery, timeoutMs);
   const changed = rows.filter(({ name, value, altered }) =>

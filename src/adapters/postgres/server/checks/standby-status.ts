@@ -8,8 +8,10 @@ import type { Prepared } from "../session.ts";
 
 export interface StandbyRow {
   standby: boolean;
+  /** The pid of the startup process. */
   startup: number | null;
   startup_waits: string | null;
+  /** The pid of the WAL receiver. */
   receiver: number | null;
   receiver_status: string | null;
   receiver_conninfo: string | null;
@@ -20,7 +22,7 @@ export interface StandbyRow {
   replayed: string;
 }
 
-/** `current_user` fails in a session whose role is gone, which would see a standby without a startup process. */
+/** Selects `current_user` to fail if the session's role was dropped. Such a session cannot see the startup process. */
 const standbyQuery: Prepared = {
   name: "standby",
   text: `select pg_is_in_recovery() as standby, current_user, s.pid as startup, s.wait_event as startup_waits,

@@ -1,4 +1,7 @@
-/** Finds the roles for which the gate cannot detect every cancelled commit (PROOFSQL-3). */
+/**
+ * Finds the roles for which the gate, the proxy in front of the server, cannot always detect that a commit's wait for
+ * synchronous replication was cancelled (PROOFSQL-3).
+ */
 import { type MemberDiagnostic, unfencedRolesKey } from "../../../../core/model/member-diagnostic.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { Server } from "../server.ts";
@@ -10,7 +13,10 @@ const pausePerSearchTime = 200;
 const queryTimeoutMs = 2000;
 const namesMax = 10;
 
-/** The most specific default applies. The gate reads the catalog with `query_to_xml`, and proves a commit with either of two functions. */
+/**
+ * The most specific `client_min_messages` applies, and must let PostgreSQL's warning reach the gate. The gate reads the catalog
+ * with `query_to_xml`, and proves a commit with either of two functions.
+ */
 const rolesQuery = `
 select rolname as name,
   coalesce(

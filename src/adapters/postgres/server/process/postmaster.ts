@@ -1,4 +1,4 @@
-/** Starts a PostgreSQL server that outlives its agent, and reports the outcome of the start. */
+/** Starts and finds a postmaster, which outlives its agent. Also reads its log and runs PostgreSQL's other programs. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import {
@@ -126,8 +126,8 @@ function openLog(path: string, account: OsUser): number {
 }
 
 /**
- * Cuts the log when it is too large: a sealed standby logs fifty times a second that it waits for WAL (4 kB/s, PostgreSQL 15
- * and later). The server opened the file for appending, so it continues at the new end.
+ * Rotates the log when it is too large: a standby without an upstream logs fifty times a second that it waits for WAL (4 kB/s,
+ * PostgreSQL 15 and later). The server opened the file for appending, so it continues at the new end.
  */
 export function rotateLogIfLarge(path: string): void {
   try {
@@ -228,14 +228,13 @@ export function signalReload(pid: number): void {
   signalTo(pid, "SIGHUP");
 }
 
-/** Finds a member's postmaster at each inspection, without scanning all of /proc each time. */
-
 /**
  * Inspections per full scan of /proc, which takes 10 to 20 ms of CPU on a slow host. Once a second is enough, since
  * postmaster.pid names a running postmaster. A scan in every inspection would slow failovers down.
  */
 const inspectionsPerScan = 10;
 
+/** Finds a member's postmaster at each inspection, without scanning all of /proc each time. */
 export class PostmasterWatch {
   readonly #dataDir: string;
   #last: TreeProcess | null = null;

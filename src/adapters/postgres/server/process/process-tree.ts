@@ -1,4 +1,4 @@
-/** Finds and kills every process of one PostgreSQL data directory. The agent and the fencer both fence with it. */
+/** Finds and kills every process of one PostgreSQL data directory. The agent and the fencer both use this to fence a primary. */
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { uptime } from "node:os";
@@ -80,7 +80,7 @@ async function suspendPostmaster(paths: TreePaths): Promise<boolean> {
   return false;
 }
 
-/** All living processes of the data directory, the postmaster first. Zombies are not living. */
+/** All processes of the data directory except zombies, the postmaster first. */
 export function findTree(paths: TreePaths): readonly TreeProcess[] {
   return process.platform === "linux" ? findByWorkingDirectory(paths) : findWithPs(paths);
 }

@@ -85,11 +85,10 @@ export function statusOf(dataDir: string): string {
   return textIn(join(dataDir, "postmaster.pid")).split("\n")[7]?.trim() ?? "";
 }
 
-/** Detects that a position has not moved for a while. */
-
 /** Limits how often the position is read, because reading it is costly. */
 const readEveryMs: SpanMs = 500;
 
+/** Detects that a position has not moved within a timeout. */
 export class StallDetector {
   readonly #timeoutMs: SpanMs;
   readonly #readPosition: () => string;

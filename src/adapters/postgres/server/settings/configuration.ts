@@ -1,4 +1,4 @@
-/** The configuration files of a server, with their current content. */
+/** Builds and writes a server's postgresql.conf, pg_hba.conf and pg_ident.conf. */
 
 import dns from "node:dns";
 import { readFile } from "node:fs/promises";
@@ -25,6 +25,7 @@ import { measureWal, withWalBudget } from "./wal-budget.ts";
 interface ConfigurationContext {
   readonly conf: ServerConfig;
   readonly account: OsUser;
+  /** Logs a line for operators. */
   readonly note?: ((text: string) => void) | undefined;
   readonly binaries: { readonly major: number };
   /** Minimum coupled settings for a standby, before its own WAL requires them (COUPLED-1). If omitted, there is no extra minimum. */
@@ -122,12 +123,13 @@ function agentUserName(): string {
   }
 }
 
-/** Resolves host names for PostgreSQL, which would otherwise block on DNS in libpq and in pg_hba.conf, and trust the responses. */
-
 /** Cached names resolve at once. If DNS times out, PostgreSQL still starts and follows its upstream. */
 const lookupTimeoutMs = 300;
 
-/** Returns the addresses of `host`. The list is empty if `host` is already an address, or no address was found in time. */
+/**
+ * Resolves `host` for PostgreSQL, which would otherwise block on DNS in libpq and in pg_hba.conf, and trust the responses. The
+ * list is empty if `host` is already an address, or no address was found in time.
+ */
 export function resolveHost(host: string): Promise<readonly string[]> {
   if (isIP(host) !== 0) return Promise.resolve([]);
   return new Promise((resolve) => {

@@ -20,6 +20,7 @@ import { writeDurable } from "../storage/durable-file.ts";
 export interface MemberTls {
   /** Key and certificate in one file. */
   readonly leafFile: string;
+  /** The trusted CA certificates. */
   readonly authoritiesFile: string;
   /** Certificate revocation lists (CRLs). */
   readonly revokedFile: string;
@@ -123,21 +124,17 @@ export function withoutTls(conninfo: string): string {
   return conninfo.replace(/ ?\bssl(mode|cert|key|rootcert|crl)='(?:[^'\\]|\\.)*'/g, "").trim();
 }
 
-/**
- * Terminates connections whose certificate is no longer trusted. PostgreSQL verifies certificates only at connection time.
- *
- * - Connections with a revoked certificate are terminated at once.
- * - So are those with a certificate from a retired CA, except that each standby is disconnected only after the previous one
- *   streams again.
- */
-
 /** PostgreSQL reads its files again within milliseconds after a signal. */
 const reloadedAfterMs: SpanMs = 300;
 /** A standby reconnects within half a second, or later on a busy host. One that is down must not block the others. */
 const reconnectTimeoutMs: SpanMs = 5000;
 const statementTimeoutMs: SpanMs = 2000;
 
-/** Call this after writing the certificate files and signalling PostgreSQL to reload. */
+/**
+ * Terminates connections whose certificate is revoked or from a retired CA, because PostgreSQL verifies certificates only at
+ * connection time. For a retired CA, each standby is disconnected only after the previous one streams again. Call this after
+ * writing the certificate files and signalling PostgreSQL to reload.
+ */
 export async function terminateUntrusted(
   session: Session,
   { retiredFile }: MemberTls,

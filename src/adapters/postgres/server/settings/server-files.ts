@@ -63,7 +63,7 @@ export interface ServerContext {
   readonly trust?: LiveTrust | undefined;
   /** Receives a log line for each action on the server that may interest an operator. */
   readonly note?: ((text: string) => void) | undefined;
-  /** See `configurationFor`. */
+  /** Minimums for the settings that a standby needs at least as high as its primary (`configurationFor`). */
   atLeast?: Readonly<Record<string, number>> | undefined;
   /** Settings that were given but left out, each with the reason. The string is empty if no setting was left out. */
   readonly refused?: string;
@@ -79,7 +79,7 @@ export class ServerFiles {
   replicatorPassword: string;
   /** The cached result of validating an adopted cluster's settings. */
   #validated: { readonly key: string; readonly overrides: Settings } | null = null;
-  /** Physical slots of its standbys that hold back consumers: see `slot-settings.ts`. */
+  /** The physical slots of this server's standbys, for `synchronized_standby_slots` (`slot-settings.ts`). */
   standbySlots: ReadonlySet<string> = new Set();
   /** The WAL that a primary retains for absent or lagging standbys (`wal-retention.ts`); 0 means only the configured amount. */
   walKeepSizeMb: number;
@@ -291,7 +291,7 @@ export class ServerFiles {
   #roleText(role: RoleSettings): string {
     const keepSizeMb = role.conninfo === "" ? this.walKeepSizeMb : 0;
     const keepSizeLine = keepSizeMb === 0 ? "" : `wal_keep_size = ${keepSizeMb}MB\n`;
-    // LEFTWAL-3
+    // Recycling would overwrite segments that still await archiving (LEFTWAL-3).
     const recycleLine = hasWalIn(unarchivedIn(this.#context.stateDir)) ? "wal_recycle = off\n" : "";
     return (
       roleConf(role) +

@@ -65,7 +65,7 @@ const defaults: Settings = {
   wal_receiver_status_interval: "1s",
   wal_receiver_timeout: "5s",
   wal_sender_timeout: "5s",
-  // No tcp_user_timeout: it also resets a living client that reads nothing for that long (tcp(7)). Keepalives detect an idle
+  // No tcp_user_timeout: it also resets a healthy client that reads nothing for that long (tcp(7)). Keepalives detect an idle
   // peer that is gone, and wal_sender_timeout a standby. Clients connect through the gate on this host, which watches them.
   tcp_keepalives_idle: "2",
   tcp_keepalives_interval: "1",
@@ -190,9 +190,9 @@ const immediateReplaySettings = [
 /** The content of the role file. */
 export function roleConf({ conninfo, syncNames, attaches = false, outsideSlot }: RoleSettings): string {
   // A standby sleeps this long once or twice on its way to a new primary. It followed after 98 ms with 20 ms, and after 117 ms
-  // with 50 ms; with the default of 5 s, some promotions took 5.1 s. While its primary is gone and it is not yet sealed, each
-  // failed attempt starts a process that takes 15 ms of a core, just when CPU is scarce. The first attempt comes at once in any
-  // case.
+  // with 50 ms; with the default of 5 s, some promotions took 5.1 s. While its primary is gone and it is not yet detached from
+  // it (sealed), each failed attempt starts a process that takes 15 ms of a core, just when CPU is scarce. The first attempt
+  // comes at once in any case.
   const retry = attaches ? "5ms" : "300ms";
   return [
     `primary_conninfo = ${quoteSetting(conninfo)}`,
@@ -233,7 +233,7 @@ export function hbaConf(
   const [type, method] = replicatorAccess(config.tls);
   const replicator = [...hosts].flatMap((host) => [
     `${type} replication replicator ${host} ${method}`,
-    // In those databases, the role may only look for Holdfast's tables.
+    // Over an ordinary connection, the role reads Holdfast's tables and serves pg_rewind.
     `${type} all replicator ${host} ${method}`,
   ]);
   const [, activeActiveMethod] = replicatorAccess(config.tls, true);
@@ -315,7 +315,7 @@ export function standbyName(member: MemberName, epoch: Epoch): string {
   return `${sanitized.slice(0, 40)}_${digest}_e${epoch}`;
 }
 
-/** No standby has this name: standbyName always ends in an epoch of digits. */
+/** A `synchronous_standby_names` that blocks all commits. No standby has this name: standbyName always ends in an epoch of digits. */
 export const frozenNames = `ANY 1 ("holdfast_frozen_by_agent")`;
 
 export function quorumNames(quorum: {
@@ -333,7 +333,7 @@ export interface UpstreamAddresses {
   readonly preferred: Address | null;
   /**
    * The resolved addresses of the upstream. Otherwise libpq would query DNS for each connection, which cannot be interrupted
-   * and would delay a seal. If the address changes, it is resolved again at the next order to follow.
+   * and would delay a seal. If the address changes, it is resolved again when the standby is next pointed at an upstream.
    */
   readonly resolved: readonly string[];
 }

@@ -1,8 +1,8 @@
-/** Lines of the role file that keep copies of logical replication slots on standbys. */
+/** Renders the settings in `holdfast.role.conf` that synchronize logical replication slots to standbys. */
 import type { MemberName } from "../../../../core/model/id.ts";
 import { conninfoText, frozenNames, type RoleSettings, standbyName } from "./settings.ts";
 
-/** Name of the physical slot of a standby. PostgreSQL allows small letters, digits and underscores. */
+/** Name of the physical slot of a standby. PostgreSQL allows lowercase letters, digits and underscores. */
 export function slotOf(member: MemberName): string {
   return slotOfStandbyName(standbyName(member, 0));
 }

@@ -1,5 +1,5 @@
 /**
- * Records in the member file whether pages of the member's data fail their checksum.
+ * Records in the member file whether data pages fail their checksum, and recognizes corruption in the server's log.
  *
  * PostgreSQL verifies a page when it reads it from disk, and loses its failure count in a crash. The record names the data's
  * incarnation, so it survives restarts and rewinds, and becomes void after a reseed.
@@ -55,13 +55,6 @@ export class CorruptionWatch {
   }
 }
 
-/**
- * Determines from the log whether a server failed to start because of corrupt data.
- *
- * Only corruption calls for a reseed. A missing library, too little memory or a setting below the primary's would also stop
- * the reseeded member, and repeated reseeds would fill the disk with intact data directories.
- */
-
 /** Operating system errors that do not indicate corruption, whichever file they concern. */
 export const hostErrors =
   /Permission denied|No space left on device|Cannot allocate memory|Too many open files|Disk quota exceeded/;
@@ -79,7 +72,11 @@ const corruptionPatterns: readonly RegExp[] = [
   /could not (open|read|stat) (file|directory) "([^"]*\/)?(PG_VERSION|global|base|pg_[a-z]+)(\/[^"]*)?"/,
 ];
 
-/** `output`: the last lines of the server's log, also within an error message. */
+/**
+ * Whether the last lines of a server's log show that it failed to start because of corrupt data. Only corruption calls for a
+ * reseed. A missing library, too little memory or a setting below the primary's would also stop the reseeded member, and
+ * repeated reseeds would fill the disk with intact data directories.
+ */
 export function indicatesCorruption(output: string): boolean {
   return !hostErrors.test(output) && corruptionPatterns.some((pattern) => pattern.test(output));
 }

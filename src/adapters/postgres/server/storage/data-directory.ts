@@ -2,7 +2,7 @@
  * A member's data directory, which may be a mount or a link. The directory itself stays, and only its content is replaced.
  *
  * FOLDER-1. Holdfast removes and overwrites only files that PostgreSQL or Holdfast made.
- * FOLDER-2. New data is made in a directory inside, and moved up when it is complete. So it is renamed and not copied, even on a
+ * FOLDER-2. New data is staged in a subdirectory, and moved up when it is complete. So it is renamed and not copied, even on a
  *     mount.
  * FOLDER-3. If `pg_wal` is a link, it stays one. FOLDER-1 and FOLDER-2 also apply to the directory that it points to.
  */
@@ -207,7 +207,7 @@ async function makeUsable(dataDir: string, member: string, account: OsUser): Pro
     );
 }
 
-/** Version 0.1.0 worked beside the data directory. Directories that are not certainly its own stay. */
+/** Removes the staging directories that version 0.1.0 created beside the data directory, if they are certainly Holdfast's. */
 async function clearLegacyStaging(file: MemberFile, dataDir: string): Promise<void> {
   for (const name of ["init", "seed", "replaced"]) {
     const directory = `${dataDir}.${name}`;
@@ -217,7 +217,7 @@ async function clearLegacyStaging(file: MemberFile, dataDir: string): Promise<vo
   }
 }
 
-/** Whether a directory is the rest of an incomplete base backup by Holdfast, or of data that was being removed. */
+/** Whether a directory is left from an incomplete base backup by Holdfast, or from data that was being removed. */
 async function isLeftover(directory: string): Promise<boolean> {
   const label = await readFile(join(directory, "backup_label"), "utf8").catch(() => "");
   if (/^LABEL: holdfast$/m.test(label)) return true;

@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve, sep } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
 import { isManagedDirectory, listDirectory } from "./managed-files.ts";
 
-/** Base backups leave out files whose names begin with `pgsql_tmp`. */
+/** The subdirectory in which new data is staged. Base backups leave out files whose names begin with `pgsql_tmp`. */
 export const stagingName = "pgsql_tmp.holdfast";
 
 /** Entries that file systems, file managers and storage systems create in any directory. */
@@ -21,7 +21,7 @@ export const retainedName = "holdfast-diverged";
 /** The name prefix, inside `retainedName`, of data that a major upgrade or its rollback has replaced. */
 export const retainedVersionPrefix = "pgsql_tmp.kept-";
 
-/** Holds a directory for each time that something was set aside. */
+/** The directory for diverged or unreadable data, with one subdirectory per occurrence. */
 export const retainedDirectoryIn = (stateDir: string) => join(stateDir, "diverged");
 
 /** Checks a directory that has no data yet. Throws HOLDFAST_PG_FOREIGN_DATA if it contains foreign files (FOLDER-1). */
@@ -96,9 +96,10 @@ async function listDataDirectory(dataDir: string, member: string) {
   }
 }
 
-/** Detects that a data directory's disk is not mounted: the data is hidden, not lost, and a reseed would fill the wrong disk. */
-
-/** Throws HOLDFAST_PG_DISK if /etc/fstab lists a mount point at or above the directory that is not mounted. */
+/**
+ * Throws HOLDFAST_PG_DISK if /etc/fstab lists a mount point at or above the directory that is not mounted. The data is then
+ * hidden, not lost, and a reseed would fill the wrong disk.
+ */
 export async function requireMounted(dataDir: string, member: string): Promise<void> {
   const mounted = await mountPointsIn("/proc/self/mounts");
   // The list of mounts is empty on systems other than Linux.
@@ -130,7 +131,7 @@ async function mountPointsIn(table: string): Promise<readonly string[]> {
   });
 }
 
-/** The directory may not exist yet. */
+/** Like `realpath`, for a path that may not exist yet. */
 async function withoutLinks(path: string): Promise<string> {
   const parent = dirname(path);
   return realpath(path).catch(async () =>

@@ -1,9 +1,9 @@
 /**
- * Checks a disk after an I/O error, before a server is started on it or data is copied to it.
+ * Measures free space, and checks a disk after an I/O error, before a server is started on it or data is copied to it.
  *
  * DISK-1. After an I/O error, the disk must first store and sync a small file.
  * DISK-2. If the disk passes and then fails again, the pauses between attempts grow. Small files prove little, and repeated
- *     starts or base backups that fail halfway wear down more than this disk.
+ *     starts or base backups that fail halfway also load the host and the primary.
  */
 
 import { readdir, realpath, rm, statfs } from "node:fs/promises";
@@ -100,12 +100,15 @@ export function isIoError(error: unknown): boolean {
   return (code !== undefined && ioErrorCodes.includes(code)) || isIoError(error.cause);
 }
 
-/** Free space on the disks of a member. WAL and tablespaces may have disks of their own, through links in the data directory. */
 type Space = Pick<MemberInspection, "full" | "freePercent" | "leastFree">;
 
 /** PostgreSQL writes pages of 8 KiB. A full file system may still report a few free blocks. */
 const spaceMinBytes = 64 * 1024;
 
+/**
+ * Measures free space on a member's disks. WAL and tablespaces may have disks of their own, through links in the data
+ * directory.
+ */
 export class DiskSpace {
   readonly #directory: string;
   readonly #task = new BackgroundTask();

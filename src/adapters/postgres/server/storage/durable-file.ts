@@ -113,7 +113,6 @@ export async function makePrivateDirectory(path: string, account: OsUser): Promi
   if (account.switches) await chown(path, account.uid, account.gid);
 }
 
-/** Reads a small JSON file beside a member's data directory ten times a second, and parses it only after a change. */
 interface CachedMarker {
   /** The file's ctime and inode. Two writes may have the same time, but each creates a new inode. */
   readonly version: string;
@@ -122,7 +121,10 @@ interface CachedMarker {
 
 const cache = new Map<string, CachedMarker>();
 
-/** Returns null if the file does not exist. `purpose` describes the file's purpose, for the error if it is corrupt. */
+/**
+ * Reads a small JSON file that is polled ten times a second, and parses it only after a change. Returns null if the file does
+ * not exist. `purpose` goes into the error if it is corrupt.
+ */
 export function readMarker<T>(path: string, purpose: string): T | null {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return null;

@@ -78,6 +78,7 @@ export function isHandoverPending(handover: Handover | null): handover is Handov
   return handover !== null && handover.phase !== "adopted";
 }
 
+/** Whether an order was executed or withdrawn. These values are stored on disk. */
 export type OrderDecision = "carried out" | "taken back";
 
 /** HANDOVER-3. Resolves with the decision that stands: this one, or an earlier one. */
@@ -113,7 +114,7 @@ export async function readStopFailure(stateDir: string): Promise<string> {
   return readFile(join(stateDir, failureFile), "utf8").catch(() => "");
 }
 
-/** Removes what belongs to earlier orders. */
+/** Removes the decision and failure files of earlier orders. */
 export async function removeOrders(stateDir: string): Promise<void> {
   for (const name of await readdir(stateDir))
     if (/^handover\.(failure|order.*)$/.test(name)) await rm(join(stateDir, name), { force: true });

@@ -109,7 +109,7 @@ export async function moveManaged(from: string, to: string): Promise<void> {
     (entry) => !entry.isSymbolicLink() || entry.name === "PG_VERSION",
   );
   const names = entries.map(({ name }) => name).filter(isManagedAtTop);
-  // A directory counts as data only if it has this file. So it leaves first and arrives last.
+  // A directory counts as data only if it has this file. So it is moved out first and moved in last.
   for (const name of names.toSorted((a, b) => Number(b === "PG_VERSION") - Number(a === "PG_VERSION")))
     await rename(join(from, name), join(to, name));
 }

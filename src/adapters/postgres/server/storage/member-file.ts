@@ -1,6 +1,6 @@
 /**
- * The member file, on the member's own disk beside the data directory. It stores what the member must never forget: its identity,
- * its floor, its seal.
+ * Reads and writes `member.json`, which is stored beside the data directory and outlives it. It holds the member's identity,
+ * the highest epoch that it knows (its floor), and the position at which it stopped receiving WAL for a failover (its seal).
  */
 import { randomUUID } from "node:crypto";
 import { mkdir, readFile, stat } from "node:fs/promises";
@@ -30,19 +30,21 @@ export interface MemberFileState {
   readonly topology: string;
   readonly store: StoreName;
   readonly member: MemberName;
+  /** Identifies the current data; a reseed creates a new one. */
   readonly incarnation: Incarnation | null;
   /** The highest epoch that the member knows. It only rises. */
   readonly floor: Epoch;
-  /** The last publication seen in epoch `floor`. The field is absent for the first publication. */
+  /** The number of the last published set of synchronous standbys seen in epoch `floor`. The field is absent for the first publication. */
   readonly publication?: number;
   readonly role: "standby" | "primary";
   /** The epoch in which the member is primary or follows one; 0 if there is none. */
   readonly epoch: Epoch;
+  /** The control store revision that the seal refers to; 0 if the member is not sealed. */
   readonly sealedBasis: number;
   readonly sealedPosition: Lsn;
   /** Where the member's own WAL ended before it received WAL from the WAL copy (TAKEWAL-2); absent or 0 if it received none. */
   readonly ownEnd?: Lsn;
-  /** What commits wait for while writes are not frozen. */
+  /** The standbys that commits wait for, unless the agent blocks all commits. */
   readonly quorum: Quorum;
   /** A change of the data directory that was begun and not completed: its data cannot be trusted. */
   readonly unfinished: "" | "initialize" | "seed" | "rewind";

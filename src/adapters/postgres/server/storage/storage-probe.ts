@@ -14,11 +14,13 @@ import { BackgroundTask } from "../../background-task.ts";
 import { isIoError } from "./disk-health.ts";
 
 const pauseMs: SpanMs = 900;
-/** A throttled or failing volume transfers far less; a bulk load, a checkpoint or a backup far more. */
+/**
+ * A volume counts as busy from this rate on. A throttled or failing volume transfers far less; a bulk load, a checkpoint or a
+ * backup far more.
+ */
 const busyBytesPerSecond = 8 * 2 ** 20;
-/** Throughput is measured over this time. */
 const throughputWindowMs: SpanMs = 1000;
-/** A younger sync is not worth a scan of the agent's threads. */
+/** Once a sync has been pending for this long, the probe checks whether it waits for a CPU rather than the disk. */
 const starvedAfterMs: SpanMs = 100;
 
 interface Volume {
@@ -98,6 +100,7 @@ export class StorageProbe {
     this.#pendingSync ??= { since: startedAt, volume: 0 };
     this.#isInRound = true;
     try {
+      // A control measurement: this call uses the same thread pool, but needs no disk I/O.
       await access("/");
       const controlMs = performance.now() - startedAt;
       if (this.#volumes.length === 0) await this.#open(generation);
@@ -111,7 +114,7 @@ export class StorageProbe {
       }
       this.#pendingSync = null;
     } catch (error) {
-      // After an I/O error the sync is still outstanding. A full disk has its own rule.
+      // After an I/O error the sync is still outstanding. A full disk is detected elsewhere (`disk-health.ts`).
       if (!isIoError(error)) this.close();
     } finally {
       this.#isInRound = false;
