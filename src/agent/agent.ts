@@ -3,11 +3,11 @@
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody } from "../core/machine/event.ts";
 import type { StartOptions } from "../core/machine/observers/recording.ts";
-import { createRivalWatch, type Rival } from "../core/machine/observers/rival.ts";
+import { createDuplicateAgentWatch, type DuplicateAgent } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
 import type { HostName, MemberName, RegionName } from "../core/model/id.ts";
-import { livingOf } from "../core/model/liveness.ts";
+import { liveRegions } from "../core/model/liveness.ts";
 import type { MemberDiagnostic } from "../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
 import type { CheckView } from "../core/model/review/checks.ts";
@@ -203,8 +203,8 @@ export function startAgent(options: AgentOptions): Agent {
   });
 
   const stirs = createChangeFilter();
-  const findRival = createRivalWatch(region, options.boot);
-  let toldRival: Rival = null;
+  const findRival = createDuplicateAgentWatch(region, options.boot);
+  let toldRival: DuplicateAgent = null;
   const heard = (event: AgentEventBody) => {
     const rival = findRival(event, controller.state().own.beat);
     if (rival !== null && rival !== toldRival) {
@@ -250,7 +250,7 @@ export function startAgent(options: AgentOptions): Agent {
   const view = (): StatusView => {
     const archives = archiving.view();
     const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
-    const living = livingOf(hostViews(status));
+    const living = liveRegions(hostViews(status));
     const traffic = trafficFailover.view(living);
     return {
       ...status,
@@ -430,7 +430,7 @@ function withRemarks(event: AgentEventBody, more: readonly MemberDiagnostic[]): 
   return { ...event, seen: { ...event.seen, remarks: [...(event.seen.remarks ?? []), ...more] } };
 }
 
-function sayRival(rival: Exclude<Rival, null>, region: RegionName): string {
+function sayRival(rival: Exclude<DuplicateAgent, null>, region: RegionName): string {
   switch (rival) {
     case "earlier":
       return `another agent of ${region} was running already, so this one stops: if this host is a copy, switch it off, or give it a region of its own`;

@@ -2,7 +2,7 @@
 
 import type { UsersRecord } from "../core/model/access/users.ts";
 import type { EdgeName, MemberName } from "../core/model/id.ts";
-import type { InForceView } from "../core/model/rollout.ts";
+import type { ActiveTopologyView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
 import type { AlertParts } from "../features/alerts/controller.ts";
@@ -42,7 +42,7 @@ export interface AgentParts extends Ports, ArchiveParts, AlertParts, SingletonPa
   /** Takes spans for a collector. Absent: nobody wants them. */
   readonly spans?: (span: Span) => void;
   /** Which topology this region runs, and whether others do. Absent: not known. */
-  readonly inForce?: () => InForceView;
+  readonly inForce?: () => ActiveTopologyView;
   /** Edge of this host -> changed fields of the topology that it reads at its next start. Absent: not known. */
   readonly awaiting?: () => Promise<Readonly<Record<EdgeName, readonly string[]>>>;
   /** Absent: plans are neither kept nor carried out here. */

@@ -8,7 +8,7 @@
  * them, and the others check that they have it.
  */
 
-import type { Neighbours } from "../core/model/formats.ts";
+import type { LocalProcessVersions } from "../core/model/formats.ts";
 import type { Generation, StoreName } from "../core/model/id.ts";
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
@@ -64,7 +64,7 @@ export interface Planes {
   /** Sends the fault of a drill to the named edges. Resolves with the first failure; empty: all have it. Never rejects. */
   inject(names: readonly string[], fault: EdgeFault): Promise<string>;
   /** Latest reports of our edges about themselves, by name. */
-  spoken(): Neighbours;
+  spoken(): LocalProcessVersions;
   /** Names of the planes of this region that have answered no check for a while. */
   silent(): readonly string[];
   close(): Promise<void>;

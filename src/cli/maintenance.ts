@@ -3,15 +3,15 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
-import type { Need } from "../core/model/needed.ts";
+import type { ShutdownBlocker } from "../core/model/needed.ts";
 import {
   isAlive,
   maintenanceOf,
-  needsFor,
   notReadyReason,
   primariesIn,
   quorumStandbysIn,
   servicesIn,
+  shutdownBlockers,
 } from "../core/model/needed.ts";
 import { lostByChange } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -213,18 +213,18 @@ export async function move(connection: Connection, wish: Move, why: string): Pro
   return status === "succeeded" ? "" : `the ${kind} of ${dataStore} is ${status}: ${detail}`;
 }
 
-function remainingNeeds(view: StatusView, { region, alone }: Maintenance): readonly Need[] {
-  const lacking = needsFor(view, region).filter(({ isCopy }) => !(alone && isCopy));
+function remainingNeeds(view: StatusView, { region, alone }: Maintenance): readonly ShutdownBlocker[] {
+  const lacking = shutdownBlockers(view, region).filter(({ isCopy }) => !(alone && isCopy));
   return [
     ...(lacking.length === 0 ? quorumStandbysIn(view, region) : lacking),
     ...servicesIn(view, region).map((service) => passing(`no other region can serve ${service}`)),
   ];
 }
 
-const passing = (because: string): Need => ({ because, isLasting: false });
+const passing = (because: string): ShutdownBlocker => ({ because, isLasting: false });
 
 /** Polls the status until no need is left that may pass, or until the timeout. Returns the remaining needs. */
-async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly Need[]) {
+async function waitOut(asked: Maintenance, needsIn: (view: StatusView) => readonly ShutdownBlocker[]) {
   const tell = progress(print);
   for (const until = performance.now() + asked.timeoutMs; ; await sleep(everyMs)) {
     const view = await orNotYet(asked.connection.ask((client) => client.status()));

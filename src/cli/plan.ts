@@ -12,7 +12,7 @@ import {
 } from "../core/config/plan.ts";
 import { hostOf } from "../core/model/hosts.ts";
 import { primariesIn } from "../core/model/needed.ts";
-import type { HostLacks } from "../core/model/rollout.ts";
+import type { UnmetRequirements } from "../core/model/rollout.ts";
 import { hostScope } from "../core/model/scope.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { hostViews } from "../core/model/status.ts";
@@ -46,7 +46,7 @@ export function planOf(
   before: Topology,
   after: Topology,
   status: StatusView,
-  lacks: readonly HostLacks[] = [],
+  lacks: readonly UnmetRequirements[] = [],
 ): Plan {
   const changes = diffTopologies(before, after);
   return {

@@ -6,8 +6,8 @@ import { lostByChange } from "../core/model/planned-change.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import {
-  answeringElsewhere,
   type DataStoreView,
+  otherHealthyRegions,
   type ServiceView,
   type StatusView,
 } from "../core/model/status.ts";
@@ -120,10 +120,10 @@ const twoHours = 2 * 3_600_000;
 export function drain({ services }: StatusView, region: string): Action {
   const there = services.filter(({ targets }) => targets.includes(region));
   const effects = [
-    ...named(there.filter((service) => answeringElsewhere(service, region).length > 0)).map(
+    ...named(there.filter((service) => otherHealthyRegions(service, region).length > 0)).map(
       (names) => `requests to ${names} go to other regions`,
     ),
-    ...named(there.filter((service) => answeringElsewhere(service, region).length === 0)).map(
+    ...named(there.filter((service) => otherHealthyRegions(service, region).length === 0)).map(
       (names) => `no other region serves ${names}: its requests stay in this region`,
     ),
   ];

@@ -1,6 +1,6 @@
 /** What waits for a person: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
-import { livingOf } from "../core/model/liveness.ts";
+import { liveRegions } from "../core/model/liveness.ts";
 import { describeNames, withoutCommand } from "../core/model/primitives/describe.ts";
 import type { SituationView } from "../core/model/situation.ts";
 import { type DataStoreView, lacksPrimary, type RegionView, type StatusView } from "../core/model/status.ts";
@@ -74,7 +74,7 @@ function Away({
   return html`<ul>${regions.map(
     ({ name, agent, beatMsAgo, isAgeUnknown }) =>
       html`<li key=${name}>${name}: ${
-        livingOf(regions).includes(name)
+        liveRegions(regions).includes(name)
           ? `its agent is running, and ${isEmpty(name) ? "finds no data: check that its disk is mounted" : "its standby does not run: look at the log of its agent"}`
           : html`${beatMsAgo !== null && html`last heard ${isAgeUnknown && "at least "}<${Ago} at=${now - beatMsAgo} />; `}${adviceOnSilent(agent)}`
       }</li>`,
@@ -83,7 +83,7 @@ function Away({
 
 /** What the copies that are left may lack. */
 export function priceOf({ regions }: StatusView, { members, asks }: DataStoreView): string {
-  const left = members.filter(({ region }) => livingOf(regions).includes(region));
+  const left = members.filter(({ region }) => liveRegions(regions).includes(region));
   const behind = left.flatMap(({ lagBytes }) => lagBytes ?? []);
   const known = behind.length === 0 ? 0 : Math.min(...behind);
   const awaits = asks?.awaits ?? [];

@@ -1,5 +1,5 @@
 /** What the agent tells while the page is open: its status as it changes, and what it has seen in the last hour. */
-import { livingOf } from "../core/model/liveness.ts";
+import { liveRegions } from "../core/model/liveness.ts";
 import type { OutlookView, RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { ApiError, cachedGet, call } from "./api-client.ts";
@@ -134,7 +134,7 @@ async function listen(signal: AbortSignal): Promise<void> {
 /** Who leads, who would, and who is there: the rest follows from it. */
 function rolesOf({ dataStores, regions }: StatusView): string {
   const leaders = dataStores.map(({ primary, epoch, takeover }) => [primary?.member, epoch, takeover?.text]);
-  return [...leaders, ...livingOf(regions)].join();
+  return [...leaders, ...liveRegions(regions)].join();
 }
 
 const askRecent = cachedGet<RecentView>("/v1/recent");

@@ -1,7 +1,7 @@
 /** Who looks: by the identity provider, or by a token. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { IdentityProvider, Me } from "../core/model/access/users.ts";
+import type { CurrentUser, IdentityProvider } from "../core/model/access/users.ts";
 import { apiGet, call, send, storeToken, token } from "./api-client.ts";
 import { connect } from "./feed.ts";
 import { html } from "./html.ts";
@@ -72,13 +72,14 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
 }
 
 /** Of the last token; empty: of a login. */
-let known: { readonly token: string; readonly me: Promise<Me | null> } | null = null;
+let known: { readonly token: string; readonly me: Promise<CurrentUser | null> } | null = null;
 
 /** null: a token of processes, or an agent that knows no people. */
-export function useMe(): Me | null {
-  const [me, setMe] = useState<Me | null>(null);
+export function useMe(): CurrentUser | null {
+  const [me, setMe] = useState<CurrentUser | null>(null);
   useEffect(() => {
-    if (known?.token !== token()) known = { token: token(), me: apiGet<Me>("/v1/me").catch(() => null) };
+    if (known?.token !== token())
+      known = { token: token(), me: apiGet<CurrentUser>("/v1/me").catch(() => null) };
     void known.me.then((found) => setMe(found?.how === "shared-token" ? null : found));
   }, []);
   return me;

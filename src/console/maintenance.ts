@@ -1,7 +1,7 @@
 /** Frees a region of requests and primaries, so that its hosts can be switched off, and brings it back: as `holdfast maintenance` does. */
 
 import type { VNode } from "preact";
-import { needsFor, primariesIn, quorumStandbysIn } from "../core/model/needed.ts";
+import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/needed.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -46,7 +46,7 @@ const triesMax = 30;
 
 /** Null: nothing is left to allow, or it would not help. */
 export function allowAloneAction(view: StatusView, region: string, drain: DrainView): Action | null {
-  const needs = needsFor(view, region);
+  const needs = shutdownBlockers(view, region);
   if (drain.maintenance?.alone || needs.length === 0 || !needs.every(({ isCopy }) => isCopy)) return null;
   return {
     title: `Continue writes without the standby in ${region}`,

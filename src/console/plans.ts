@@ -1,7 +1,7 @@
 /** Plans: how to leave each region and to return to it, to read before it is needed. */
 import type { VNode } from "preact";
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../core/model/plan.ts";
-import { pageOf } from "../core/model/plan.ts";
+import { runbookFileName } from "../core/model/plan.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RunView } from "../core/model/run.ts";
 import {
@@ -66,7 +66,7 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
   const page = `data:text/markdown;charset=utf-8,${encodeURIComponent(planMarkdown(view, plan, timeOf))}`;
   return html`<${Card} title=${`Plan: ${plan.name}`}>
       <ul class="effects">${plan.effects.map((effect) => html`<li>${withoutCommand(effect)}</li>`)}</ul>
-      <p class="buttons"><${ActionButton} class="main" act=${() => startAction(plan)}>Start this plan\u2026<//> <a href=${page} download=${pageOf(plan)}>Save as Markdown, to print</a></p>
+      <p class="buttons"><${ActionButton} class="main" act=${() => startAction(plan)}>Start this plan\u2026<//> <a href=${page} download=${runbookFileName(plan)}>Save as Markdown, to print</a></p>
     <//>
     ${
       view.stuck &&

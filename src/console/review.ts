@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import { type ReviewBody, type ReviewView, unfiledText } from "../core/model/review/review.ts";
+import { missingEvidenceText, type ReviewBody, type ReviewView } from "../core/model/review/review.ts";
 import { reviewMarkdown, unacknowledgedText } from "../core/review/review.ts";
 import { nameKey } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
@@ -24,7 +24,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
           <${StatusIcon} tone=${kind === "ended" ? "good" : kind === "began" ? "bad" : "quiet"} title=${kind} />
           <span>${kind === "ended" ? html`over: <s>${text}</s>` : text} <span class="quiet">${seenBy.length > 0 && `(${seenBy.join(", ")})`}</span></span></li>`,
       )}</ol>
-      ${silent.length > 0 && html`<p class="quiet">${unfiledText(silent)}</p>`}
+      ${silent.length > 0 && html`<p class="quiet">${missingEvidenceText(silent)}</p>`}
     <//>
     <${Notes} review=${review} />
     <p><a href=${copy} download=${`${id}.md`}>Save as Markdown</a> <${Command} line=${`holdfast incident review ${id}`} /></p>`;

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import type { PlanView } from "../core/model/plan.ts";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import type { RunAnswer, RunBrief, RunStepView, RunView } from "../core/model/run.ts";
+import type { RunAnswer, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
 import { isWaiting } from "../features/plans/decisions/answers.ts";
 import { stepsIn } from "../features/plans/decisions/page.ts";
 import { askedText } from "../features/plans/decisions/run-view.ts";
@@ -87,7 +87,7 @@ const tones: Readonly<Record<string, Tone>> = {
 };
 
 /** On the first page: what is under way, and what waits for somebody. */
-export function OpenRuns({ runs }: { readonly runs: readonly RunBrief[] }): VNode {
+export function OpenRuns({ runs }: { readonly runs: readonly RunSummary[] }): VNode {
   return html`${runs.map(
     ({ id, plan, by, asks }) => html`<div class="decision" key=${id}>
       <p><b>Plan ${plan}</b>, begun by ${by}, ${asks.length > 0 ? `waits for an operator: ${asks[0]}` : "is in progress"}</p>

@@ -1,6 +1,6 @@
 /** Port to what an agent has done in a process of its own, because it takes long and much: nothing of it may disturb a lease. */
 
-import type { ArchiveProof, ArchiveRecord, RestoreRates } from "../core/model/archive.ts";
+import type { ArchiveRecord, RestoreRates, RestoreTestResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { HostCheck } from "../core/model/host-requirements.ts";
 import type { Epoch, RegionName } from "../core/model/id.ts";
@@ -61,7 +61,7 @@ export interface DropOrder extends Order {
 /** What the record of the place says from then on. */
 export interface ArchiveOutcome {
   readonly backups?: ArchiveRecord["backups"];
-  readonly proof?: ArchiveProof;
+  readonly proof?: RestoreTestResult;
 }
 
 /** Rejects with what went wrong. `say`: gets how far it is, for people. */

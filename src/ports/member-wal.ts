@@ -1,6 +1,6 @@
 /** Port to the WAL of one member on this host, for archives. */
 
-import type { ArchivedUpTo, Shipped } from "../core/model/archive.ts";
+import type { ArchivedUpTo, WalShipResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { Epoch, Incarnation, MemberName } from "../core/model/id.ts";
 import type { Objects } from "./objects.ts";
@@ -25,7 +25,7 @@ export interface MemberWal {
    * Copies to the place what it lacks, for some seconds at most. Rejects if the place does not take it, or WAL cannot be read; what was
    * copied stays, and the next call goes on.
    */
-  ship(request: ShipRequest, signal: AbortSignal): Promise<Shipped>;
+  ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult>;
   /** What the place lacks of the base backup `name`, or of the WAL from there to `upTo`; empty: nothing, or it cannot be read. */
   findLoss(place: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
   /** Commits an empty transaction on the primary, and resolves with its id. */

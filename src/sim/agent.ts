@@ -16,7 +16,7 @@ import type {
   WriteOutcome,
 } from "../core/machine/event.ts";
 import { transition } from "../core/machine/machine.ts";
-import { createRivalWatch } from "../core/machine/observers/rival.ts";
+import { createDuplicateAgentWatch } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import type { Tools } from "../core/machine/turn.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
@@ -99,7 +99,7 @@ export class Agent {
   #wakeAt: Micros = Number.POSITIVE_INFINITY;
   #spins = 0;
   #spunAt: Micros = -1;
-  #findRival = createRivalWatch("", "");
+  #findRival = createDuplicateAgentWatch("", "");
   #questions = new Map<number, (promised: boolean, because: string) => void>();
   #nextQuestion = 1;
   /** The last order that the fencer accepted: the epoch for which it is armed, or `disarmed`. */
@@ -129,7 +129,7 @@ export class Agent {
     this.#onAnswered = [];
     // Unlike the number of its lives, no copy of this agent has it too.
     const boot = `${this.region}-${this.#kernel.acts}`;
-    this.#findRival = createRivalWatch(this.region, boot);
+    this.#findRival = createDuplicateAgentWatch(this.region, boot);
     const at = this.#host.monotonicMs();
     const { hours, longestMs } = this.state?.delays ?? measuredBefore;
     this.state = initialState({

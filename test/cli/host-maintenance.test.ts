@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { planUpgrade } from "../../src/cli/upgrade/upgrade-plan.ts";
-import { maintenanceOf, needsFor } from "../../src/core/model/needed.ts";
+import { maintenanceOf, shutdownBlockers } from "../../src/core/model/needed.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { maintenanceSteps } from "../../src/features/plans/decisions/maintenance.ts";
 import { whyNotDone } from "../../src/features/plans/decisions/measure.ts";
@@ -40,7 +40,7 @@ function viewOf(primary: string, inMaintenance = "", west = ["west", "west-b", "
 }
 
 const needs = (view: StatusView, scope: string) =>
-  needsFor(view, scope).map(({ because: _because, ...need }) => need);
+  shutdownBlockers(view, scope).map(({ because: _because, ...need }) => need);
 
 test("a host is not its region, even with the same name", () => {
   const view = viewOf("west-b", "west");

@@ -18,8 +18,8 @@ export const hostMutants = [
   {
     name: "hosts: every host has a vote of its own",
     file: "model/voters.ts",
-    find: 'seat.split("/")[0] ?? seat',
-    replace: "seat",
+    find: 'voterId.split("/")[0] ?? voterId',
+    replace: "voterId",
   },
   {
     name: "hosts: a neighbour's acknowledgement counts for a region",
@@ -48,7 +48,7 @@ export const hostMutants = [
   {
     name: "hosts: a neighbour advances the RPO position",
     file: "machine/followers.ts",
-    find: "region !== home && ",
+    find: "region !== primaryRegion && ",
     replace: "",
   },
   {
@@ -66,13 +66,13 @@ export const hostMutants = [
   {
     name: "hosts: the RPO position is never withdrawn",
     file: "machine/followers.ts",
-    find: "isDue && !isMoving",
+    find: "isDue && !isAdvancing",
     replace: "false",
   },
   {
     name: "hosts: a copy below the RPO position takes over",
     file: "decide/within-rpo.ts",
-    find: " || own.position < rpo.position",
+    find: " || memberCopy.position < rpo.position",
     plan: "survive3-only-the-lagging-follower-is-left.json",
     replace: "",
   },
@@ -86,7 +86,7 @@ export const hostMutants = [
     name: "hosts: writes are lost without waiting for late hosts",
     file: "decide/claim.ts",
     find: "facts.rpoFrom",
-    replace: "facts.overSince",
+    replace: "facts.leaseEndedAt",
   },
   {
     name: "hosts: other regions do not wait for a neighbour",
@@ -97,8 +97,8 @@ export const hostMutants = [
   {
     name: "hosts: a neighbour does not fetch the commits that it has missed",
     file: "machine/claiming.ts",
-    find: "rank(own) < rank(copy)",
-    replace: "rank(own) < 0",
+    find: "rank(localCopy) < rank(copy)",
+    replace: "rank(localCopy) < 0",
   },
   {
     name: "hosts: a late renewal counts from its arrival",

@@ -29,7 +29,7 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/guards.ts",
-        find: "return (beyond?.[0] ?? tenure.trackedAt) + bound.maxMs / 2;",
+        find: "return (oldestUnreplicated?.[0] ?? holderState.trackedAt) + bound.maxMs / 2;",
         replace: "return Number.POSITIVE_INFINITY;",
       },
     ],
@@ -43,7 +43,7 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/holder.ts",
-        find: `if (sight.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);`,
+        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);',
         replace: "renewIfDue(turn, draft);",
       },
     ],
@@ -52,8 +52,8 @@ export const mutants: readonly Mutant[] = [
     name: "a promotion may take for ever",
     trap: 3,
     file: "machine/holder.ts",
-    find: "const giveUpAt = tenure.since + withinMs;",
-    replace: "const giveUpAt = tenure.since + 3_600_000;",
+    find: "const giveUpAt = holderState.since + withinMs;",
+    replace: "const giveUpAt = holderState.since + 3_600_000;",
   },
   {
     name: "a copy is trusted by its name",
@@ -73,9 +73,9 @@ export const mutants: readonly Mutant[] = [
     name: "the last primary may always come back",
     trap: 6,
     file: "decide/proof.ts",
-    find: "if (own.position < requiredPosition(lease))\n    return {",
+    find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
     replace:
-      "if (own.position < requiredPosition(lease) && lease.primary?.member !== candidate)\n    return {",
+      "if (candidateCopy.position < requiredPosition(lease) && lease.primary?.member !== candidate)\n    return {",
     also: [
       {
         file: "decide/proof.ts",
@@ -90,13 +90,13 @@ export const mutants: readonly Mutant[] = [
     file: "machine/claiming.ts",
     find: "    renewal: 0,\n    basis,\n",
     replace:
-      "    renewal: 0,\n    basis,\n    primary: { member, incarnation: local.sight?.incarnation ?? '', epoch: decision.epoch },\n    durable: { ...lease.record.durable, acknowledgements: 0, standbys: [] },\n",
+      "    renewal: 0,\n    basis,\n    primary: { member, incarnation: inspection?.incarnation ?? '', epoch: decision.epoch },\n    durable: { ...lease.record.durable, acknowledgements: 0, standbys: [] },\n",
   },
   {
     name: "a write without an answer is taken for refused",
     trap: 8,
     file: "machine/lease-write.ts",
-    find: "return write !== null || isUnanswered || isNew;",
+    find: "return write !== null || mayStillApply || isRestarted;",
     replace: "return false;",
   },
   {
@@ -118,8 +118,8 @@ export const mutants: readonly Mutant[] = [
     name: "the lease is given up without a fence",
     trap: 0,
     file: "machine/relinquish.ts",
-    find: "  if (!tenure.ended) {\n",
-    replace: "  if (!tenure.ended && tenure.failures < 0) {\n",
+    find: "  if (!holderState.ended) {\n",
+    replace: "  if (!holderState.ended && holderState.failures < 0) {\n",
   },
   {
     name: "a fence without an answer is taken for confirmed",
@@ -132,9 +132,9 @@ export const mutants: readonly Mutant[] = [
     name: "the fencer's deadline is later than the lease allows",
     trap: 0,
     file: "machine/guards.ts",
-    find: "const deadline = holderDeadlines(confirmedAt(tenure), profileOf(turn, draft)).stopAt;",
+    find: "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt;",
     replace:
-      "const deadline = holderDeadlines(confirmedAt(tenure), profileOf(turn, draft)).stopAt + turn.state.topology.profile.leaseMs;",
+      "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt + turn.state.topology.profile.leaseMs;",
   },
   {
     name: "the gate is told to pass for longer than the lease",
@@ -228,8 +228,8 @@ export const mutants: readonly Mutant[] = [
     name: "a holder that restarts takes its lease for renewed",
     trap: 0,
     file: "machine/holder.ts",
-    find: "beginTenure(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);",
-    replace: "beginTenure(draft, record, turn.at, turn.at, configured);",
+    find: "initHolderState(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);",
+    replace: "initHolderState(draft, record, turn.at, turn.at, configured);",
   },
   {
     name: "two tries of one renewal are one",
@@ -274,15 +274,15 @@ export const mutants: readonly Mutant[] = [
     name: "regions without an agent count as votes that are missing",
     trap: 0,
     file: "model/voters.ts",
-    find: "const all = hostsOf(topology).map(seatOf);",
+    find: "const all = hostsOf(topology).map(voterIdOf);",
     replace: "const all = topology.regions.map(({ name }) => name);",
   },
   {
     name: "a claim takes the epoch that is there",
     trap: 0,
     file: "decide/claim.ts",
-    find: "epoch: highest + 1,",
-    replace: "epoch: highest,",
+    find: "epoch: highestEpoch + 1,",
+    replace: "epoch: highestEpoch,",
   },
   {
     name: "a record that vanished is a data store without a past",
@@ -310,8 +310,8 @@ export const mutants: readonly Mutant[] = [
     name: "a promise counts from when it came",
     trap: 0,
     file: "machine/lease-extension.ts",
-    find: "patchTenure(draft, { extendedAt: heard.sentAt });",
-    replace: "patchTenure(draft, { extendedAt: turn.at + 1500 });",
+    find: "patchHolderState(draft, { extendedAt: granted.sentAt });",
+    replace: "patchHolderState(draft, { extendedAt: turn.at + 1500 });",
   },
   {
     name: "a renewal that nobody waited for counts from later than it was sent",
@@ -331,7 +331,7 @@ export const mutants: readonly Mutant[] = [
     name: "a promise is given after the vote",
     trap: 0,
     file: "machine/lease-extension.ts",
-    find: "if (Math.max(draft.voted ?? 0, told) >= lease.revision || draft.write)",
+    find: "if (Math.max(draft.voted ?? 0, storedVote) >= lease.revision || draft.write)",
     replace: "if (draft.write)",
   },
   // ------------------------------------------------------------------ proof
@@ -370,8 +370,9 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "decide/proof.ts",
-        find: "if (own.position < requiredPosition(lease))\n    return {",
-        replace: "if (own.position < requiredPosition(lease) && !lease.durable.final)\n    return {",
+        find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
+        replace:
+          "if (candidateCopy.position < requiredPosition(lease) && !lease.durable.final)\n    return {",
       },
     ],
   },
@@ -379,7 +380,7 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that was started on a copy of the host gives the lease up",
     trap: 0,
     file: "machine/relinquish.ts",
-    find: "  if (mayBePrimaryElsewhere(turn, draft, tenure, lease)) return;\n",
+    find: "  if (mayBePrimaryElsewhere(turn, draft, holderState, lease)) return;\n",
     replace: "",
   },
   {
@@ -415,7 +416,7 @@ export const mutants: readonly Mutant[] = [
     name: "any of the sealed copies may lead, not the furthest",
     trap: 0,
     file: "decide/proof.ts",
-    find: "copy.position <= own.position && isPublished(lease, copy.member)",
+    find: "copy.position <= candidateCopy.position && isPublished(lease, copy.member)",
     replace: "isPublished(lease, copy.member)",
     also: [
       {
@@ -444,8 +445,8 @@ export const mutants: readonly Mutant[] = [
     name: "an asynchronous copy is trusted below the published position",
     trap: 0,
     file: "decide/proof.ts",
-    find: "if (own.position < requiredPosition(lease))\n    return {",
-    replace: "if (!asynchronous && own.position < requiredPosition(lease))\n    return {",
+    find: "if (candidateCopy.position < requiredPosition(lease))\n    return {",
+    replace: "if (!asynchronous && candidateCopy.position < requiredPosition(lease))\n    return {",
   },
   {
     name: "a region that the rows may not be in may lead",
@@ -458,16 +459,16 @@ export const mutants: readonly Mutant[] = [
     name: "a store that was restored from an older snapshot is evidence",
     trap: 0,
     file: "decide/claim.ts",
-    find: "  if (lease.epoch < highest)\n",
-    replace: "  if (lease.epoch < highest - 1000)\n",
+    find: "  if (lease.epoch < highestEpoch)\n",
+    replace: "  if (lease.epoch < highestEpoch - 1000)\n",
   },
   {
     name: "a store that was restored within an epoch is evidence",
     trap: 0,
     plan: "s1-restored-within-an-epoch.json",
     file: "decide/claim.ts",
-    find: "if (remembered <= published) return",
-    replace: "if (remembered <= published + 1000) return",
+    find: "if (onDisk <= published) return",
+    replace: "if (onDisk <= published + 1000) return",
   },
   {
     name: "an agent that is started anew takes for new what is on no copy",
@@ -495,21 +496,21 @@ export const mutants: readonly Mutant[] = [
     name: "a quorum is in force when it is ordered",
     trap: 0,
     file: "machine/replication-quorum.ts",
-    find: "patchTenure(draft, { configured: set, configuredAt: NEVER });",
-    replace: "patchTenure(draft, { configured: set });",
+    find: "patchHolderState(draft, { configured: set, configuredAt: NEVER });",
+    replace: "patchHolderState(draft, { configured: set });",
   },
   {
     name: "copies are published with a position from before they counted",
     trap: 0,
     file: "machine/replication-quorum.ts",
-    find: "const position = strengthened\n    ? Math.max(record.durable.position, set.acknowledgements > 0 ? sight.inserted : sight.position)\n    : record.durable.position;",
+    find: "const position = strengthened\n    ? Math.max(record.durable.position, set.acknowledgements > 0 ? inspection.inserted : inspection.position)\n    : record.durable.position;",
     replace: "const position = record.durable.position;",
   },
   {
     name: "a new primary publishes copies that it does not wait for",
     trap: 0,
     file: "machine/holder.ts",
-    find: "      acknowledgements: wanted,\n      standbys: wanted > 0 ? names(set.standbys) : [],",
+    find: "      acknowledgements,\n      standbys: acknowledgements > 0 ? names(quorum.standbys) : [],",
     replace: "      acknowledgements: 0,\n      standbys: [],",
   },
   {
@@ -517,14 +518,14 @@ export const mutants: readonly Mutant[] = [
     trap: 0,
     file: "machine/replication-quorum.ts",
     find: "  return flushed[count - 1] ?? 0;",
-    replace: "  return flushed[count - 1] === undefined ? 0 : sight.position;",
+    replace: "  return flushed[count - 1] === undefined ? 0 : inspection.position;",
   },
   {
     name: "a copy that is gone is waited for, for ever",
     trap: 0,
     file: "machine/replication-quorum.ts",
-    find: "const isGone = !isManaged && until <= turn.at;",
-    replace: "const isGone = false;",
+    find: "const isPastGrace = !isManaged && until <= turn.at;",
+    replace: "const isPastGrace = false;",
   },
   {
     name: "a diverged copy tries to follow, for ever",
@@ -545,8 +546,9 @@ export const mutants: readonly Mutant[] = [
     name: "an epoch is committed before anybody is promoted",
     trap: 0,
     file: "machine/holder.ts",
-    find: "  const { promoted } = tenure;\n",
-    replace: `  const promoted = tenure.promoted ?? { position: record.durable.position, incarnation: draft.local.sight?.incarnation ?? "", fork: undefined };\n`,
+    find: "  const { promoted } = holderState;\n",
+    replace:
+      '  const promoted = holderState.promoted ?? { position: record.durable.position, incarnation: draft.local.sight?.incarnation ?? "", fork: undefined };\n',
   },
   {
     name: "a gate that was left open stays open for the next epoch",
@@ -568,13 +570,13 @@ export const mutants: readonly Mutant[] = [
     name: "the gate opens before the epoch is committed",
     trap: 0,
     file: "machine/guards.ts",
-    find: `if (!tenure || tenure.over || draft.lease?.record.phase !== "committed") return;`,
-    replace: "if (!tenure || tenure.over) return;",
+    find: 'if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;',
+    replace: "if (!holderState || isGivingUp(holderState)) return;",
     also: [
       {
         file: "machine/holder.ts",
-        find: "  renewIfDue(turn, draft);\n  if (tenure.renewedAt",
-        replace: "  orderGate(turn, draft);\n  renewIfDue(turn, draft);\n  if (tenure.renewedAt",
+        find: "  renewIfDue(turn, draft);\n  if (holderState.renewedAt",
+        replace: "  orderGate(turn, draft);\n  renewIfDue(turn, draft);\n  if (holderState.renewedAt",
       },
     ],
   },
@@ -596,12 +598,12 @@ export const mutants: readonly Mutant[] = [
     name: "a primary that is hung is waited for, for ever",
     trap: 0,
     file: "machine/holder.ts",
-    find: "    if (turn.at < until) return wakeBy(draft, until);\n    return giveUp(",
-    replace: "    if (turn.at < since + 3_600_000) return;\n    return giveUp(",
+    find: "    if (turn.at < until) return wakeBy(draft, until);\n    return giveUpLease(draft, ",
+    replace: "    if (turn.at < since + 3_600_000) return;\n    return giveUpLease(draft, ",
     also: [
       {
         file: "machine/holder.ts",
-        find: `if (sight.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);`,
+        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);',
         replace: "renewIfDue(turn, draft);",
       },
     ],
@@ -610,14 +612,14 @@ export const mutants: readonly Mutant[] = [
     name: "a copy that was promoted itself is taken for a part of the other",
     trap: 0,
     file: "machine/follow-primary.ts",
-    find: "  if (sight.floor > claim.primaryEpoch) return null;\n",
+    find: "  if (inspection.floor > claim.primaryEpoch) return null;\n",
     replace: "",
   },
   {
     name: "whoever cannot lead does not say so",
     trap: 0,
     file: "machine/claiming.ts",
-    find: `draft.holding = \`\${member} cannot take over: its state is \${local.sight?.state ?? "unknown"}\`;`,
+    find: `draft.holding = \`\${member} cannot take over: its state is \${inspection?.state ?? "unknown"}\`;`,
     replace: `draft.holding = "";`,
   },
   // ------------------------------------------------------------------ routing
@@ -646,12 +648,12 @@ export const mutants: readonly Mutant[] = [
     name: "the last words of the dead are counted",
     trap: 0,
     file: "machine/observations.ts",
-    find: "const fresh = seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, region);",
-    replace: "const fresh = seen !== undefined && isAlive(turn, region);",
+    find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, region);",
+    replace: "const fresh = agent !== undefined && isAlive(turn, region);",
     also: [
       {
         file: "machine/observations.ts",
-        find: "if (region === self) return { region, fresh: true, ...ownObservations(turn) };",
+        find: "if (region === self) return { region, fresh: true, ...localObservations(turn) };",
         replace: "",
       },
     ],
@@ -696,7 +698,7 @@ export const mutants: readonly Mutant[] = [
       {
         file: "machine/claiming.ts",
         find: "position: source.position } as const;",
-        replace: "position: local.sight.position } as const;",
+        replace: "position: inspection.position } as const;",
       },
     ],
   },
@@ -704,8 +706,8 @@ export const mutants: readonly Mutant[] = [
     name: "what a copy has taken over counts as if it had received it",
     trap: 0,
     file: "decide/proof.ts",
-    find: "const own = copies.find((copy) => copy.member === member) ?? { member, position, isBorrowed: true };",
-    replace: "const own = copies.find((copy) => copy.member === member) ?? { member, position };",
+    find: "isFetchedOnly: true",
+    replace: "isFetchedOnly: undefined",
     plan: "proof8-put-back-and-completed.json",
   },
   {
@@ -720,7 +722,7 @@ export const mutants: readonly Mutant[] = [
     name: "a stalled primary is never replaced",
     trap: 0,
     file: "machine/holder.ts",
-    find: "if (stall) return giveUp(stall.because);",
+    find: "if (stall) return giveUpLease(draft, stall.because);",
     replace: "",
   },
   {

@@ -1,7 +1,7 @@
 /** The command line's client for an agent. It turns the agent's problems into errors that say what to do next. */
 
 import type {
-  Me,
+  CurrentUser,
   OpenedSession,
   PublicProvider,
   UsersChange,
@@ -94,7 +94,7 @@ export class AgentClient {
     this.#call<{ readonly number: number; readonly because: string }>("POST", "/v1/secrets", body);
 
   /** The sender, as the agent sees them. */
-  readonly me = () => this.#call<Me>("GET", "/v1/me");
+  readonly me = () => this.#call<CurrentUser>("GET", "/v1/me");
 
   readonly people = () => this.#call<UsersView>("GET", "/v1/people");
 

@@ -1,7 +1,7 @@
 /** The folder with the plans of a host: one page for each, and all of them as data for the command line. */
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { type PlansView, pageOf } from "../../core/model/plan.ts";
+import { type PlansView, runbookFileName } from "../../core/model/plan.ts";
 import { replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { readBounded } from "../../host/files/bounded-file.ts";
 import type { PlanParts } from "../parts.ts";
@@ -19,7 +19,7 @@ export async function storePlans(
 ): Promise<void> {
   const folder = join(stateDir, plansDirectory);
   await mkdir(folder, { recursive: true, mode: 0o755 });
-  const before = readStoredPlans(folder)?.plans.map(pageOf) ?? [];
+  const before = readStoredPlans(folder)?.plans.map(runbookFileName) ?? [];
   for (const [name, text] of Object.entries(pages))
     await replaceFileAsync(join(folder, name), text, readable);
   await replaceFileAsync(join(folder, dataFile), `${JSON.stringify(view, null, 1)}\n`, readable);

@@ -6,10 +6,10 @@ import type { MemberName } from "../../core/model/id.ts";
 import { diagnosticsFrom, type MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import {
+  highConnectionShare,
   type LeaseRecord,
   lowFreePercent,
   type MemberReport,
-  manyConnections,
 } from "../../core/model/record.ts";
 import { targetName } from "../../core/model/survival.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
@@ -84,7 +84,7 @@ function diskText({ member: { name, dataDir, ...at }, report, lease }: MemberFac
 
 function connectionsText({ dataStore: { name }, report }: MemberFacts): string {
   const { taken, max } = report?.connections ?? { taken: 0, max: 1 };
-  if (taken < manyConnections * max) return "";
+  if (taken < highConnectionShare * max) return "";
   const what =
     taken < max
       ? `${taken} of ${max} connections are taken: new clients will be refused soon`

@@ -3,7 +3,7 @@
 import { statusObservations } from "../../core/machine/observations.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
-import { awaitsOf, versionsOf } from "../../core/model/formats.ts";
+import { pendingRestartsOf, versionsOf } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { scopeOf } from "../../core/model/scope.ts";
@@ -71,7 +71,8 @@ function viewHost(
   now: InstantMs,
 ): RegionView {
   const seen = state.agents[name];
-  const awaits = name === state.self ? awaitsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
+  const awaits =
+    name === state.self ? pendingRestartsOf(state.neighbours ?? {}) : (seen?.record.awaits ?? {});
   const { silentPlanes } = name === state.self ? state : (seen?.record ?? {});
   const beatMsAgo = name === state.self ? 0 : seen ? Math.max(0, now - seen.seenAt) : null;
   const agentAlive =

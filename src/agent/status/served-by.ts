@@ -22,7 +22,7 @@ import {
   type MemberView,
   type TakeoverView,
 } from "../../core/model/status.ts";
-import { hasNeighbours } from "../../core/model/survival.ts";
+import { hasMultiHostRegion } from "../../core/model/survival.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { whyNotPermitted } from "../../core/model/topology.ts";
 import { countVotes, majorityOf, votersOn } from "../../core/model/voters.ts";
@@ -235,7 +235,7 @@ function standbyTakeoverOf(
   const outcome = {
     region,
     alternatives,
-    ...(hasNeighbours(dataStore) && { member: heir.name }),
+    ...(hasMultiHostRegion(dataStore) && { member: heir.name }),
   };
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
   const other = alternatives.length === 0 ? "" : `; ${rival} instead, if it is ahead`;

@@ -6,7 +6,7 @@ import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import { failureScopes } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
 import type { DataStoreView, SurvivalView } from "../../core/model/status.ts";
-import { hasNeighbours } from "../../core/model/survival.ts";
+import { hasMultiHostRegion } from "../../core/model/survival.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { takeoverOf } from "./served-by.ts";
 import { withStoreLeft } from "./store-majority.ts";
@@ -25,7 +25,7 @@ export function viewSurvival(
     withStoreLeft(takeoverOf(state, store, now, gone, lost), topology, lost, silentStoreMembers);
   const scopes = failureScopes(topology, store.primary);
   const takeover = without(scopes[2].hosts);
-  if (!hasNeighbours(dataStore) || dataStore.shared) return { takeover };
+  if (!hasMultiHostRegion(dataStore) || dataStore.shared) return { takeover };
   const profile = inForce(lease?.record, topology.profile);
   const { recoverMs } = recoveryFrom("silence", { ...topology, profile }, assumptionsFor(topology.store));
   const survival = scopes.map(({ scope, name, hosts }): SurvivalView => {

@@ -2,7 +2,7 @@
 
 import { expiresAt, inForce, isExpired } from "../../core/lease/lease.ts";
 import { isInPlannedPause } from "../../core/machine/cutover.ts";
-import { ownReport } from "../../core/machine/reports.ts";
+import { localReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
 import { hostOf, hostOfCopy, placeOf, regionOfHost } from "../../core/model/hosts.ts";
@@ -13,12 +13,12 @@ import {
   lacksGateText,
   type MemberDiagnostic,
 } from "../../core/model/member-diagnostic.ts";
-import { needsFor } from "../../core/model/needed.ts";
+import { shutdownBlockers } from "../../core/model/needed.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
 import {
   type DataStoreView,
+  diskFullText,
   hostViews,
-  isFullText,
   type MemberView,
   type StatusView,
 } from "../../core/model/status.ts";
@@ -105,7 +105,7 @@ export function viewStatus(
   const seen = topology.regions.map((region) => viewRegion(state, region, now, vanished));
   const regions = seen.map((region) => ({
     ...region,
-    needed: needsFor({ dataStores, regions: seen }, region.name).map(({ because }) => because),
+    needed: shutdownBlockers({ dataStores, regions: seen }, region.name).map(({ because }) => because),
   }));
   const services = viewServices(state, regions, dataStores);
   const down = services.filter(({ isDown }) => isDown).map(({ name }) => name);
@@ -173,7 +173,7 @@ function reportFrom(
   now: InstantMs,
 ): MemberReport | undefined {
   const isOwn = name === known.member && storeLostFor(state, now) !== null;
-  return (isOwn && ownReport({ ...known })) || state.agents[hostOf(place)]?.record.members[name];
+  return (isOwn && localReport({ ...known })) || state.agents[hostOf(place)]?.record.members[name];
 }
 
 function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): DataStoreView {
@@ -310,7 +310,7 @@ function stalledText(
   } = lease;
   const { replication, members } = dataStore;
   const leader = members.find(({ name }) => name === holder);
-  if (reportOf(state, dataStore, holder)?.full) return { stalled: isFullText(holder) };
+  if (reportOf(state, dataStore, holder)?.full) return { stalled: diskFullText(holder) };
   if (lacksGate(reportOf(state, dataStore, holder))) return { stalled: lacksGateText(holder) };
   const seen = state.agents[leader ? hostOf(leader) : state.self];
   if (seen && seen.record.region !== state.self && !isKnownAlive(seen))

@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
 import { compileFor } from "../../agent/process/stored-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import type { HostLacks, RolloutView, TopologyView } from "../../core/model/rollout.ts";
+import type { RolloutView, TopologyView, UnmetRequirements } from "../../core/model/rollout.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import {
@@ -180,7 +180,7 @@ function dataIn(text: string): string {
 }
 
 /** null: an older agent, which cannot say it, a person who may not ask, or no answer. The plan is good without. */
-async function lacksOf(client: AgentClient, text: string): Promise<HostLacks | null> {
+async function lacksOf(client: AgentClient, text: string): Promise<UnmetRequirements | null> {
   const view = await orNotYet(client.changeTopology({ act: "try", text }));
   return view?.lacks ?? null;
 }

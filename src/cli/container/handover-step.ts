@@ -1,10 +1,10 @@
 /** What a container that was told to stop does next. Maintenance is the turn that hosts of all clusters take, one at a time. */
 import {
   maintenanceOf,
-  needsFor,
   primariesIn,
   quorumStandbysIn,
   scopesInMaintenance,
+  shutdownBlockers,
 } from "../../core/model/needed.ts";
 import type { Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -23,7 +23,7 @@ export const isRestarting = (view: StatusView, scope: Scope) =>
 /** `isUrgent`: there is no time left to wait for a turn, or maintenance was refused. */
 export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boolean): HandoverStep {
   const isInMaintenance = maintenanceOf(view, scope) !== undefined;
-  const needs = needsFor(view, scope);
+  const needs = shutdownBlockers(view, scope);
   const need = needs.find(({ isLasting, primaryOf }) => !isLasting && primaryOf === undefined);
   if (!isUrgent) {
     const other = scopesInMaintenance(view).find((one) => one !== scope && isRestarting(view, one));

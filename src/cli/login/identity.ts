@@ -1,7 +1,7 @@
 /** Says who somebody is and what they may do, in a sentence. */
-import type { Grant, Me } from "../../core/model/access/users.ts";
+import type { CurrentUser, Grant } from "../../core/model/access/users.ts";
 
-export function describeIdentity({ name, how, until, may, ...grant }: Me): string {
+export function describeIdentity({ name, how, until, may, ...grant }: CurrentUser): string {
   const ways = {
     "shared-token": "with the regions' shared token",
     token: "with a token",

@@ -1,6 +1,6 @@
 /** A review as one HTML page without scripts or external requests, in the style of the drill report. */
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import { type ReviewView, unfiledText } from "../../core/model/review/review.ts";
+import { missingEvidenceText, type ReviewView } from "../../core/model/review/review.ts";
 import { unacknowledgedText } from "../../core/review/review.ts";
 import { html, Markup } from "../../host/html.ts";
 import { style } from "../../host/page-style.ts";
@@ -36,7 +36,7 @@ ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) =>
 <table><thead><tr><th>When</th><th>What</th><th>Seen by</th></tr></thead><tbody>
 ${timeline.map(({ at, text, kind, seenBy }) => html`<tr><td class="n">${iso(at)}</td><td>${kind === "ended" && "over: "}${text}</td><td>${seenBy.join(", ")}</td></tr>`)}
 </tbody></table>
-${silent.length > 0 && html`<p class="small">${unfiledText(silent)}</p>`}
+${silent.length > 0 && html`<p class="small">${missingEvidenceText(silent)}</p>`}
 <h2>Notes</h2>
 ${notes.length === 0 ? html`<p class="small">None yet.</p>` : notes.map(({ at, by, text }) => html`<p><b>${by}</b>, ${iso(at)}: ${text}</p>`)}
 <h2>Actions</h2>

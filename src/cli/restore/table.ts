@@ -12,7 +12,7 @@ import {
 import { defaultRole } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { secondOf } from "../../core/model/secrets.ts";
+import { secondLoginOf } from "../../core/model/secrets.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { exit, reportError } from "../exit.ts";
 import { localRegions } from "../local-regions.ts";
@@ -119,7 +119,7 @@ async function waysThroughEdges(
   const passwords = readClientPasswords(secretsDir);
   const role = [owner, databaseOwner].find((one) => passwords.has(one)) ?? defaultRole;
   // After a rotation only one of its two logins may be in force.
-  const logins = [role, secondOf(role)]
+  const logins = [role, secondLoginOf(role)]
     .filter((one) => passwords.has(one))
     .map((one) => `${encodeURIComponent(one)}:${encodeURIComponent(passwords.get(one) ?? "")}`);
   return addresses.flatMap((address) => logins.map((login) => `postgres://${login}@${address}`));

@@ -5,7 +5,7 @@ import {
   type SecretMetadata,
   type SecretName,
   type SecretsView,
-  secondOf,
+  secondLoginOf,
   secretNames,
   stagedNames,
 } from "../../core/model/secrets.ts";
@@ -89,7 +89,7 @@ export function loginsOf(
   const view = survey.find((each) => each.view !== null)?.view;
   const role = roleOf(name) ?? "app";
   const login = (name === "app" ? view?.login : view?.roles?.[role]) ?? role;
-  return { login, before: login === role ? secondOf(role) : role };
+  return { login, before: login === role ? secondLoginOf(role) : role };
 }
 
 /** On all members. */

@@ -4,7 +4,7 @@ import { existsSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
-import { isAlive, needsFor, primariesIn } from "../../core/model/needed.ts";
+import { isAlive, primariesIn, shutdownBlockers } from "../../core/model/needed.ts";
 import { hostScope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -137,7 +137,7 @@ async function quorumsNeeded(
 ): Promise<readonly string[]> {
   if (!view.dataStores.some(({ primary }) => primary !== null)) return [];
   const scope = hostScope(view, region);
-  const votes = needsFor({ ...view, dataStores: [] }, scope).map(({ because }) => because);
+  const votes = shutdownBlockers({ ...view, dataStores: [] }, scope).map(({ because }) => because);
   const { secrets } = filesIn(configDir);
   if (votes.length > 0 || !hasManagedEtcd(secrets)) return votes;
   return [await storeQuorumProblem(topology, view, scope, secrets)].filter(Boolean);

@@ -1,6 +1,6 @@
 /** The regions in `holdfast status`: their agents, drains, links and certificates. */
 
-import { livenessOf, livingOf } from "../../core/model/liveness.ts";
+import { livenessOf, liveRegions } from "../../core/model/liveness.ts";
 import { isInMaintenance } from "../../core/model/needed.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { scopeViews } from "../../core/model/scope.ts";
@@ -20,7 +20,7 @@ export function regionLines(view: StatusView, paint: Paint): readonly string[] {
     {
       mark: `  ${markOf(region, paint)}`,
       name: region.name,
-      text: `${(region.isWitness ? "witness" : region.state).padEnd(width)} ${region.hosts ? `${livingOf(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
+      text: `${(region.isWitness ? "witness" : region.state).padEnd(width)} ${region.hosts ? `${liveRegions(region.hosts).length} of ${region.hosts.length} hosts alive` : tellAgent(region)}`,
     },
     ...(region.hosts ?? []).map((host) => ({
       mark: `  ${markOf(host, paint)}`,

@@ -4,7 +4,7 @@
  * - UPGRADE-1. A host that is half upgraded comes first, then those that lead nothing, in the order of the topology, and the leading one last.
  * - UPGRADE-2. A host is restarted only while the others have every copy and every vote that they need.
  */
-import { isInMaintenance, needsFor, primariesIn } from "../../core/model/needed.ts";
+import { isInMaintenance, primariesIn, shutdownBlockers } from "../../core/model/needed.ts";
 import { hostScope, type Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -58,7 +58,7 @@ export function planUpgrade(
   // Sorting keeps the order of the topology among equals.
   const [next] = regions.filter(({ state }) => state !== "upgraded").toSorted((a, b) => rank(a) - rank(b));
   if (!next) return { to, regions, next: null, waitsFor: [], lacks: [] };
-  const needs = needsFor(view, next.scope ?? next.region).filter(
+  const needs = shutdownBlockers(view, next.scope ?? next.region).filter(
     ({ primaryOf }) => !next.leads.some((store) => store === primaryOf),
   );
   const texts = (isLasting: boolean) =>

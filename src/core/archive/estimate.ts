@@ -1,6 +1,6 @@
 /** How long a restore takes, from what the last ones took. */
 import type { RestoreRates } from "../model/archive.ts";
-import { briefMs } from "../model/archive-text.ts";
+import { briefRestoreMs } from "../model/archive-text.ts";
 import { describeSize, describeSpan } from "../model/primitives/describe.ts";
 import type { SpanMs } from "../model/time.ts";
 
@@ -75,5 +75,5 @@ export function describeProgress(progress: RestoreProgress): string {
 /** No finer than it is known: a short restore is mostly the start of a server, which a busy host takes several times as long for. */
 export function describeEstimate(ms: SpanMs): string {
   const unit = ms < 120_000 ? 1000 : 60_000;
-  return ms < briefMs ? "some seconds" : `about ${describeSpan(Math.ceil(ms / unit) * unit)}`;
+  return ms < briefRestoreMs ? "some seconds" : `about ${describeSpan(Math.ceil(ms / unit) * unit)}`;
 }

@@ -41,7 +41,7 @@ export interface ClaimFacts extends RpoFacts {
   /** The local member. */
   readonly member: MemberName;
   /** WAL that the local member fetched after its seal (PROOF-8), or null. */
-  readonly taken: FetchedWal | null;
+  readonly fetchedWal: FetchedWal | null;
   /** Control store write latency by host, where known. */
   readonly storeMs: ReadonlyMap<HostName, SpanMs>;
   /** Hosts that vote on this lease (VOTER-2). */
@@ -55,7 +55,7 @@ export interface ClaimFacts extends RpoFacts {
   /** Regions that are unsuited to host the primary (CLAIM-4). */
   readonly unsuited: ReadonlySet<RegionName>;
   /** When this agent first saw the lease expired or vacant. */
-  readonly overSince: InstantMs;
+  readonly leaseEndedAt: InstantMs;
   /** When the last vote or seal arrived. A preferred candidate could not start its takeover earlier (CLAIM-3). */
   readonly evidenceAt: InstantMs;
   /** The earliest time for a takeover that loses writes within the RPO (SURVIVE-4). */
@@ -90,7 +90,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     because,
     until,
   });
-  const ask = (because: string, asks: PendingDecision): ClaimDecision => ({
+  const awaitOperator = (because: string, asks: PendingDecision): ClaimDecision => ({
     kind: "hold",
     because,
     until: null,
@@ -110,20 +110,22 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
         `${votes} of ${facts.voters.length} regions voted that the lease of epoch ${lease.epoch} has expired, ${needed} are needed`,
       );
   }
-  const forbidden = whyNotPermitted(dataStore, facts.regions, member);
-  if (forbidden) return hold(forbidden);
-  const damaged = whyDamaged(facts, member);
-  if (damaged) return ask(damaged, { kind: "loss", awaits: hostsWithoutSeal(facts) });
+  const forbiddenReason = whyNotPermitted(dataStore, facts.regions, member);
+  if (forbiddenReason) return hold(forbiddenReason);
+  const damagedReason = whyDamaged(facts, member);
+  if (damagedReason) return awaitOperator(damagedReason, { kind: "loss", awaits: hostsWithoutSeal(facts) });
 
   const acceptsLoss = facts.approval?.allowDataLoss === true;
-  const alone = trustedCopies(lease, facts.basis, facts.reports);
-  const trusted = facts.taken ? withFetchedWal(alone, member, facts.taken) : alone;
-  const highest = highestFloor(facts);
-  const outdated = whyOutdated(facts, highest);
+  const trustedBeforeFetch = trustedCopies(lease, facts.basis, facts.reports);
+  const trusted = facts.fetchedWal
+    ? withFetchedWal(trustedBeforeFetch, member, facts.fetchedWal)
+    : trustedBeforeFetch;
+  const highestEpoch = highestFloor(facts);
+  const outdatedReason = whyOutdated(facts, highestEpoch);
   // If no eligible member is trusted, an operator may accept any sealed member.
-  const isEnough =
-    !acceptsLoss || (outdated === "" && trusted.some((copy) => canBePromoted(facts, copy.member)));
-  const copies = isEnough ? trusted : sealedCopies(facts.basis, facts.reports);
+  const usesTrustedOnly =
+    !acceptsLoss || (outdatedReason === "" && trusted.some((copy) => canBePromoted(facts, copy.member)));
+  const copies = usesTrustedOnly ? trusted : sealedCopies(facts.basis, facts.reports);
   // Only trusted members count in the proof, even if data loss is accepted. The last primary's disk may have been rolled
   // back.
   const proof = proofFor(facts, trusted, member);
@@ -131,52 +133,59 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   if (proof.kind === "unproven" && !forced) {
     const { text, mayAccept } = adviceWithoutProof(facts, trusted);
     const because = `${proof.because}; ${text}`;
-    return mayAccept ? ask(because, { kind: "loss", awaits: hostsWithoutSeal(facts) }) : hold(because);
+    return mayAccept
+      ? awaitOperator(because, { kind: "loss", awaits: hostsWithoutSeal(facts) })
+      : hold(because);
   }
 
-  if (outdated && !forced)
-    return ask(
-      `the control store is outdated: ${outdated}; restore a newer copy of it, or accept the loss of writes: holdfast failover ${dataStore.name} --allow-data-loss`,
+  if (outdatedReason && !forced)
+    return awaitOperator(
+      `the control store is outdated: ${outdatedReason}; restore a newer copy of it, or accept the loss of writes: holdfast failover ${dataStore.name} --allow-data-loss`,
       { kind: "loss", awaits: [] },
     );
 
-  const needsApproval = whyApprovalNeeded(facts, member, proof.because);
-  if (needsApproval) return ask(needsApproval, { kind: "approval", awaits: [] });
+  const approvalReason = whyApprovalNeeded(facts, member, proof.because);
+  if (approvalReason) return awaitOperator(approvalReason, { kind: "approval", awaits: [] });
 
   // The target of a switchover has all WAL, or soon will. It goes first, even before its seal is reported.
-  const named = lease.handover?.to;
-  const namedUntil = facts.overSince + 2 * facts.patienceMs;
-  if (named !== undefined && named !== member && now < namedUntil && whyNotEligible(facts, named) === "")
-    return hold(`the planned change gives ${named} the first turn`, namedUntil);
+  const handoverTarget = lease.handover?.to;
+  const handoverUntil = facts.leaseEndedAt + 2 * facts.patienceMs;
+  if (
+    handoverTarget !== undefined &&
+    handoverTarget !== member &&
+    now < handoverUntil &&
+    whyNotEligible(facts, handoverTarget) === ""
+  )
+    return hold(`the planned change gives ${handoverTarget} the first turn`, handoverUntil);
 
-  const replaying = whyNotReplayed(facts, member);
-  if (replaying) return hold(replaying);
+  const replayReason = whyNotReplayed(facts, member);
+  if (replayReason) return hold(replayReason);
 
-  const isAccepted = proof.kind === "unproven" || outdated !== "";
+  const isAcceptedLoss = proof.kind === "unproven" || outdatedReason !== "";
   const maxMs = proof.kind === "proven" ? proof.lossMaxMs : undefined;
-  const from =
+  const earliestAt =
     maxMs === undefined
-      ? facts.overSince + (isAccepted ? facts.patienceMs : 0)
+      ? facts.leaseEndedAt + (isAcceptedLoss ? facts.patienceMs : 0)
       : Math.max(facts.rpoFrom, facts.evidenceAt + facts.patienceMs);
-  if (now < from) return hold("waiting for other copies that may have lost less", from);
+  if (now < earliestAt) return hold("waiting for other copies that may have lost less", earliestAt);
 
-  const preferred = named === member ? undefined : preferredCandidate(facts, trusted);
+  const preferred = handoverTarget === member ? undefined : preferredCandidate(facts, trusted);
   const preferredUntil = facts.evidenceAt + 2 * facts.patienceMs;
   if (preferred && now < preferredUntil)
     return hold(`${preferred} is in a better place, and has the first turn`, preferredUntil);
 
-  const better = rank(facts, copies, trusted).indexOf(member);
-  const turnAt = from + better * facts.patienceMs;
-  if (better > 0 && now < turnAt)
-    return hold(`${rank(facts, copies, trusted)[0]} is a better candidate`, turnAt);
+  const betterCandidates = rank(facts, copies, trusted).indexOf(member);
+  const claimAt = earliestAt + betterCandidates * facts.patienceMs;
+  if (betterCandidates > 0 && now < claimAt)
+    return hold(`${rank(facts, copies, trusted)[0]} is a better candidate`, claimAt);
 
   const provenLoss = maxMs === undefined ? possibleLoss(facts) : { maxMs };
-  const why = outdated === "" ? proof.because : `the control store is outdated: ${outdated}`;
+  const why = outdatedReason === "" ? proof.because : `the control store is outdated: ${outdatedReason}`;
   return {
     kind: "claim",
-    epoch: highest + 1,
-    loses: isAccepted ? {} : provenLoss,
-    because: isAccepted
+    epoch: highestEpoch + 1,
+    loses: isAcceptedLoss ? {} : provenLoss,
+    because: isAcceptedLoss
       ? `request ${facts.approval?.request} accepts the loss of writes: ${why}`
       : proof.because,
   };
@@ -214,15 +223,15 @@ function whyApprovalNeeded(facts: ClaimFacts, member: MemberName, proof: string)
   const { mode, lease, approval, dataStore } = facts;
   if (mode === "auto" || approval || lease.handover?.to === member || lease.primary?.member === member)
     return "";
-  const order = `holdfast approve ${dataStore.name}`;
+  const command = `holdfast approve ${dataStore.name}`;
   switch (mode) {
     case "observe":
-      return `mode observe: ${member} may not take over without an operator (${proof}); to promote it, run: ${order}`;
+      return `mode observe: ${member} may not take over without an operator (${proof}); to promote it, run: ${command}`;
     case "advise":
-      return `mode advise: ${member} can take over (${proof}); to promote it, run: ${order}`;
+      return `mode advise: ${member} can take over (${proof}); to promote it, run: ${command}`;
     case "approve":
       // The message names no member, because each agent would name its own.
-      return `waiting for approval to promote the standby with the most writes; run: ${order}`;
+      return `waiting for approval to promote the standby with the most writes; run: ${command}`;
     default:
       return mode satisfies never;
   }
@@ -237,44 +246,44 @@ function adviceWithoutProof(
   trusted: readonly SealedCopy[],
 ): { readonly text: string; readonly mayAccept: boolean } {
   const { lease, dataStore, reports } = facts;
-  const order = `to accept the loss of writes, run: holdfast failover ${dataStore.name} --allow-data-loss`;
-  const known = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
-  const awaited = known.flatMap(({ member, incarnation }) => {
+  const command = `to accept the loss of writes, run: holdfast failover ${dataStore.name} --allow-data-loss`;
+  const published = [...lease.durable.standbys, ...(lease.primary ? [lease.primary] : [])];
+  const awaited = published.flatMap(({ member, incarnation }) => {
     const report = reports.get(member);
     const host = hostOfCopy(dataStore, member) ?? "";
-    const isThere = report?.incarnation === incarnation && !facts.silent.has(host);
+    const isReachable = report?.incarnation === incarnation && !facts.silent.has(host);
     // A member that is sealed but not trusted will provide no further evidence.
     const hasReported = report?.seal?.basis === facts.basis || trusted.some((copy) => copy.member === member);
-    const isAwaited = isThere && !hasReported;
+    const isAwaited = isReachable && !hasReported;
     return isAwaited ? [{ member, position: report.position, state: report.state }] : [];
   });
   const running = awaited.filter(({ state }) => state === "standby");
   const names = (copies: typeof awaited) => copies.map(({ member }) => member).join(" and ");
   const wait = (text: string) => ({ text, mayAccept: false });
   if (isProvable(facts, trusted)) return wait("another copy has more, and may take over");
-  const source = trusted.find((copy) => copy.member === dataStore.walCopy?.name);
-  if (source && facts.taken === null)
+  const walCopy = trusted.find((copy) => copy.member === dataStore.walCopy?.name);
+  if (walCopy && facts.fetchedWal === null)
     return {
-      text: `${source.member} has more, which ${facts.member} could not take over; if it never can, ${order}`,
+      text: `${walCopy.member} has more, which ${facts.member} could not take over; if it never can, ${command}`,
       mayAccept: true,
     };
   if (isProvable(facts, [...trusted, ...running]))
     return wait(`waiting for ${names(running)} to report which writes it has`);
   if (isProvable(facts, [...trusted, ...awaited]))
     return {
-      text: `waiting for ${names(awaited)} to come back; if that is impossible, ${order}`,
+      text: `waiting for ${names(awaited)} to come back; if that is impossible, ${command}`,
       mayAccept: true,
     };
-  return { text: order, mayAccept: true };
+  return { text: command, mayAccept: true };
 }
 
 /** Hosts of the last primary and the published standbys whose seals are missing, or whose agents are silent. */
 function hostsWithoutSeal({ lease, dataStore, basis, reports, silent }: ClaimFacts): readonly HostName[] {
-  const known = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
-  const hosts = known.flatMap(({ member }) => {
+  const published = [...(lease.primary ? [lease.primary] : []), ...lease.durable.standbys];
+  const hosts = published.flatMap(({ member }) => {
     const host = hostOfCopy(dataStore, member);
-    const isThere = reports.get(member)?.seal?.basis === basis && !silent.has(host ?? "");
-    return host === undefined || isThere ? [] : [host];
+    const hasLiveSeal = reports.get(member)?.seal?.basis === basis && !silent.has(host ?? "");
+    return host === undefined || hasLiveSeal ? [] : [host];
   });
   return [...new Set(hosts)];
 }
@@ -293,8 +302,8 @@ function isProvable(facts: ClaimFacts, copies: readonly SealedCopy[]): boolean {
 function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
   const { behindBytes = 0, heldBy = "" } = reports.get(name)?.replay ?? {};
   if (!hasMuchToReplay(behindBytes)) return "";
-  const left = `${name} has every write, but must replay ${describeSize(behindBytes)} of WAL before it can take over`;
-  return heldBy === "" ? left : `${left}; the replay is blocked by ${heldBy}`;
+  const backlogText = `${name} has every write, but must replay ${describeSize(behindBytes)} of WAL before it can take over`;
+  return heldBy === "" ? backlogText : `${backlogText}; the replay is blocked by ${heldBy}`;
 }
 
 /** Returns why the member may not become primary, or an empty string. */
@@ -318,8 +327,8 @@ function whyDamaged(facts: ClaimFacts, name: MemberName): string {
  */
 function canBePromoted(facts: ClaimFacts, name: MemberName): boolean {
   const host = hostOfCopy(facts.dataStore, name) ?? "";
-  const isThere = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
-  return isThere && whyNotPermitted(facts.dataStore, facts.regions, name) === "";
+  const isLiveStandby = facts.reports.get(name)?.state === "standby" && !facts.silent.has(host);
+  return isLiveStandby && whyNotPermitted(facts.dataStore, facts.regions, name) === "";
 }
 
 /**
@@ -332,26 +341,26 @@ function rank(
   copies: readonly SealedCopy[],
   trusted: readonly SealedCopy[],
 ): MemberName[] {
-  const order = facts.dataStore.members.map((member) => member.name);
-  const named = facts.lease.handover?.to;
-  const highest = highestFloor(facts);
+  const topologyOrder = facts.dataStore.members.map((member) => member.name);
+  const handoverTarget = facts.lease.handover?.to;
+  const highestEpoch = highestFloor(facts);
   const proofs = new Map(copies.map(({ member }) => [member, proofFor(facts, trusted, member)]));
   const isBounded = [...proofs.values()].some(
     (proof) => proof.kind === "proven" && proof.lossMaxMs !== undefined,
   );
   const isProven = ({ member }: SealedCopy) =>
-    whyOutdated({ ...facts, member }, highest) === "" && proofs.get(member)?.kind === "proven";
-  const claims = (copy: SealedCopy) =>
+    whyOutdated({ ...facts, member }, highestEpoch) === "" && proofs.get(member)?.kind === "proven";
+  const mayClaim = (copy: SealedCopy) =>
     whyNotEligible(facts, copy.member) === "" &&
     whyApprovalNeeded(facts, copy.member, "") === "" &&
     (isProven(copy) || facts.approval?.allowDataLoss === true);
   const score = (copy: SealedCopy) => {
     if (!isProven(copy)) return 3;
-    if (copy.member === named) return 0;
+    if (copy.member === handoverTarget) return 0;
     return copy.member === facts.lease.primary?.member ? 2 : 1;
   };
   const floor = (copy: SealedCopy) =>
-    isProven(copy) ? highest : (facts.reports.get(copy.member)?.floor ?? 0);
+    isProven(copy) ? highestEpoch : (facts.reports.get(copy.member)?.floor ?? 0);
   const candidate = (copy: SealedCopy) => ({
     place: placeRank(facts.dataStore, facts.lease, facts.unsuited, copy.member),
     mayLose: isBounded || !isProven(copy) || facts.dataStore.replication === "asynchronous",
@@ -360,41 +369,44 @@ function rank(
     position: copy.position,
     storeMs: facts.storeMs.get(hostOfCopy(facts.dataStore, copy.member) ?? "") ?? 0,
   });
-  const able = copies.filter((copy) => copy.member === facts.member || claims(copy));
-  return able
+  const eligible = copies.filter((copy) => copy.member === facts.member || mayClaim(copy));
+  return eligible
     .sort(
       (a, b) =>
         score(a) - score(b) ||
         floor(b) - floor(a) ||
         compareCandidates(candidate(a), candidate(b)) ||
-        order.indexOf(a.member) - order.indexOf(b.member),
+        topologyOrder.indexOf(a.member) - topologyOrder.indexOf(b.member),
     )
     .map((copy) => copy.member);
 }
 
 /** Returns the evidence from members' disks that the control store was rolled back, or an empty string. */
-function whyOutdated({ lease, member, reports }: ClaimFacts, highest: Epoch): string {
-  if (lease.epoch < highest)
-    return `it knows epoch ${lease.epoch}, but a member was already primary of epoch ${highest}`;
+function whyOutdated({ lease, member, reports }: ClaimFacts, highestEpoch: Epoch): string {
+  if (lease.epoch < highestEpoch)
+    return `it knows epoch ${lease.epoch}, but a member was already primary of epoch ${highestEpoch}`;
   // The last primary has every write, whichever standbys were published (PROOF-2).
   if (lease.primary === null || lease.primary.member === member) return "";
   const published = lease.durable.publication ?? 0;
-  const remembered = rememberedPublication(reports, lease.primary.epoch);
-  if (remembered <= published) return "";
-  return `it knows publication ${published} of epoch ${lease.primary.epoch}, but a member remembers publication ${remembered}`;
+  const onDisk = highestSavedPublication(reports, lease.primary.epoch);
+  if (onDisk <= published) return "";
+  return `it knows publication ${published} of epoch ${lease.primary.epoch}, but a member remembers publication ${onDisk}`;
 }
 
 /** The highest publication number of `epoch` that any member has on disk, or 0. */
-export function rememberedPublication(reports: ReadonlyMap<MemberName, MemberReport>, epoch: Epoch): number {
-  let last = 0;
+export function highestSavedPublication(
+  reports: ReadonlyMap<MemberName, MemberReport>,
+  epoch: Epoch,
+): number {
+  let highestNumber = 0;
   for (const { floor, publication } of reports.values())
-    if (floor === epoch) last = Math.max(last, publication ?? 0);
-  return last;
+    if (floor === epoch) highestNumber = Math.max(highestNumber, publication ?? 0);
+  return highestNumber;
 }
 
 /** Includes the epochs on members' disks, so that SAFE-3 holds after the control store is restored from an older snapshot. */
 function highestFloor(facts: ClaimFacts): Epoch {
-  let highest = facts.lease.epoch;
-  for (const report of facts.reports.values()) highest = Math.max(highest, report.floor);
-  return highest;
+  let highestEpoch = facts.lease.epoch;
+  for (const report of facts.reports.values()) highestEpoch = Math.max(highestEpoch, report.floor);
+  return highestEpoch;
 }

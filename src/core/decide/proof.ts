@@ -35,7 +35,7 @@ export interface SealedCopy {
   readonly member: MemberName;
   readonly position: Lsn;
   /** The member is trusted only for the WAL that it fetched, and is no evidence itself (PROOF-8). */
-  readonly isBorrowed?: true;
+  readonly isFetchedOnly?: true;
 }
 
 /** The source and end position of the WAL that a member fetched after its seal. */
@@ -92,9 +92,15 @@ export function withFetchedWal(
 ): readonly SealedCopy[] {
   const source = copies.find((copy) => copy.member === from);
   if (source === undefined || position < source.position) return copies;
-  const own = copies.find((copy) => copy.member === member) ?? { member, position, isBorrowed: true };
-  const others = copies.filter((copy) => copy !== own);
-  return [...others, { ...own, position: Math.max(own.position, position) }].sort(furthestFirst);
+  const memberCopy = copies.find((copy) => copy.member === member) ?? {
+    member,
+    position,
+    isFetchedOnly: true,
+  };
+  const others = copies.filter((copy) => copy !== memberCopy);
+  return [...others, { ...memberCopy, position: Math.max(memberCopy.position, position) }].sort(
+    furthestFirst,
+  );
 }
 
 /** All sealed copies, even if no commit ever waited for them, those with the most WAL first. */
@@ -119,49 +125,50 @@ export function prove(
   candidate: MemberName,
   asynchronous = false,
 ): Proof {
-  const own = copies.find((copy) => copy.member === candidate);
-  if (!own)
+  const candidateCopy = copies.find((copy) => copy.member === candidate);
+  if (!candidateCopy)
     return { kind: "unproven", because: `${candidate} cannot show that it has every acknowledged write` };
-  if (own.position < requiredPosition(lease))
+  if (candidateCopy.position < requiredPosition(lease))
     return {
       kind: "unproven",
-      because: `${candidate} lacks at least ${lease.durable.position - own.position} bytes of published writes`,
+      because: `${candidate} lacks at least ${lease.durable.position - candidateCopy.position} bytes of published writes`,
     };
-  if (lease.primary?.member === candidate && !own.isBorrowed)
+  if (lease.primary?.member === candidate && !candidateCopy.isFetchedOnly)
     return {
       kind: "proven",
-      copies: [own],
+      copies: [candidateCopy],
       because: `${candidate} was the last primary and has every write`,
     };
   if (lease.durable.final)
     return {
       kind: "proven",
-      copies: [own],
+      copies: [candidateCopy],
       because: `${candidate} has everything that the last primary wrote before it stopped in order`,
     };
   const published = lease.durable.standbys;
   if (asynchronous && isPublished(lease, candidate))
     return {
       kind: "proven",
-      copies: [own],
+      copies: [candidateCopy],
       because: `${candidate} lacks at most the writes that the RPO allows to lose`,
     };
-  const judged = copies.filter(
-    (copy) => copy.position <= own.position && isPublished(lease, copy.member) && !copy.isBorrowed,
+  const compared = copies.filter(
+    (copy) =>
+      copy.position <= candidateCopy.position && isPublished(lease, copy.member) && !copy.isFetchedOnly,
   );
   const needed = copiesNeeded(lease.durable);
-  if (lease.durable.acknowledgements > 0 && judged.length >= needed)
+  if (lease.durable.acknowledgements > 0 && compared.length >= needed)
     return {
       kind: "proven",
-      copies: judged,
-      because: `${judged.length} of ${published.length} copies were compared, ${needed} are enough, and ${candidate} has the most`,
+      copies: compared,
+      because: `${compared.length} of ${published.length} copies were compared, ${needed} are enough, and ${candidate} has the most`,
     };
   return {
     kind: "unproven",
     because:
       lease.durable.acknowledgements === 0
         ? `no standby provably holds every acknowledged write; only ${lease.primary?.member ?? "no member"} may become primary again`
-        : `only ${judged.length} of ${published.length} copies could be compared with ${candidate}, ${needed} are needed`,
+        : `only ${compared.length} of ${published.length} copies could be compared with ${candidate}, ${needed} are needed`,
   };
 }
 

@@ -15,7 +15,7 @@
 import { coupledNames, type PendingSetting } from "../model/database/postgres.ts";
 import type { MemberName } from "../model/id.ts";
 import { updateStateOf } from "../model/package-update.ts";
-import type { LeaseRecord, MemberReport, RestartProgress, RestartTurn } from "../model/record.ts";
+import type { LeaseRecord, MemberReport, MemberRestart, RestartProgress } from "../model/record.ts";
 import { publishedCopies } from "../model/survival.ts";
 import { copiesIn, type DataStore } from "../model/topology.ts";
 import { findSettingShortfall } from "./coupled.ts";
@@ -38,14 +38,14 @@ export interface RestartFacts {
 }
 
 export type RestartDecision =
-  | { readonly kind: "turn"; readonly turn: RestartTurn }
+  | { readonly kind: "turn"; readonly turn: MemberRestart }
   | { readonly kind: "wait"; readonly because: string }
   /** Too few standbys would remain (RESTART-1). */
   | { readonly kind: "refuse"; readonly because: string }
   | { readonly kind: "finished" };
 
 /** A standby restarts a second time if a coupled setting was raised meanwhile. More restarts would not help an undersized host. */
-const turnsMax = 2;
+const restartsPerMemberMax = 2;
 
 /** RESTART-4: a stopped member applies its settings at its next start. */
 export function membersToRestart({
@@ -65,23 +65,25 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   // A new topology may have removed members.
   const done = (progress?.done ?? []).filter((name) => dataStore.members.some((one) => one.name === name));
   // This includes members that were unreachable at first and have returned.
-  const left = membersToRestart(facts).filter((name) => !done.includes(name));
-  const [first] = left.filter((name) => name !== holder);
-  const isLowered = left.includes(holder) && lowered(reports.get(holder)?.pending).length > 0;
+  const remaining = membersToRestart(facts).filter((name) => !done.includes(name));
+  const [nextStandby] = remaining.filter((name) => name !== holder);
+  const isLowered = remaining.includes(holder) && lowered(reports.get(holder)?.pending).length > 0;
   const shortfall = findSettingShortfall(holder, reports);
   // A standby whose agent lacks the new topology gets higher values only through its own restart (COUPLED-1).
-  const isHolderNext = left.includes(holder) && (first === undefined || (isLowered && shortfall === null));
-  const mayHaveMore = isHolderNext && facts.isSettled === true && hasTurnLeft(progress, shortfall?.member);
-  const again = mayHaveMore ? shortfall?.member : undefined;
-  const next = again ?? (isHolderNext ? holder : first);
-  const copied = progress === null || next === holder ? describeRejoining(facts) : "";
-  if (copied !== "") return { kind: "wait", because: copied };
+  const isHolderNext =
+    remaining.includes(holder) && (nextStandby === undefined || (isLowered && shortfall === null));
+  const mayRestartAgain =
+    isHolderNext && facts.isSettled === true && hasRestartLeft(progress, shortfall?.member);
+  const repeatedMember = mayRestartAgain ? shortfall?.member : undefined;
+  const next = repeatedMember ?? (isHolderNext ? holder : nextStandby);
+  const rejoiningReason = progress === null || next === holder ? describeRejoining(facts) : "";
+  if (rejoiningReason !== "") return { kind: "wait", because: rejoiningReason };
   if (next === undefined) {
     const because = notReadyReason(facts, done);
     return because === "" ? { kind: "finished" } : { kind: "wait", because };
   }
-  const few = checkQuorumWithout(facts, next);
-  if (few !== null) return few;
+  const quorumBlocker = checkQuorumWithout(facts, next);
+  if (quorumBlocker !== null) return quorumBlocker;
   const because = notReadyReason(facts, done) || describeSelfRestart(facts, next);
   if (because !== "") return { kind: "wait", because };
   if (next !== holder) return { kind: "turn", turn: { member: next, how: "start" } };
@@ -91,20 +93,20 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
 }
 
 /** Adds the next restart to the progress. `members` lists a member once per restart. */
-export function withTurn(progress: RestartProgress, turn: RestartTurn): RestartProgress {
+export function withMemberRestart(progress: RestartProgress, restart: MemberRestart): RestartProgress {
   const { members, done } = progress;
-  const { member } = turn;
+  const { member } = restart;
   const isExpected = members.includes(member) && !done.includes(member);
   return {
     ...progress,
     members: isExpected ? members : [...members, member],
     done: done.filter((name) => name !== member),
-    turn,
+    turn: restart,
   };
 }
 
-function hasTurnLeft(progress: RestartProgress | null, member: MemberName | undefined): boolean {
-  return (progress?.members ?? []).filter((name) => name === member).length < turnsMax;
+function hasRestartLeft(progress: RestartProgress | null, member: MemberName | undefined): boolean {
+  return (progress?.members ?? []).filter((name) => name === member).length < restartsPerMemberMax;
 }
 
 /** Describes the skipped members for the request's result (RESTART-4). Empty if there are none. */
@@ -117,9 +119,9 @@ export function describeSkipped({ dataStore, reports }: RestartFacts, done: read
 
 /** Describes a member that is rejoining. A restart of the primary would force its base backup to start over. */
 function describeRejoining({ dataStore, lease, reports }: RestartFacts): string {
-  const copied = dataStore.members.find(({ name }) => reports.get(name)?.state === "rejoining");
-  if (copied === undefined) return "";
-  return `${copied.name} is ${describeMember(reports.get(copied.name))}, which a restart of ${lease.holder} would interrupt`;
+  const rejoining = dataStore.members.find(({ name }) => reports.get(name)?.state === "rejoining");
+  if (rejoining === undefined) return "";
+  return `${rejoining.name} is ${describeMember(reports.get(rejoining.name))}, which a restart of ${lease.holder} would interrupt`;
 }
 
 /** Coupled settings that the restart will lower (RESTART-2). */
@@ -147,13 +149,13 @@ function checkQuorumWithout(
   );
   const needed = dataStore.replication === "synchronous" ? dataStore.acknowledgements : 1;
   // Commits wait for the WAL copy while the only standby restarts.
-  const away = copiesIn(dataStore)
+  const notStreaming = copiesIn(dataStore)
     .map(({ name }) => name)
     .filter((name) => name !== lease.holder && !isStreaming(lease, reports.get(name)));
-  if (needed <= others.length || away.length === 0) return null;
-  const why = away.map((name) => `${name} is ${describeMember(reports.get(name))}`);
+  if (needed <= others.length || notStreaming.length === 0) return null;
+  const why = notStreaming.map((name) => `${name} is ${describeMember(reports.get(name))}`);
   return {
-    kind: away.some((name) => reports.has(name)) ? "wait" : "refuse",
+    kind: notStreaming.some((name) => reports.has(name)) ? "wait" : "refuse",
     because: `without ${next} only ${others.length} of the ${needed} copies that commits wait for would be left, because ${why.join(" and ")}`,
   };
 }
@@ -171,7 +173,7 @@ function describeSelfRestart({ dataStore, lease, reports }: RestartFacts, next: 
  * last one can be unreachable because of its restart (RESTART-4).
  */
 function notReadyReason({ lease, reports, spares = [] }: RestartFacts, done: readonly MemberName[]): string {
-  const away = done.find((name) => {
+  const notReady = done.find((name) => {
     if (name === lease.holder) return false;
     const report = reports.get(name);
     if (report === undefined) return name === done.at(-1);
@@ -180,9 +182,9 @@ function notReadyReason({ lease, reports, spares = [] }: RestartFacts, done: rea
       publishedCopies(lease.durable).some(({ member }) => member === name);
     return !isStreaming(lease, report) || !(isPublished || spares.includes(name));
   });
-  return away === undefined
+  return notReady === undefined
     ? ""
-    : `${away} has not come back yet: it is ${describeMember(reports.get(away))}`;
+    : `${notReady} has not come back yet: it is ${describeMember(reports.get(notReady))}`;
 }
 
 function isStreaming({ epoch }: LeaseRecord, report: MemberReport | undefined): boolean {

@@ -34,7 +34,7 @@ export interface StorageFacts {
   readonly dataStore: DataStore;
   readonly regions: readonly Region[];
   /** Storage and flushed position of the primary. */
-  readonly own: StorageReport;
+  readonly primaryStorage: StorageReport;
   readonly position: Lsn;
   /** The reports of the other members and the WAL copy, if their agents have sent a recent heartbeat. */
   readonly reports: ReadonlyMap<MemberName, MemberReport>;
@@ -61,63 +61,64 @@ export type StorageHold = "off" | "no-better-target" | "no-takeover" | "mode" | 
 
 /** Returns null if the primary's storage is neither stalled nor slow, and its links are not lossy. */
 export function decideStorage(facts: StorageFacts): StorageDecision | null {
-  if (facts.own.condition === "stalled") return decideStalled(facts);
-  if (facts.own.condition === "slow") return decideSlow(facts);
+  if (facts.primaryStorage.condition === "stalled") return decideStalled(facts);
+  if (facts.primaryStorage.condition === "slow") return decideSlow(facts);
   return facts.lossyLinks ? decideLossy(facts, facts.lossyLinks) : null;
 }
 
 function decideStalled(facts: StorageFacts): StorageDecision {
-  const { policy, lease, dataStore, own } = facts;
+  const { policy, lease, dataStore, primaryStorage } = facts;
   const { acknowledgements, standbys } = lease.durable;
-  const found = `the storage of ${lease.holder} has not completed a sync for ${describeSpan(wholeSeconds(own.waitingMs ?? 0))}`;
+  const finding = `the storage of ${lease.holder} has not completed a sync for ${describeSpan(wholeSeconds(primaryStorage.waitingMs ?? 0))}`;
   const isAsynchronous = dataStore.replication === "asynchronous";
   // An asynchronous standby must have all that the primary has flushed: a voluntary move loses nothing.
-  const needs = (report: MemberReport) => {
+  const requiredPosition = (report: MemberReport) => {
     if (isAsynchronous) return facts.position;
     return report.streaming ? 0 : lease.durable.position;
   };
-  const [target] = targetsOf(facts).filter(({ report }) => needs(report) <= report.position);
+  const [target] = targetsOf(facts).filter(({ report }) => requiredPosition(report) <= report.position);
   if (!target)
-    return hold("no-better-target", found, "no standby that could take over reports working storage");
-  const compared = `${found}, while ${target.member.name} syncs in ${target.syncMs} ms`;
+    return hold("no-better-target", finding, "no standby that could take over reports working storage");
+  const comparison = `${finding}, while ${target.member.name} syncs in ${target.syncMs} ms`;
   // PROOF-1.
   const sealable = standbys.filter(({ member }) => isSealable(facts, member)).length;
   const isProvable =
     isAsynchronous || (0 < acknowledgements && standbys.length - acknowledgements < sealable);
   if (!isProvable)
-    return hold("no-takeover", compared, "too few standbys respond to prove that no write would be lost");
-  if (!facts.hasVotes) return hold("no-takeover", compared, "too few other regions can vote for a failover");
-  if (facts.isApproved) return { kind: "fail-over", because: compared };
+    return hold("no-takeover", comparison, "too few standbys respond to prove that no write would be lost");
+  if (!facts.hasVotes)
+    return hold("no-takeover", comparison, "too few other regions can vote for a failover");
+  if (facts.isApproved) return { kind: "fail-over", because: comparison };
   const command = `to fail over, run: holdfast approve ${dataStore.name}`;
-  if (!policy.onStall) return hold("off", compared, `storageFailover.onStall is off; ${command}`);
-  return brake(facts, compared, command) ?? { kind: "fail-over", because: compared };
+  if (!policy.onStall) return hold("off", comparison, `storageFailover.onStall is off; ${command}`);
+  return holdByPolicy(facts, comparison, command) ?? { kind: "fail-over", because: comparison };
 }
 
 function decideSlow(facts: StorageFacts): StorageDecision {
-  const { policy, lease, own } = facts;
-  const found = `the storage of ${lease.holder} takes ${own.syncMs} ms to sync`;
+  const { policy, lease, primaryStorage } = facts;
+  const finding = `the storage of ${lease.holder} takes ${primaryStorage.syncMs} ms to sync`;
   const target = targetsOf(facts).find(
     ({ member, report, syncMs }) =>
       report.storage?.condition === "ok" &&
-      isMuchFaster(syncMs, own.syncMs, policy) &&
+      isMuchFaster(syncMs, primaryStorage.syncMs, policy) &&
       !isInAnyScope(facts.drained, member),
   );
   if (!target)
     return hold(
       "no-better-target",
-      found,
+      finding,
       `no standby that could take over is ${policy.slowFactor} times faster`,
     );
-  return switchOver(facts, target, `${found}, and that of ${target.member.name} ${target.syncMs} ms`);
+  return switchOver(facts, target, `${finding}, and that of ${target.member.name} ${target.syncMs} ms`);
 }
 
-function decideLossy(facts: StorageFacts, { lostPercent, clean }: LossyLinks): StorageDecision {
+function decideLossy(facts: StorageFacts, { lostPercent, clean: healthyLinks }: LossyLinks): StorageDecision {
   const { lease, dataStore } = facts;
-  const found = `the links of ${lease.holder} to all other regions lose about ${lostPercent} % of their packets`;
+  const finding = `the links of ${lease.holder} to all other regions lose about ${lostPercent} % of their packets`;
   const needed =
     dataStore.replication === "synchronous" && !dataStore.survive ? dataStore.acknowledgements : 0;
   const target = targetsOf(facts).find(({ member, report }) => {
-    const reached = clean.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
+    const reached = healthyLinks.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
     // The move gains nothing if commits would have to wait for the old primary's region.
     const standbys = copiesIn(dataStore).filter(
       (copy) => reached.includes(hostOf(copy)) && isSealable(facts, copy.name),
@@ -125,44 +126,49 @@ function decideLossy(facts: StorageFacts, { lostPercent, clean }: LossyLinks): S
     const isUsable = report.storage?.condition === "ok" && !isInAnyScope(facts.drained, member);
     return isUsable && reached.length > 0 && needed <= standbys.length;
   });
-  if (!target) return hold("no-better-target", found, "no standby could commit over good links");
-  return switchOver(facts, target, `${found}, while ${target.member.name} has good links`);
+  if (!target) return hold("no-better-target", finding, "no standby could commit over good links");
+  return switchOver(facts, target, `${finding}, while ${target.member.name} has good links`);
 }
 
-function switchOver(facts: StorageFacts, target: Target, compared: string): StorageDecision {
+function switchOver(facts: StorageFacts, target: Target, comparison: string): StorageDecision {
   const { policy, dataStore } = facts;
   const { name, region } = target.member;
   const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${targetName(dataStore, target.member)}`;
-  if (!policy.onSlow) return hold("off", compared, `storageFailover.onSlow is off; ${command}`);
+  if (!policy.onSlow) return hold("off", comparison, `storageFailover.onSlow is off; ${command}`);
   return (
-    brake(facts, compared, command) ?? { kind: "switch-over", to: region, member: name, because: compared }
+    holdByPolicy(facts, comparison, command) ?? {
+      kind: "switch-over",
+      to: region,
+      member: name,
+      because: comparison,
+    }
   );
 }
 
 /** STORAGE-5. */
-function brake(
+function holdByPolicy(
   { mode, policy, moveAgesMs }: StorageFacts,
-  found: string,
+  finding: string,
   command: string,
 ): StorageDecision | null {
-  if (mode !== "auto") return hold("mode", found, `the mode is ${mode}; ${command}`);
+  if (mode !== "auto") return hold("mode", finding, `the mode is ${mode}; ${command}`);
   if (policy.perDayMax <= moveAgesMs.length)
     return hold(
       "daily-limit",
-      found,
+      finding,
       `the limit of ${policy.perDayMax} such moves in 24 hours is reached; ${command}`,
     );
   if (moveAgesMs.some((ageMs) => ageMs < policy.holdDownMs))
     return hold(
       "hold-down",
-      found,
+      finding,
       `the last such move was less than ${describeSpan(policy.holdDownMs)} ago; ${command}`,
     );
   return null;
 }
 
-function hold(code: StorageHold, found: string, why: string): StorageDecision {
-  return { kind: "hold", code, because: `${found}; the primary stays: ${why}` };
+function hold(code: StorageHold, finding: string, why: string): StorageDecision {
+  return { kind: "hold", code, because: `${finding}; the primary stays: ${why}` };
 }
 
 interface Target {
@@ -184,8 +190,8 @@ function targetsOf(facts: StorageFacts): readonly Target[] {
       if (report.storage.isRecovering) return [];
       const canServe =
         !report.damaged && !lacksGate(report) && (report.replay?.behindBytes ?? 0) <= replayLeftMaxBytes;
-      const mayLead = whyNotPermitted(dataStore, regions, member.name) === "";
-      return canServe && mayLead ? [{ member, report, syncMs: report.storage.syncMs }] : [];
+      const isPermitted = whyNotPermitted(dataStore, regions, member.name) === "";
+      return canServe && isPermitted ? [{ member, report, syncMs: report.storage.syncMs }] : [];
     });
 }
 

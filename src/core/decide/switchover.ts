@@ -64,43 +64,48 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       `the request is for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}; check "holdfast status" before you send it again`,
     );
 
-  const whyNot: string[] = [];
-  const notYet: string[] = [];
-  let awaitsNeighbour = false;
+  const refusals: string[] = [];
+  const waitReasons: string[] = [];
+  let awaitsSameRegion = false;
   for (const member of preferred) {
     // Do not move to another region just because a standby in this one needs a few more seconds.
-    if (awaitsNeighbour && isRemote(member)) break;
+    if (awaitsSameRegion && isRemote(member)) break;
     const host = hostOf(member);
     const region = facts.regions.find((candidate) => candidate.name === member.region);
     const report = facts.reports.get(member.name);
-    const worked = [...facts.inMaintenance].find((scope) => isInScope(scope, member));
+    const maintenanceScope = [...facts.inMaintenance].find((scope) => isInScope(scope, member));
     const allowed = dataStore.jurisdictions;
-    if (!member.promotable) whyNot.push(`${member.name} is not promotable`);
+    if (!member.promotable) refusals.push(`${member.name} is not promotable`);
     else if (region && allowed.length > 0 && !allowed.includes(region.jurisdiction))
-      whyNot.push(`${member.name} is in jurisdiction ${region.jurisdiction}, allowed: ${allowed.join(", ")}`);
+      refusals.push(
+        `${member.name} is in jurisdiction ${region.jurisdiction}, allowed: ${allowed.join(", ")}`,
+      );
     else if (report?.damaged)
-      whyNot.push(
+      refusals.push(
         `the copy of ${member.name} is damaged; replace it first with "holdfast reseed ${dataStore.name} --region ${targetName(dataStore, member)}"`,
       );
     else if (lacksGate(report))
-      whyNot.push(`${lacksGateText(member.name)}; start the edge of its host first`);
-    else if (worked !== undefined)
-      whyNot.push(`${worked} is in maintenance; end that first with "holdfast maintenance ${worked} --end"`);
+      refusals.push(`${lacksGateText(member.name)}; start the edge of its host first`);
+    else if (maintenanceScope !== undefined)
+      refusals.push(
+        `${maintenanceScope} is in maintenance; end that first with "holdfast maintenance ${maintenanceScope} --end"`,
+      );
     else if (report === undefined)
-      whyNot.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
-    else if (facts.silent.has(host)) notYet.push(`the agent of ${host} is silent`);
-    else if (report.state === "hung") notYet.push(`the PostgreSQL of ${member.name} does not answer`);
-    else if (report.storage?.condition === "stalled") notYet.push(`the storage of ${member.name} is stalled`);
+      refusals.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
+    else if (facts.silent.has(host)) waitReasons.push(`the agent of ${host} is silent`);
+    else if (report.state === "hung") waitReasons.push(`the PostgreSQL of ${member.name} does not answer`);
+    else if (report.storage?.condition === "stalled")
+      waitReasons.push(`the storage of ${member.name} is stalled`);
     else if (!report.streaming || report.epoch !== lease.epoch)
-      notYet.push(
+      waitReasons.push(
         `${member.name} does not stream from the primary of epoch ${lease.epoch} (its state is ${report.state})`,
       );
     else if (facts.position - report.position > facts.lagMaxBytes)
-      notYet.push(
+      waitReasons.push(
         `${member.name} is ${facts.position - report.position} bytes behind, but can catch up only ${facts.lagMaxBytes} during the pause`,
       );
     else if ((report.replay?.behindBytes ?? 0) > replayLeftMaxBytes)
-      notYet.push(
+      waitReasons.push(
         `${member.name} has ${describeSize(report.replay?.behindBytes ?? 0)} of WAL to replay, and writes would wait for that${report.replay?.heldBy ? `; the replay is blocked by ${report.replay.heldBy}` : ""}`,
       );
     else if (
@@ -108,15 +113,15 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         (copy) => copy.member === member.name && copy.incarnation === report.incarnation,
       )
     )
-      notYet.push(`${member.name} has just joined, and commits do not wait for it yet`);
+      waitReasons.push(`${member.name} has just joined, and commits do not wait for it yet`);
     else
       return {
         kind: "hand-over",
         to: member.name,
         because: `${request.kind} requested by ${request.by}: ${request.why || "no reason given"}`,
       };
-    awaitsNeighbour = !isRemote(member) && notYet.length > 0;
+    awaitsSameRegion = !isRemote(member) && waitReasons.length > 0;
   }
-  if (notYet.length > 0) return { kind: "wait", because: notYet.join("; ") };
-  return refuse(`cannot move the primary of ${dataStore.name}: ${whyNot.join("; ")}`);
+  if (waitReasons.length > 0) return { kind: "wait", because: waitReasons.join("; ") };
+  return refuse(`cannot move the primary of ${dataStore.name}: ${refusals.join("; ")}`);
 }

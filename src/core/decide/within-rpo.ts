@@ -29,11 +29,11 @@ export function proofFor(facts: RpoFacts, trusted: readonly SealedCopy[], member
   const { lease, dataStore } = facts;
   const proof = prove(lease, trusted, member, dataStore.replication === "asynchronous");
   const { rpo } = lease.durable;
-  const own = trusted.find((copy) => copy.member === member);
-  if (proof.kind === "proven" || !rpo || !own || own.position < rpo.position) return proof;
+  const memberCopy = trusted.find((copy) => copy.member === member);
+  if (proof.kind === "proven" || !rpo || !memberCopy || memberCopy.position < rpo.position) return proof;
   if (canAvoidLoss(facts, trusted)) return proof;
   const because = `no copy with every acknowledged write responds, and ${member} lacks at most the RPO of ${describeSpan(rpo.maxMs)}`;
-  return { kind: "proven", copies: [own], because, lossMaxMs: rpo.maxMs };
+  return { kind: "proven", copies: [memberCopy], because, lossMaxMs: rpo.maxMs };
 }
 
 function canAvoidLoss(

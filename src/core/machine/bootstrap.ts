@@ -22,7 +22,7 @@ import type { MemberReport } from "../model/record.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { votesFor } from "./claiming.ts";
 import { writeLease } from "./lease-write.ts";
-import { ownReport, reportsOf } from "./reports.ts";
+import { localReport, reportsOf } from "./reports.ts";
 import { type DataStoreDraft, note, type Transition } from "./turn.ts";
 
 /**
@@ -39,9 +39,10 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
     return;
   }
   if (!first || first.name !== member || draft.write || turn.state.topology.mode === "observe") return;
-  const foreign = draft.local.sight ? whyForeign(draft.local.sight) : "";
-  if (foreign !== "") {
-    draft.holding = `${dataStore.name} has no primary yet: ${foreign}`;
+  const inspection = draft.local.sight;
+  const foreignReason = inspection ? whyForeign(inspection) : "";
+  if (foreignReason !== "") {
+    draft.holding = `${dataStore.name} has no primary yet: ${foreignReason}`;
     return;
   }
   note(turn, "info", dataStore.name, `creating the first primary on ${member}`);
@@ -62,13 +63,14 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
 /** ADOPT-4. Returns false if the local member has no cluster to adopt. */
 export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { dataStore, member, local } = draft;
-  if (!member || local.sight?.adoptable !== true) return false;
+  const inspection = local.sight;
+  if (!member || inspection?.adoptable !== true) return false;
   const reports = reportsOf(turn, draft);
   const others = dataStore.members.filter(({ name }) => name !== member);
   const silent = others.filter(({ name }) => (reports.get(name)?.state ?? "unknown") === "unknown");
   const adoptable = dataStore.members.filter(({ name }) => reports.get(name)?.adoptable);
-  const foreign = whyForeign(local.sight);
-  if (foreign !== "") draft.holding = `${dataStore.name} has no primary: ${foreign}`;
+  const foreignReason = whyForeign(inspection);
+  if (foreignReason !== "") draft.holding = `${dataStore.name} has no primary: ${foreignReason}`;
   else if (1 < adoptable.length)
     draft.holding = describeAdoptionConflict(
       dataStore.name,
@@ -84,7 +86,7 @@ export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenL
     note(turn, "info", dataStore.name, `adopting the cluster of ${member} again`);
     writeLease(turn, draft, "claim", {
       ...lease.record,
-      epoch: Math.max(lease.record.epoch, local.sight.floor, ...floors) + 1,
+      epoch: Math.max(lease.record.epoch, inspection.floor, ...floors) + 1,
       phase: "claimed",
       holder: member,
       renewal: 0,
@@ -106,20 +108,20 @@ function describeAdoptionConflict(store: string, members: readonly MemberName[],
 
 /** The commands that cancel the adoption on each of the members. */
 function cancelCommands(store: string, members: readonly MemberName[], reports: Reports): string {
-  const ways = members.map((name) => {
-    const isCopy = reports.get(name)?.follows !== undefined;
-    const command = isCopy ? `adopt ${store} --cancel --member ${name}` : `release ${store}`;
+  const commands = members.map((name) => {
+    const followsExternal = reports.get(name)?.follows !== undefined;
+    const command = followsExternal ? `adopt ${store} --cancel --member ${name}` : `release ${store}`;
     return `"holdfast ${command}" on the host of ${name}`;
   });
-  return ways.join(", ");
+  return commands.join(", ");
 }
 
-/** ADOPT-1. `before` is the member that the previous attempt chose. */
-function firstMember(turn: Transition, draft: DataStoreDraft, before?: MemberName) {
+/** ADOPT-1. `previousChoice` is the member that the previous attempt chose. */
+function firstMember(turn: Transition, draft: DataStoreDraft, previousChoice?: MemberName) {
   const promotable = draft.dataStore.members.filter((candidate) => candidate.promotable);
   const reports = reportsOf(turn, draft);
-  const adopts = promotable.find(({ name }) => reports.get(name)?.adoptable);
-  return adopts ?? promotable.find(({ name }) => name === before) ?? promotable[0];
+  const adopting = promotable.find(({ name }) => reports.get(name)?.adoptable);
+  return adopting ?? promotable.find(({ name }) => name === previousChoice) ?? promotable[0];
 }
 
 /** Returns why Holdfast may not use the data in a member's directory, or an empty string. */
@@ -136,25 +138,26 @@ function whyNoBootstrap(turn: Transition, draft: DataStoreDraft): string {
   const reports = reportsOf(turn, draft);
   const silent: string[] = [];
   const adoptable: MemberName[] = [];
-  for (const { name, dataDir, ...place } of dataStore.members) {
-    const report = name === member ? ownReport(draft) : reports.get(name);
-    if (!report || report.state === "unknown") silent.push(hostOf(place));
+  for (const { name, dataDir, ...location } of dataStore.members) {
+    const report = name === member ? localReport(draft) : reports.get(name);
+    if (!report || report.state === "unknown") silent.push(hostOf(location));
     else if (report.adoptable) adoptable.push(name);
     else if (report.follows) continue;
     else if (report.floor > 0 || report.state !== "absent")
-      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${hostOf(place)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
+      return `the control store has no lease of ${dataStore.name}, but ${name} has data of epoch ${report.floor}: restore the control store. To begin without that data, stop the agent of ${hostOf(location)}, move ${dataDir} and ${dataDir}.holdfast away on its host, and start the agent again`;
   }
   if (silent.length > 0 && adoptable.length > 0)
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
   if (silent.length > 0)
     return `the first start waits for the agents of all members to report that they are empty; no report yet from ${silent.join(", ")}`;
-  const outside = whyExternalPrimaryBlocks(turn, draft);
-  if (outside !== "") return outside;
+  const externalReason = whyExternalPrimaryBlocks(turn, draft);
+  if (externalReason !== "") return externalReason;
   if (1 < adoptable.length) return describeAdoptionConflict(dataStore.name, adoptable, reports);
-  const routed = turn.state.routing.signed?.table.stores[dataStore.name]?.epoch ?? 0;
-  if (draft.leaseRevision === 0 && routed === 0) return "";
-  const was = routed > 0 ? `edges sent traffic to it in epoch ${routed}` : "this agent has seen its lease";
-  return `the control store has no lease of ${dataStore.name}, and every member is empty, but ${was}: restore the control store and a copy; or, to start empty, stop all agents and edges, and remove this topology's records from the control store and the tables that edges keep`;
+  const routedEpoch = turn.state.routing.signed?.table.stores[dataStore.name]?.epoch ?? 0;
+  if (draft.leaseRevision === 0 && routedEpoch === 0) return "";
+  const evidence =
+    routedEpoch > 0 ? `edges sent traffic to it in epoch ${routedEpoch}` : "this agent has seen its lease";
+  return `the control store has no lease of ${dataStore.name}, and every member is empty, but ${evidence}: restore the control store and a copy; or, to start empty, stop all agents and edges, and remove this topology's records from the control store and the tables that edges keep`;
 }
 
 /** Returns why an external primary blocks the bootstrap (ADOPT-5), or an empty string. */
@@ -176,17 +179,18 @@ function whyExternalPrimaryBlocks(turn: Transition, draft: DataStoreDraft): stri
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */
 export function retryBootstrap(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { dataStore, member, local } = draft;
+  const inspection = local.sight;
   const first = firstMember(turn, draft, lease.record.holder);
   draft.holding = `${dataStore.name} has no primary yet; ${first?.name} will be the first`;
-  if (first?.name !== member || draft.write || local.op || local.guard || !local.sight) return;
-  const outside = whyExternalPrimaryBlocks(turn, draft);
-  if (outside !== "") {
-    draft.holding = outside;
+  if (first?.name !== member || draft.write || local.op || local.guard || !inspection) return;
+  const externalReason = whyExternalPrimaryBlocks(turn, draft);
+  if (externalReason !== "") {
+    draft.holding = externalReason;
     return;
   }
-  const foreign = whyForeign(local.sight);
-  if (foreign !== "") {
-    draft.holding = `${dataStore.name} has no primary yet: ${foreign}`;
+  const foreignReason = whyForeign(inspection);
+  if (foreignReason !== "") {
+    draft.holding = `${dataStore.name} has no primary yet: ${foreignReason}`;
     return;
   }
   const votes = votesFor(turn, draft, lease);
@@ -194,7 +198,7 @@ export function retryBootstrap(turn: Transition, draft: DataStoreDraft, lease: S
   if (lease.record.phase !== "vacant" && !hasVotes) return;
   writeLease(turn, draft, "claim", {
     ...lease.record,
-    epoch: Math.max(lease.record.epoch, local.sight.floor) + 1,
+    epoch: Math.max(lease.record.epoch, inspection.floor) + 1,
     phase: "claimed",
     holder: first.name,
     renewal: 0,

@@ -26,27 +26,27 @@ export function sealLocalMember(
   turn: Transition,
   draft: DataStoreDraft,
   lease: SeenLease,
-  sight: MemberInspection,
+  inspection: MemberInspection,
   basis = basisOf(lease.record, lease.revision),
 ): void {
   const { local } = draft;
   if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
-  if (local.guard || sight.adoptable) return;
-  if (sight.state === "hung") return killIfHung(turn, draft, turn.state.timing.hungMs);
+  if (local.guard || inspection.adoptable) return;
+  if (inspection.state === "hung") return killIfHung(turn, draft, turn.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
-  if (sight.state === "standby") {
-    if (sight.sealedBasis === basis) return;
+  if (inspection.state === "standby") {
+    if (inspection.sealedBasis === basis) return;
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
-    if (!local.op && hasFinalPosition(lease.record, sight)) return;
+    if (!local.op && hasFinalPosition(lease.record, inspection)) return;
     const inspectedBy = lease.seenAt + turn.state.timing.patienceMs;
     if (!local.op && lease.record.durable.final && local.sightAt < lease.seenAt && turn.at < inspectedBy)
       return wakeBy(draft, inspectedBy);
     disarm(turn, draft, lease.record.epoch);
     return runOp(turn, draft, { kind: "seal", basis }, turn.state.timing.endWithinMs);
   }
-  if (sight.state !== "stopped" || local.op) return;
+  if (inspection.state !== "stopped" || local.op) return;
   // A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
   // therefore starts after a delay, unless they need it.
   const at =
@@ -81,8 +81,9 @@ function fetchMissingWal(
   basis: Revision,
 ): boolean {
   const { dataStore, member, local } = draft;
+  const inspection = local.sight;
   const { walCopy } = dataStore;
-  if (!member || local.sight?.sealedBasis !== basis || local.taken?.basis === basis) return false;
+  if (!member || inspection?.sealedBasis !== basis || local.taken?.basis === basis) return false;
   if (whyNotPermitted(dataStore, turn.state.topology.regions, member) !== "") return false;
   const copies = trustedCopies(record, basis, reportsOf(turn, draft));
   const source =
@@ -108,14 +109,14 @@ function furtherStandby(
   copies: readonly SealedCopy[],
 ): SealedCopy | undefined {
   const { dataStore, member, local } = draft;
-  const own = copies.find((copy) => copy.member === member);
-  if (!own || local.failures > 0 || record.durable.final) return undefined;
+  const localCopy = copies.find((copy) => copy.member === member);
+  if (!localCopy || local.failures > 0 || record.durable.final) return undefined;
   const unsuited = unsuitedAfter(turn, draft, record);
   const rank = (copy: SealedCopy) => placeRank(dataStore, record, unsuited, copy.member);
   return copies.find(
     (copy) =>
-      rank(own) < rank(copy) &&
-      copy.position <= own.position + caughtUpBytes &&
+      rank(localCopy) < rank(copy) &&
+      copy.position <= localCopy.position + caughtUpBytes &&
       record.durable.standbys.some((standby) => standby.member === copy.member) &&
       prove(record, copies, copy.member).kind === "proven",
   );
@@ -127,9 +128,10 @@ function unsuitedAfter({ state }: Transition, { dataStore }: DataStoreDraft, { p
 
 export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { member, local } = draft;
+  const inspection = local.sight;
   if (!member || draft.write || local.op || local.guard || member === draft.dataStore.walCopy?.name) return;
-  if (local.sight?.state !== "standby") {
-    draft.holding = `${member} cannot take over: its state is ${local.sight?.state ?? "unknown"}`;
+  if (inspection?.state !== "standby") {
+    draft.holding = `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`;
     return;
   }
   const votes = votesFor(turn, draft, lease);
@@ -149,7 +151,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
     mode: turn.state.topology.mode,
     member,
     reports,
-    taken: local.taken?.basis === basis ? local.taken : null,
+    fetchedWal: local.taken?.basis === basis ? local.taken : null,
     votes,
     voters: votersOn(lease.record, turn.state.topology),
     storeMs: new Map(
@@ -159,7 +161,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
     ...overdueHosts(turn, draft, lease),
     unsuited: unsuitedAfter(turn, draft, lease.record),
     drained: drainedRegions(turn.state),
-    overSince: draft.overSince ?? turn.at,
+    leaseEndedAt: draft.overSince ?? turn.at,
     evidenceAt: draft.evidence.since,
     now: turn.at,
     patienceMs: turn.state.timing.patienceMs,
@@ -182,7 +184,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
   );
   draft.proof = {
     epoch: decision.epoch,
-    position: local.sight.position,
+    position: inspection.position,
     approval: approval?.id ?? "",
   };
   writeLease(turn, draft, "claim", {
@@ -193,7 +195,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
     renewal: 0,
     basis,
     ...(decision.loses && { lossAt: decision.epoch, lossMaxMs: decision.loses.maxMs }),
-    ...withoutPromotion(lease.record, local.sight.position, decision.epoch),
+    ...withoutPromotion(lease.record, inspection.position, decision.epoch),
     ...(isRestoring(lease.record) && { restored: undefined }),
     because: decision.because,
   });
@@ -201,17 +203,17 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
 
 /** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
 function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record }: SeenLease) {
-  const { agents, self, topology, own } = state;
+  const { agents, self, topology, own: heartbeat } = state;
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
-  const lastBeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
   // After an etcd leader election, this agent's heartbeat may be the first to get through.
-  const othersBy = (own.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
+  const othersDueAt = (heartbeat.slowAt ?? state.startedAt) + 2 * state.timing.beatMs;
   const isOverdue = (host: HostName) =>
-    Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersBy) < lastBeatAt;
+    Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
-    rpoFrom: Math.max(draft.overSince ?? at, own.slowAt ?? state.startedAt) + leaseMs,
+    rpoFrom: Math.max(draft.overSince ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
   };
 }
 

@@ -59,23 +59,24 @@ export function isInPlannedPause({ cutover, lease }: DataStoreState, now: Instan
 export function pendingSwitch({
   lease,
   member,
-  local: { sight },
+  local: { sight: inspection },
 }: DataStoreState): Cutover["members"][string] | undefined {
   const change = lease?.record.cutover?.members[member ?? ""];
-  return change?.from === sight?.incarnation && sight?.state !== "absent" ? change : undefined;
+  return change?.from === inspection?.incarnation && inspection?.state !== "absent" ? change : undefined;
 }
 
 /** Returns true if the agent must not follow, seal or claim now. */
 export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { record } = lease;
   const { local, cutover: order } = draft;
+  const inspection = local.sight;
   // FOLLOWER-1 comes first, and an outdated control store must not switch any data.
-  if (!local.sight || local.sight.state === "primary" || record.epoch < local.sight.floor) return false;
+  if (!inspection || inspection.state === "primary" || record.epoch < inspection.floor) return false;
   const change = pendingSwitch(draft);
   const isIdle = !local.op && !local.guard && (local.failures === 0 || local.retryAt <= turn.at);
-  const isFresh = record.phase === "vacant" && record.cutover?.epoch === record.primary?.epoch;
+  const awaitsFirstPrimary = record.phase === "vacant" && record.cutover?.epoch === record.primary?.epoch;
   const isWaiting =
-    isFresh && record.cutover
+    awaitsFirstPrimary && record.cutover
       ? awaitMembers(turn, draft, lease, record.cutover)
       : order?.stopEpoch === record.epoch && awaitTarget(turn, draft, lease, order);
   if (!change && !isWaiting) return false;
@@ -83,7 +84,7 @@ export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: S
   // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
   if (isWaiting && draft.member === record.holder) draft.overSince ??= turn.at;
   draft.holding = `${draft.dataStore.name} is changing its PostgreSQL version`;
-  if (isIdle && (change || (isFresh && local.sight.state === "stopped"))) {
+  if (isIdle && (change || (awaitsFirstPrimary && inspection.state === "stopped"))) {
     disarm(turn, draft, record.epoch);
     // No operation may preempt a switch, however long it takes.
     if (change) runOp(turn, draft, { kind: "switch-data", to: change.to }, turn.state.timing.seedWithinMs);

@@ -11,14 +11,23 @@ import type { MemberInspection } from "../model/inspection.ts";
 import { lacksGate } from "../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
 import { reportsOf } from "./reports.ts";
-import { type DataStoreDraft, isAlive, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isAlive,
+  note,
+  patchHolderState,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
-export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, seen: MemberInspection): void {
+export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, latest: MemberInspection): void {
   const { local, dataStore, member } = draft;
-  const wasLow = (local.sight?.freePercent ?? 100) < lowFreePercent;
-  const isLow = (seen.freePercent ?? 100) < lowFreePercent;
-  if (seen.full && !local.sight?.full)
+  const previous = local.sight;
+  const wasLow = (previous?.freePercent ?? 100) < lowFreePercent;
+  const isLow = (latest.freePercent ?? 100) < lowFreePercent;
+  if (latest.full && !previous?.full)
     note(
       turn,
       "alarm",
@@ -26,36 +35,43 @@ export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, seen: M
       `the disk of ${member} is full: writes fail as soon as they need disk space`,
     );
   else if (isLow && !wasLow)
-    note(turn, "warning", dataStore.name, `the disk of ${member} is nearly full: ${seen.freePercent} % free`);
+    note(
+      turn,
+      "warning",
+      dataStore.name,
+      `the disk of ${member} is nearly full: ${latest.freePercent} % free`,
+    );
 }
 
 /** HOLDER-7. */
 export function watchDiskAndGate(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
-  const { tenure, local } = draft;
-  if (!tenure) return;
-  const isUnreachable = lacksGate(local.sight) && turn.state.topology.mode === "auto";
-  if (!local.sight?.full && !isUnreachable) {
-    if (tenure.fullSince !== null) patchTenure(draft, { fullSince: null });
+  const { tenure: holderState, local } = draft;
+  const inspection = local.sight;
+  if (!holderState) return;
+  const isUnreachable = lacksGate(inspection) && turn.state.topology.mode === "auto";
+  if (!inspection?.full && !isUnreachable) {
+    if (holderState.fullSince !== null) patchHolderState(draft, { fullSince: null });
     return;
   }
-  const since = tenure.fullSince ?? turn.at;
-  if (tenure.fullSince === null) patchTenure(draft, { fullSince: since });
+  const since = holderState.fullSince ?? turn.at;
+  if (holderState.fullSince === null) patchHolderState(draft, { fullSince: since });
   const until = since + turn.state.timing.hungMs;
   if (turn.at < until) return wakeBy(draft, until);
   const reports = reportsOf(turn, draft);
   const areStandbysHealthy = durable.standbys.every((copy) => {
     const host = hostOfCopy(draft.dataStore, copy.member);
     const report = reports.get(copy.member);
-    const isSame = report?.incarnation === copy.incarnation && report.streaming;
-    const isFit = isSame && !report.full && !report.damaged && !lacksGate(report);
-    return host !== undefined && isAlive(turn, host) && isFit;
+    const isStreaming = report?.incarnation === copy.incarnation && report.streaming;
+    const isHealthy = isStreaming && !report.full && !report.damaged && !lacksGate(report);
+    return host !== undefined && isAlive(turn, host) && isHealthy;
   });
   // A WAL copy cannot be promoted.
   const hasCandidate = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
   if (areStandbysHealthy && hasCandidate && durable.acknowledgements > 0)
-    patchTenure(draft, {
-      over: local.sight?.full
+    giveUpLease(
+      draft,
+      inspection?.full
         ? `the disk of ${draft.member} has been full for ${Math.round(turn.at - since)} ms`
         : `the gate of ${draft.member} does not answer`,
-    });
+    );
 }

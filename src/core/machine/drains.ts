@@ -13,7 +13,7 @@ import { shortage } from "../model/traffic/capacity.ts";
 import { activeDrain, activeTrial, type Drain, keptShare, type Trial } from "../model/traffic/drain.ts";
 import type { AgentState } from "./state.ts";
 
-type Known = Pick<AgentState, "topology" | "routing" | "drains">;
+type DrainFacts = Pick<AgentState, "topology" | "routing" | "drains">;
 
 export function drainsOf({ drains = {} }: Pick<AgentState, "drains">): readonly Drain[] {
   return Object.values(drains).flatMap(({ record }) => activeDrain(record) ?? []);
@@ -55,23 +55,25 @@ export type DrainDecision =
   | { readonly kind: "refuse"; readonly because: string; readonly percentMax: number };
 
 /** Whether `drain` may be ordered now. */
-export function decideDrain(state: Known, drain: Drain): DrainDecision {
+export function decideDrain(state: DrainFacts, drain: Drain): DrainDecision {
   const others = drainsOf(state).filter(
     ({ region, service }) => region !== drain.region || service !== drain.service,
   );
-  const moved = state.topology.services.filter(
+  const affected = state.topology.services.filter(
     (service) =>
       (drain.service === null || drain.service === service.name) &&
       isServedFrom(state, service, drain.region),
   );
-  const closed = moved.find((service) => leavesNoRegion(service, others, drain));
-  if (closed) {
-    const regions = closed.endpoints.map(({ region }) => region).filter((region) => region !== drain.region);
+  const stranded = affected.find((service) => leavesNoRegion(service, others, drain));
+  if (stranded) {
+    const regions = stranded.endpoints
+      .map(({ region }) => region)
+      .filter((region) => region !== drain.region);
     const names = [...new Set(regions)];
-    const because = `${closed.name} has no other region: ${names.join(" and ")} ${names.length === 1 ? "is" : "are"} drained too`;
+    const because = `${stranded.name} has no other region: ${names.join(" and ")} ${names.length === 1 ? "is" : "are"} drained too`;
     return { kind: "refuse", because, percentMax: 0 };
   }
-  if (moved.length === 0) return { kind: "drain" };
+  if (affected.length === 0) return { kind: "drain" };
   const missing = shortageWith(state, [...others, drain]);
   if (missing === null) return { kind: "drain" };
   let percentMax = 0;
@@ -83,7 +85,7 @@ export function decideDrain(state: Known, drain: Drain): DrainDecision {
 }
 
 /** Whether the region gets requests of the service now. */
-function isServedFrom({ routing }: Known, { name }: Service, region: RegionName): boolean {
+function isServedFrom({ routing }: DrainFacts, { name }: Service, region: RegionName): boolean {
   const { table } = routing.signed ?? {};
   const targets = table?.services[name]?.targets ?? [];
   return table?.regions[region] !== "drained" && targets.some((target) => target.region === region);
@@ -92,31 +94,33 @@ function isServedFrom({ routing }: Known, { name }: Service, region: RegionName)
 /** DRAIN-4. A service that runs in only one region stays there (DRAIN-1), and does not block the drain. */
 function leavesNoRegion(service: Service, others: readonly Drain[], drain: Drain): boolean {
   if (drain.percent < 100) return false;
-  const left = service.endpoints.filter(
+  const remaining = service.endpoints.filter(
     ({ region, weight }) => region !== drain.region && weight > 0 && service.allow.includes(region),
   );
-  return left.length > 0 && left.every(({ region }) => keptShare(others, service.name, region) === 0);
+  return (
+    remaining.length > 0 && remaining.every(({ region }) => keptShare(others, service.name, region) === 0)
+  );
 }
 
 /** DRAIN-3. Demand that is drained from a region must fit into the capacity of the others. */
-function shortageWith(state: Known, drains: readonly Drain[]) {
+function shortageWith(state: DrainFacts, drains: readonly Drain[]) {
   const { regions, services } = state.topology;
   const needed = new Map<string, { readonly regions: readonly RegionName[]; rps: number }>();
   for (const service of services) {
-    const places = service.endpoints
+    const shares = service.endpoints
       .filter(({ region }) => service.allow.includes(region) && isReachable(state, service, region))
       .map(({ region }) => ({ region, kept: keptShare(drains, service.name, region) }));
-    const steps = [...new Set(places.map((place) => place.kept))].sort((a, b) => a - b);
-    let before = 0;
-    for (const [at, kept] of steps.entries()) {
-      const open = places.filter((place) => kept <= place.kept).map(({ region }) => region);
+    const steps = [...new Set(shares.map((share) => share.kept))].sort((a, b) => a - b);
+    let previousShare = 0;
+    for (const [index, retained] of steps.entries()) {
+      const serving = shares.filter((share) => retained <= share.kept).map(({ region }) => region);
       // Services with the same regions count as one, since the search grows with their number.
-      const key = open.join(" ");
-      const known = needed.get(key) ?? { regions: open, rps: 0 };
+      const key = serving.join(" ");
+      const group = needed.get(key) ?? { regions: serving, rps: 0 };
       // If every region is partly drained, the least drained ones take the remainder.
-      known.rps += service.demandRps * ((at === steps.length - 1 ? 1 : kept) - before);
-      needed.set(key, known);
-      before = kept;
+      group.rps += service.demandRps * ((index === steps.length - 1 ? 1 : retained) - previousShare);
+      needed.set(key, group);
+      previousShare = retained;
     }
   }
   return shortage(
@@ -126,7 +130,7 @@ function shortageWith(state: Known, drains: readonly Drain[]) {
 }
 
 /** An unhealthy region adds no capacity. A fully drained one is not in the table, but may serve once its drain ends. */
-function isReachable(state: Known, service: Service, region: RegionName): boolean {
+function isReachable(state: DrainFacts, service: Service, region: RegionName): boolean {
   const { table } = state.routing.signed ?? {};
   const isListed = table?.services[service.name]?.targets.some((target) => target.region === region) ?? true;
   return isListed || keptShare(drainsOf(state), service.name, region) === 0;

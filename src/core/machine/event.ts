@@ -2,7 +2,7 @@
 
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
-import type { FeatureLevel, Neighbours } from "../model/formats.ts";
+import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
 import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { AgentRecord, DirectReport, LeaseRecord, RequestRecord, TimelineFork } from "../model/record.ts";
@@ -89,7 +89,7 @@ export type AgentEventBody =
   /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */
   | {
       readonly kind: "neighbours-heard";
-      readonly neighbours: Neighbours;
+      readonly neighbours: LocalProcessVersions;
       readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }

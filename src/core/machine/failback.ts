@@ -24,7 +24,7 @@ import { votersOf } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
-import { type DataStoreDraft, isAlive, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isAlive, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 const dayMs = 24 * 3_600_000;
 
@@ -38,20 +38,21 @@ export function dueFailback(
   record: LeaseRecord,
 ): Omit<RequestRecord, "id"> | null {
   const { failback, mode } = turn.state.topology;
-  const { dataStore, tenure } = draft;
+  const { dataStore, tenure: holderState } = draft;
   const preferred = dataStore.members.find(({ promotable }) => promotable);
-  if (failback.mode !== "auto" || mode !== "auto" || !tenure || !preferred) return null;
+  if (failback.mode !== "auto" || mode !== "auto" || !holderState || !preferred) return null;
   // FAILBACK-1.
   if (preferred.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
+  const { calmSince: wasHealthySince } = holderState;
   const degradedReason = whyDegraded(turn, draft, record, preferred);
   if (degradedReason !== "") {
     draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`;
-    if (tenure.calmSince !== null) patchTenure(draft, { calmSince: null });
+    if (wasHealthySince !== null) patchHolderState(draft, { calmSince: null });
     return null;
   }
-  const calmSince = tenure.calmSince ?? turn.at;
-  if (tenure.calmSince === null) patchTenure(draft, { calmSince });
-  const dueAt = calmSince + failback.stableForMs;
+  const healthySince = wasHealthySince ?? turn.at;
+  if (wasHealthySince === null) patchHolderState(draft, { calmSince: healthySince });
+  const dueAt = healthySince + failback.stableForMs;
   if (turn.at < dueAt) {
     draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
     wakeBy(draft, dueAt);

@@ -26,21 +26,21 @@ export function adaptTiming(turn: Transition, before: AgentState): void {
 }
 
 /** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
-const startsForMs: SpanMs = 10_000;
+const startupMs: SpanMs = 10_000;
 
 function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boolean {
-  return storeLoaded && startedAt + startsForMs <= at;
+  return storeLoaded && startedAt + startupMs <= at;
 }
 
 /** FIT-1: the latency of the slowest renewal that this transition confirmed. */
 function delayOf({ at, state }: Transition, before: AgentState): SpanMs {
   if (!isMeasuring(before, at)) return 0;
   let delayMs = 0;
-  for (const [name, { tenure }] of Object.entries(before.dataStores)) {
+  for (const [name, { tenure: holderState }] of Object.entries(before.dataStores)) {
     const renewedAt = state.dataStores[name]?.tenure?.renewedAt ?? Number.NEGATIVE_INFINITY;
     // Measured from the first attempt.
-    if (tenure && tenure.renewedAt < renewedAt)
-      delayMs = Math.max(delayMs, at - (tenure.unanswered[0]?.sentAt ?? renewedAt));
+    if (holderState && holderState.renewedAt < renewedAt)
+      delayMs = Math.max(delayMs, at - (holderState.unanswered[0]?.sentAt ?? renewedAt));
   }
   return delayMs;
 }

@@ -8,7 +8,7 @@ import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { hasMuchToReplay } from "../model/promotion.ts";
 import type { LeaseRecord } from "../model/record.ts";
-import { hasNeighbours } from "../model/survival.ts";
+import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import { regionOf } from "../model/topology.ts";
 import type { Upstream } from "./command.ts";
@@ -21,21 +21,21 @@ import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition,
 
 export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const { local, member } = draft;
-  const sight = local.sight;
+  const inspection = local.sight;
   const { record } = lease;
-  if (!member || !sight || sight.state === "unknown" || local.op || local.guard) return;
-  if (sight.adoptable && sight.follows) {
-    draft.holding = `${member} was to take over the writes of ${sight.follows.address}, and ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`;
+  if (!member || !inspection || inspection.state === "unknown" || local.op || local.guard) return;
+  if (inspection.adoptable && inspection.follows) {
+    draft.holding = `${member} was to take over the writes of ${inspection.follows.address}, and ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`;
     return;
   }
-  if (sight.adoptable) {
+  if (inspection.adoptable) {
     draft.holding = `${member} has a cluster that is to be adopted, and ${draft.dataStore.name} has a primary already: give it back (holdfast release ${draft.dataStore.name}), and let ${member} have an empty folder`;
     return;
   }
   // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
   // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
-  if (sight.floor > record.epoch && member !== draft.dataStore.walCopy?.name) {
-    const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${sight.floor}; restore a newer copy of the store`;
+  if (inspection.floor > record.epoch && member !== draft.dataStore.walCopy?.name) {
+    const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${inspection.floor}; restore a newer copy of the store`;
     draft.holding = problem;
     // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
@@ -45,15 +45,15 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
   if (local.storage?.report.condition === "stalled") return;
   const reseed = acceptReseed(turn, draft, record);
   // The usual case, ten times a second: the member streams from the right primary.
-  const streams = sight.state === "standby" && sight.streaming && sight.sealedBasis === 0;
-  const stays = streams && sight.epoch === record.epoch && !local.mustRejoin;
-  const restart = stays ? dueStandbyRestart(turn, draft) : null;
+  const isStreaming = inspection.state === "standby" && inspection.streaming && inspection.sealedBasis === 0;
+  const followsCurrentEpoch = isStreaming && inspection.epoch === record.epoch && !local.mustRejoin;
+  const restart = followsCurrentEpoch ? dueStandbyRestart(turn, draft) : null;
   if (restart !== null) {
     const atLeast = minimumSettingsFor(member, reachableReports(turn, draft));
     const op = { kind: "restart", as: "standby", request: restart, ...(atLeast && { atLeast }) } as const;
     return runOp(turn, draft, op, turn.state.timing.restartWithinMs);
   }
-  if (stays && local.notStreamingSince === null && reseed === null) return;
+  if (followsCurrentEpoch && local.notStreamingSince === null && reseed === null) return;
   const upstream = upstreamOf(turn, draft, record);
   if (!upstream) return;
   if (turn.at < local.retryAt && !isNeededForCommits(turn, draft, record))
@@ -61,7 +61,7 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
   if (reseed !== null) return rejoin(turn, draft, upstream, reseed);
   const { timing } = turn.state;
 
-  switch (sight.state) {
+  switch (inspection.state) {
     case "stopped":
       if (isTooSoon(record, member)) return;
       return rejoin(turn, draft, upstream);
@@ -71,14 +71,14 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
       return killIfHung(turn, draft, timing.rejoinAfterMs);
     case "standby": {
       if (local.mustRejoin) return rejoin(turn, draft, upstream);
-      if (sight.epoch !== record.epoch || sight.sealedBasis !== 0) {
+      if (inspection.epoch !== record.epoch || inspection.sealedBasis !== 0) {
         disarm(turn, draft, record.epoch);
-        const promotedAt = local.failures === 0 ? knownPrefix(draft, lease, sight) : null;
+        const promotedAt = local.failures === 0 ? knownPrefix(draft, lease, inspection) : null;
         const fork = promotedAt === null ? undefined : record.primary?.fork;
         const op = { kind: "follow", upstream, promotedAt, ...(fork && { fork }) } as const;
         return runOp(turn, draft, op, timing.stopWithinMs);
       }
-      if (sight.streaming) {
+      if (inspection.streaming) {
         if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
         return;
       }
@@ -92,7 +92,7 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
     case "primary":
       return;
     default:
-      return sight.state satisfies never;
+      return inspection.state satisfies never;
   }
 }
 
@@ -120,9 +120,11 @@ function isTooSoon({ renewal, durable }: LeaseRecord, member: MemberName): boole
 function isNeededForCommits(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): boolean {
   const reports = reportsOf(turn, draft);
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
-  const able = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
+  const runningStandbys = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   return (
-    draft.local.failures === 0 && others.length < durable.standbys.length && able < durable.acknowledgements
+    draft.local.failures === 0 &&
+    others.length < durable.standbys.length &&
+    runningStandbys < durable.acknowledgements
   );
 }
 
@@ -131,22 +133,23 @@ function isNeededForCommits(turn: Transition, draft: DataStoreDraft, { durable }
  * published by the old primary, ends no later than the claimant did, and was never promoted since. Its WAL cannot have grown,
  * because it was sealed against the claim's basis, or the old primary shut down cleanly.
  */
-function knownPrefix(draft: DataStoreDraft, lease: SeenLease, sight: MemberInspection): Lsn | null {
+function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: MemberInspection): Lsn | null {
   const { claim } = draft;
   if (!claim || claim.epoch !== lease.record.epoch || claim.position === null) return null;
   // RESTORE-5
   if (lease.record.restored?.at === lease.record.epoch) return null;
-  if (!claim.final && claim.basis !== sight.sealedBasis) return null;
+  if (!claim.final && claim.basis !== inspection.sealedBasis) return null;
   // The member may have fetched WAL after its seal (PROOF-8).
-  if (Math.max(sight.position, claim.final ? 0 : sight.sealedPosition) > claim.position) return null;
+  if (Math.max(inspection.position, claim.final ? 0 : inspection.sealedPosition) > claim.position)
+    return null;
   // A member that was promoted itself, and gave up before it committed, has a different history under the same seal, perhaps
   // even with the same timeline number.
-  if (sight.floor > claim.primaryEpoch) return null;
+  if (inspection.floor > claim.primaryEpoch) return null;
   const published = claim.standbys.some(
-    (copy) => copy.member === draft.member && copy.incarnation === sight.incarnation,
+    (copy) => copy.member === draft.member && copy.incarnation === inspection.incarnation,
   );
   // A follower that was rolled back to an earlier epoch may have diverged (SURVIVE-2).
-  if (hasNeighbours(draft.dataStore) && sight.floor < claim.primaryEpoch) return null;
+  if (hasMultiHostRegion(draft.dataStore) && inspection.floor < claim.primaryEpoch) return null;
   return published ? lease.record.durable.position : null;
 }
 
@@ -159,7 +162,7 @@ function rejoin(turn: Transition, draft: DataStoreDraft, upstream: Upstream, res
     draft.dataStore.name,
     `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", with a new copy"}`,
   );
-  const neighbour = neighbourOf(turn, draft, upstream);
+  const neighbour = seedSourceOf(turn, draft, upstream);
   const op = {
     kind: "rejoin",
     upstream,
@@ -172,15 +175,15 @@ function rejoin(turn: Transition, draft: DataStoreDraft, upstream: Upstream, res
 /**
  * SURVIVE-6. A new standby outside the primary's region copies a healthy standby of its own region, if there is one.
  */
-function neighbourOf(
+function seedSourceOf(
   turn: Transition,
   { dataStore, member }: DataStoreDraft,
   upstream: Upstream,
 ): Upstream | undefined {
-  const home = regionOf(dataStore, member ?? "");
-  if (home === regionOf(dataStore, upstream.member)) return undefined;
+  const localRegion = regionOf(dataStore, member ?? "");
+  if (localRegion === regionOf(dataStore, upstream.member)) return undefined;
   const found = dataStore.members.find((one) => {
-    if (one.name === member || one.region !== home || !isAlive(turn, hostOf(one))) return false;
+    if (one.name === member || one.region !== localRegion || !isAlive(turn, hostOf(one))) return false;
     const report = reportOf(turn, hostOf(one), one.name);
     return (
       report?.streaming &&
@@ -195,7 +198,8 @@ function neighbourOf(
 /** Following the claimant now would break FOLLOWER-2, but the member can prepare for it. */
 export function expectPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
   const upstream = upstreamOf(turn, draft, lease.record);
-  if (!draft.member || !upstream || draft.local.sight?.state !== "standby") return;
+  const inspection = draft.local.sight;
+  if (!draft.member || !upstream || inspection?.state !== "standby") return;
   turn.commands.push({ kind: "expect", member: draft.member, upstream });
 }
 
@@ -204,9 +208,9 @@ function upstreamOf(
   { dataStore }: DataStoreDraft,
   { holder, epoch }: LeaseRecord,
 ): Upstream | null {
-  const leader = dataStore.members.find((candidate) => candidate.name === holder);
-  if (!leader) return null;
-  const { name, address } = leader;
-  const coupled = reportOf(turn, hostOf(leader), name)?.coupled?.has;
+  const primary = dataStore.members.find((candidate) => candidate.name === holder);
+  if (!primary) return null;
+  const { name, address } = primary;
+  const coupled = reportOf(turn, hostOf(primary), name)?.coupled?.has;
   return { member: name, address, epoch, ...(coupled && { coupled }) };
 }

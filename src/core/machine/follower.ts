@@ -25,11 +25,20 @@ import { advanceCutover } from "./cutover.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
 import { reportsOf } from "./reports.ts";
 import { touchRouting } from "./routing.ts";
-import { type DataStoreDraft, isAlive, note, runOp, type Transition, wakeBy } from "./turn.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  note,
+  requestHeartbeat,
+  runOp,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
 export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   const { lease, local } = draft;
-  if (draft.tenure) loseTenure(turn, draft);
+  const inspection = local.sight;
+  if (draft.tenure) clearHolderState(turn, draft);
   if (!lease) {
     if (!killIfPrimary(turn, draft)) bootstrap(turn, draft);
     return;
@@ -37,9 +46,9 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   if (lease.record.phase === "unknown" || lease.record.phase === "released")
     return handleUnmanagedLease(turn, draft, lease);
   if (advanceCutover(turn, draft, lease)) return;
-  const isLeaseOver =
+  const hasLeaseEnded =
     lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
-  if (!isLeaseOver) {
+  if (!hasLeaseEnded) {
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
     wakeBy(draft, expiresAt(lease, turn.state.topology.profile) + 0.001);
     draft.overSince = null;
@@ -47,8 +56,8 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
     draft.holding = "";
     if (killIfPrimary(turn, draft)) return;
     const basis = reportedStopBasis(draft, lease);
-    if (basis !== null && local.sight?.state === "standby")
-      return sealLocalMember(turn, draft, lease, local.sight, basis);
+    if (basis !== null && inspection?.state === "standby")
+      return sealLocalMember(turn, draft, lease, inspection, basis);
     if (lease.record.phase === "committed") return followPrimary(turn, draft, lease);
     draft.holding = `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`;
     if (draft.holding !== previousHoldReason) expectPrimary(turn, draft, lease);
@@ -63,7 +72,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   }
   if (lease.record.phase !== "vacant" && draft.voted !== lease.revision) {
     draft.voted = lease.revision;
-    turn.state.own = { ...turn.state.own, dirty: true };
+    requestHeartbeat(turn);
     touchRouting(turn);
     note(
       turn,
@@ -74,10 +83,10 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
   }
   if (lease.record.primary === null) return retryBootstrap(turn, draft, lease);
   // FOLLOWER-8
-  if (draft.dataStore.shared && local.sight?.state === "absent" && !hasOtherCopy(turn, draft))
+  if (draft.dataStore.shared && inspection?.state === "absent" && !hasOtherCopy(turn, draft))
     return retryBootstrap(turn, draft, { ...lease, record: withoutData(lease.record) });
-  if (!draft.member || !local.sight) return;
-  sealLocalMember(turn, draft, lease, local.sight);
+  if (!draft.member || !inspection) return;
+  sealLocalMember(turn, draft, lease, inspection);
   claimIfEligible(turn, draft, lease);
 }
 
@@ -94,8 +103,8 @@ function handleUnmanagedLease(turn: Transition, draft: DataStoreDraft, lease: Se
     ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
     : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`;
   // `holdfast release` shuts the primary down cleanly, so that its original service can start it without crash recovery.
-  const isLocalPrimary =
-    isReleased && record.holder === draft.member && draft.local.sight?.state === "primary";
+  const inspection = draft.local.sight;
+  const isLocalPrimary = isReleased && record.holder === draft.member && inspection?.state === "primary";
   const until = (draft.overSince ?? turn.at) + turn.state.timing.releaseWithinMs;
   if (isLocalPrimary && turn.at < until) return wakeBy(draft, until);
   if (!killIfPrimary(turn, draft) && isReleased) adoptAgain(turn, draft, lease);
@@ -119,13 +128,13 @@ function withoutData(record: LeaseRecord): LeaseRecord {
 }
 
 /** The basis from the holder's direct report that its primary has stopped (FOLLOWER-6), or null. */
-function reportedStopBasis({ toldEnd }: DataStoreDraft, { record }: SeenLease): Revision | null {
+function reportedStopBasis({ toldEnd: stopReport }: DataStoreDraft, { record }: SeenLease): Revision | null {
   const matchesLease =
-    toldEnd !== null &&
+    stopReport !== null &&
     record.phase === "committed" &&
-    record.epoch === toldEnd.epoch &&
-    record.stamp.startsWith(`${toldEnd.boot}/`);
-  return matchesLease ? toldEnd.basis : null;
+    record.epoch === stopReport.epoch &&
+    record.stamp.startsWith(`${stopReport.boot}/`);
+  return matchesLease ? stopReport.basis : null;
 }
 
 /** FOLLOWER-4. */
@@ -143,18 +152,18 @@ function whyCannotVote(turn: Transition, draft: DataStoreDraft, lease: SeenLease
 }
 
 /** Closes the gate and discards the holder's state, after this agent has lost the lease. */
-function loseTenure(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, member, lease } = draft;
-  if (!tenure || !member) return;
+function clearHolderState(turn: Transition, draft: DataStoreDraft): void {
+  const { tenure: holderState, member, lease } = draft;
+  if (!holderState || !member) return;
   turn.commands.push({
     kind: "gate",
     member,
-    epoch: tenure.epoch,
+    epoch: holderState.epoch,
     mode: "closed",
     holdAt: turn.at,
     cutAt: turn.at,
   });
-  if (lease && lease.record.epoch > tenure.epoch)
+  if (lease && lease.record.epoch > holderState.epoch)
     note(
       turn,
       "warning",
@@ -167,7 +176,8 @@ function loseTenure(turn: Transition, draft: DataStoreDraft): void {
 /** FOLLOWER-1. */
 function killIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
   const { local } = draft;
-  const state = local.sight?.state;
+  const inspection = local.sight;
+  const state = inspection?.state;
   const promoting =
     local.op?.op.kind === "promote" ||
     local.op?.op.kind === "initialize" ||

@@ -11,7 +11,7 @@
 import type { Lsn } from "../model/database/lsn.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
-import { hasNeighbours, publishedCopies } from "../model/survival.ts";
+import { hasMultiHostRegion, publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
@@ -19,7 +19,7 @@ import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
-import { note, patchTenure } from "./turn.ts";
+import { note, patchHolderState } from "./turn.ts";
 
 /** A standby receives this much within a moment. One that is further behind, such as a new one, must not hold up writes yet. */
 export const caughtUpBytes = 16 * 1024 * 1024;
@@ -28,41 +28,44 @@ export const caughtUpBytes = 16 * 1024 * 1024;
 export function withFollowers(turn: Transition, draft: DataStoreDraft, durable: DurableSet): DurableSet {
   const { dataStore, lease } = draft;
   if (lease?.record.phase !== "committed") return durable;
-  const { followers: _, rpo, ...plain } = durable;
-  if (dataStore.replication === "asynchronous" || !hasNeighbours(dataStore)) return plain;
+  const { followers: _, rpo, ...withoutFollowers } = durable;
+  if (dataStore.replication === "asynchronous" || !hasMultiHostRegion(dataStore)) return withoutFollowers;
   const followers = dataStore.members.flatMap((one) => {
     if (durable.standbys.some(({ member }) => member === one.name)) return [];
-    const known = publishedCopies(lease.record.durable).find(({ member }) => member === one.name);
-    const incarnation = streamOf(turn, draft, one)?.report.incarnation ?? known?.incarnation;
+    const published = publishedCopies(lease.record.durable).find(({ member }) => member === one.name);
+    const incarnation = streamOf(turn, draft, one)?.report.incarnation ?? published?.incarnation;
     return incarnation ? [{ member: one.name, incarnation }] : [];
   });
   return {
-    ...plain,
+    ...withoutFollowers,
     followers,
     ...(rpo && { rpo: { ...rpo, position: Math.max(rpo.position, remotePosition(turn, draft)) } }),
   };
 }
 
 /** SURVIVE-3: publishes, enforces and withdraws the RPO position. */
-export function advanceRemote(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { dataStore, tenure, local } = draft;
+export function advanceRemoteRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+  const { dataStore, tenure: holderState, local } = draft;
+  const inspection = local.sight;
   const { rpo } = record.durable;
-  if (!tenure || !local.sight || (!dataStore.survive && !rpo && tenure.frozen !== "rpo")) return;
+  if (!holderState || !inspection || (!dataStore.survive && !rpo && holderState.frozen !== "rpo")) return;
   const position = remotePosition(turn, draft);
   const remote =
-    tenure.remote && position <= tenure.remote.position ? tenure.remote : { position, since: turn.at };
-  patchTenure(draft, { remote });
-  const isMoving = turn.at < remote.since + dataStore.rpoMs / 4;
-  if (!draft.write && !suspendsQuorum(tenure)) {
-    const behindBytes = local.sight.position - position;
-    const isFollowed = 0 < position && behindBytes <= (isMoving ? caughtUpBytes : 0);
+    holderState.remote && position <= holderState.remote.position
+      ? holderState.remote
+      : { position, since: turn.at };
+  patchHolderState(draft, { remote });
+  const isAdvancing = turn.at < remote.since + dataStore.rpoMs / 4;
+  if (!draft.write && !suspendsQuorum(holderState)) {
+    const behindBytes = inspection.position - position;
+    const isCaughtUp = 0 < position && behindBytes <= (isAdvancing ? caughtUpBytes : 0);
     const isDue = rpoDueAt(draft) - dataStore.rpoMs / 8 <= turn.at;
     if (!rpo) {
-      if (dataStore.survive && isFollowed)
-        publishRpo(turn, draft, record, { position: local.sight.position, maxMs: dataStore.rpoMs });
+      if (dataStore.survive && isCaughtUp)
+        publishRpo(turn, draft, record, { position: inspection.position, maxMs: dataStore.rpoMs });
     } else if (rpo.maxMs !== dataStore.rpoMs || remoteMembers(turn, draft).length === 0)
       publishRpo(turn, draft, record, undefined);
-    else if (isDue && !isMoving && position <= rpo.position && !dataStore.strict) {
+    else if (isDue && !isAdvancing && position <= rpo.position && !dataStore.strict) {
       note(
         turn,
         "alarm",
@@ -81,7 +84,7 @@ function publishRpo(
   record: LeaseRecord,
   rpo: RpoBound | undefined,
 ): void {
-  if (!rpoBoundOf(draft)) patchTenure(draft, { track: [], trackedAt: draft.local.sightAt });
+  if (!rpoBoundOf(draft)) patchHolderState(draft, { track: [], trackedAt: draft.local.sightAt });
   const durable = { ...record.durable, rpo, publication: nextPublication(turn, draft, record) };
   writeLease(turn, draft, "publish", {
     ...record,
@@ -96,9 +99,10 @@ function remoteMembers(
   { state: { topology } }: Transition,
   { dataStore, member }: DataStoreDraft,
 ): readonly Member[] {
-  const home = regionOf(dataStore, member ?? "");
+  const primaryRegion = regionOf(dataStore, member ?? "");
   return dataStore.members.filter(
-    ({ name, region }) => region !== home && whyNotPermitted(dataStore, topology.regions, name) === "",
+    ({ name, region }) =>
+      region !== primaryRegion && whyNotPermitted(dataStore, topology.regions, name) === "",
   );
 }
 
@@ -109,10 +113,11 @@ function remotePosition(turn: Transition, draft: DataStoreDraft): Lsn {
 }
 
 /** Undefined unless the primary sees the member stream, and its agent reports this epoch. */
-function streamOf({ state }: Transition, { local, tenure }: DataStoreDraft, member: Member) {
-  const replica = local.sight?.replicas.find((one) => one.member === member.name && one.streaming);
+function streamOf({ state }: Transition, { local, tenure: holderState }: DataStoreDraft, member: Member) {
+  const inspection = local.sight;
+  const replica = inspection?.replicas.find((one) => one.member === member.name && one.streaming);
   const report = state.agents[hostOf(member)]?.record.members[member.name];
-  return replica && report && report.epoch === tenure?.epoch
+  return replica && report && report.epoch === holderState?.epoch
     ? { report, flushed: replica.flushed }
     : undefined;
 }

@@ -11,12 +11,20 @@ import type { LeaseProfile } from "../model/profile.ts";
 import type { RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/plane.ts";
-import type { PlannedChange, Tenure } from "./state.ts";
-import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
+import type { HolderState, PlannedChange } from "./state.ts";
+import {
+  type DataStoreDraft,
+  isGivingUp,
+  note,
+  patchHolderState,
+  runOp,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
-export function confirmedAt(tenure: Tenure): InstantMs {
-  return Math.max(tenure.renewedAt, tenure.extendedAt);
+export function confirmedAt(holderState: HolderState): InstantMs {
+  return Math.max(holderState.renewedAt, holderState.extendedAt);
 }
 
 /** The profile that applies to the current lease. */
@@ -25,11 +33,11 @@ export function profileOf(turn: Transition, { lease }: DataStoreDraft): LeasePro
 }
 
 export function freeze(turn: Transition, draft: DataStoreDraft, why: "lease" | "rpo"): void {
-  const tenure = draft.tenure;
+  const holderState = draft.tenure;
   const { guard, guardRetryAt } = draft.local;
-  if (!tenure || tenure.frozen || guard || draft.lease?.record.phase !== "committed") return;
+  if (!holderState || holderState.frozen || guard || draft.lease?.record.phase !== "committed") return;
   if (turn.at < guardRetryAt) return wakeBy(draft, guardRetryAt);
-  patchTenure(draft, { frozen: why });
+  patchHolderState(draft, { frozen: why });
   runOp(turn, draft, { kind: "freeze" }, turn.state.timing.endWithinMs);
   note(
     turn,
@@ -44,18 +52,20 @@ export function freeze(turn: Transition, draft: DataStoreDraft, why: "lease" | "
 /** Extends the deadlines of the fencer and the gate, after a confirmed renewal or extension (HOLDER-4). */
 export function renewGuards(turn: Transition, draft: DataStoreDraft): void {
   sendKeepalive(turn, draft);
-  const { tenure } = draft;
-  if (!tenure || tenure.over || draft.lease?.record.phase !== "committed") return;
-  if (gateModeOf(tenure) !== "closed") orderGate(turn, draft);
+  const { tenure: holderState } = draft;
+  if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;
+  if (gateModeOf(holderState) !== "closed") orderGate(turn, draft);
 }
 
 export function sendKeepalive(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, member, local } = draft;
+  const { tenure: holderState, member, local } = draft;
+  const inspection = local.sight;
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
-  if (!tenure || !member || tenure.over || local.sight?.adoptable || local.sight?.follows) return;
-  const deadline = holderDeadlines(confirmedAt(tenure), profileOf(turn, draft)).stopAt;
+  if (!holderState || !member || isGivingUp(holderState) || inspection?.adoptable || inspection?.follows)
+    return;
+  const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt;
   if (Number.isFinite(deadline))
-    turn.commands.push({ kind: "keepalive", member, epoch: tenure.epoch, deadline });
+    turn.commands.push({ kind: "keepalive", member, epoch: holderState.epoch, deadline });
 }
 
 /**
@@ -64,14 +74,15 @@ export function sendKeepalive(turn: Transition, draft: DataStoreDraft): void {
  * still know the later epoch.
  */
 export function disarm(turn: Transition, { member, local }: DataStoreDraft, leaseEpoch: number): void {
+  const inspection = local.sight;
   if (!member) return;
-  const epoch = Math.max(leaseEpoch, local.sight?.floor ?? 0, local.firedEpoch);
+  const epoch = Math.max(leaseEpoch, inspection?.floor ?? 0, local.firedEpoch);
   turn.commands.push({ kind: "disarm", member, epoch });
 }
 
 /** Mode of the gate while the lease is fresh. A planned change sets it to hold, and closes it before the stop. */
-export function gateModeOf(tenure: Tenure): "open" | "hold" | "closed" {
-  const log = tenure.change?.log ?? [];
+export function gateModeOf(holderState: HolderState): "open" | "hold" | "closed" {
+  const log = holderState.change?.log ?? [];
   const stop = log.findLast((entry) => entry.step === "stop");
   if (stop && stop.event !== "failed") return "closed";
   const drain = log.findLast((entry) => entry.step === "drain");
@@ -79,23 +90,24 @@ export function gateModeOf(tenure: Tenure): "open" | "hold" | "closed" {
 }
 
 export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMode): void {
-  const { tenure, member } = draft;
-  if (!tenure || !member) return;
-  const { freezeAt, stopAt } = holderDeadlines(confirmedAt(tenure), profileOf(turn, draft));
+  const { tenure: holderState, member } = draft;
+  if (!holderState || !member) return;
+  const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft));
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
-  const wanted = mode ?? gateModeOf(tenure);
+  const wanted = mode ?? gateModeOf(holderState);
   const holdAt = Math.min(freezeAt, rpoHoldAt(draft));
   const lostRegions = wanted === "closed" ? [] : lostHostsOf(turn);
   turn.commands.push({
     kind: "gate",
     member,
-    epoch: tenure.epoch,
+    epoch: holderState.epoch,
     mode: wanted,
     holdAt: wanted === "closed" ? turn.at : holdAt,
     cutAt: wanted === "closed" ? turn.at : stopAt,
     ...(lostRegions.length > 0 && { lostRegions }),
   });
-  if (tenure.gateOpen !== (wanted !== "closed")) patchTenure(draft, { gateOpen: wanted !== "closed" });
+  if (holderState.gateOpen !== (wanted !== "closed"))
+    patchHolderState(draft, { gateOpen: wanted !== "closed" });
 }
 
 /** Hosts whose heartbeats have stopped. If all have, this agent is the one that is partitioned, and the list is empty. */
@@ -106,8 +118,13 @@ function lostHostsOf({ at, state }: Transition): HostName[] {
 }
 
 /** The RPO bound that the primary must enforce, or null. An unconfirmed write may be in the store, so its bound counts too. */
-export function rpoBoundOf({ dataStore, lease, write, tenure }: DataStoreDraft): RpoBound | null {
-  const bounds = [lease, write, ...(tenure?.unanswered ?? [])].flatMap(
+export function rpoBoundOf({
+  dataStore,
+  lease,
+  write,
+  tenure: holderState,
+}: DataStoreDraft): RpoBound | null {
+  const bounds = [lease, write, ...(holderState?.unanswered ?? [])].flatMap(
     (one) => one?.record.durable.rpo ?? [],
   );
   if (dataStore.replication === "asynchronous" && lease)
@@ -125,18 +142,19 @@ export function rpoBoundOf({ dataStore, lease, write, tenure }: DataStoreDraft):
  * RPO is reserved for publishing and freezing.
  */
 export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
-  const { dataStore, tenure, lease } = draft;
+  const { dataStore, tenure: holderState, lease } = draft;
   const bound = rpoBoundOf(draft);
-  const isAlone = dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
+  const hasNoStandby =
+    dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
   if (
-    !tenure ||
+    !holderState ||
     !bound ||
-    isAlone ||
+    hasNoStandby ||
     (dataStore.replication === "synchronous" && lease?.record.phase !== "committed")
   )
     return Number.POSITIVE_INFINITY;
-  const beyond = tenure.track.find(([, lsn]) => lsn > bound.position);
-  return (beyond?.[0] ?? tenure.trackedAt) + bound.maxMs / 2;
+  const oldestUnreplicated = holderState.track.find(([, lsn]) => lsn > bound.position);
+  return (oldestUnreplicated?.[0] ?? holderState.trackedAt) + bound.maxMs / 2;
 }
 
 /** In the first step of a planned change, the primary writes its dirty buffers. It can last minutes, and the gate stays open. */
@@ -150,6 +168,6 @@ export function awaitsCheckpoint(change: PlannedChange): boolean {
 }
 
 /** A planned change suspends changes of the commit quorum and of the RPO bound, except during a long checkpoint. */
-export function suspendsQuorum({ change }: Tenure): boolean {
+export function suspendsQuorum({ change }: HolderState): boolean {
   return change !== null && !awaitsCheckpoint(change);
 }

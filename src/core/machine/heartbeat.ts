@@ -11,24 +11,24 @@ import type { InstantMs } from "../model/time.ts";
 import { edgesManagedBy } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
-import { ownReport } from "./reports.ts";
+import { localReport } from "./reports.ts";
 import { touchDistances } from "./routing.ts";
 import { nextId, type Transition } from "./turn.ts";
 
-export function advanceOwnRecord(turn: Transition): void {
-  const { own, timing } = turn.state;
-  if (!turn.state.storeLoaded || own.pending) return;
-  if (!own.dirty && turn.at < own.nextBeatAt) return;
-  const until = Math.max(sealedBy(turn), own.dirty ? Number.NEGATIVE_INFINITY : heldBackUntil(turn));
+export function advanceHeartbeat(turn: Transition): void {
+  const { own: heartbeat, timing } = turn.state;
+  if (!turn.state.storeLoaded || heartbeat.pending) return;
+  if (!heartbeat.dirty && turn.at < heartbeat.nextBeatAt) return;
+  const until = Math.max(delayForSeal(turn), heartbeat.dirty ? Number.NEGATIVE_INFINITY : delayedUntil(turn));
   if (turn.at < until) {
-    turn.state.own = { ...own, nextBeatAt: until };
+    turn.state.own = { ...heartbeat, nextBeatAt: until };
     return;
   }
   const id = nextId(turn);
-  const record = buildAgentRecord(turn, own.beat + 1);
+  const record = buildAgentRecord(turn, heartbeat.beat + 1);
   turn.state.own = {
-    ...own,
-    beat: own.beat + 1,
+    ...heartbeat,
+    beat: heartbeat.beat + 1,
     dirty: false,
     pending: { id, record, sentAt: turn.at },
     nextBeatAt: turn.at + timing.beatMs,
@@ -37,7 +37,7 @@ export function advanceOwnRecord(turn: Transition): void {
     kind: "write",
     id,
     key: recordKeys.agent(turn.state.self),
-    expect: own.revision,
+    expect: heartbeat.revision,
     record,
     timeoutMs: timing.storeTimeoutMs,
   });
@@ -47,7 +47,7 @@ export function advanceOwnRecord(turn: Transition): void {
  * A claim needs both this agent's vote and its member's seal, so one write for both saves a round trip. A seal takes about 10
  * ms; if it takes much longer, the vote does not wait for it.
  */
-function sealedBy(turn: Transition): InstantMs {
+function delayForSeal(turn: Transition): InstantMs {
   let until = Number.NEGATIVE_INFINITY;
   for (const { local } of Object.values(turn.state.dataStores))
     if (local.op?.op.kind === "seal")
@@ -59,10 +59,10 @@ function sealedBy(turn: Transition): InstantMs {
  * Delays a routine heartbeat when a lease is about to expire, because the vote would queue behind it. With an 80 ms round
  * trip to the store, that would affect every second vote. The heartbeat follows the vote or the next renewal.
  */
-function nearExpiry(turn: Transition): InstantMs {
-  const { dataStores, own, topology } = turn.state;
+function delayForExpiry(turn: Transition): InstantMs {
+  const { dataStores, own: heartbeat, topology } = turn.state;
   // At most half a lease, so that a slow store does not make this agent look silent.
-  const spanMs = 2 * (own.took.at(-1) ?? 0);
+  const spanMs = 2 * (heartbeat.took.at(-1) ?? 0);
   let until = Number.NEGATIVE_INFINITY;
   for (const { lease, member } of Object.values(dataStores)) {
     if (!lease || lease.record.phase === "vacant" || lease.record.holder === member) continue;
@@ -78,7 +78,7 @@ function nearExpiry(turn: Transition): InstantMs {
  * Also delays heartbeats during a planned change, from the announcement to the commit, since the change does not need them. Each costs a
  * write on every member of the store, and a read by every agent, while writes are paused.
  */
-function whileHandedOver(turn: Transition): InstantMs {
+function delayForHandover(turn: Transition): InstantMs {
   const { agents, dataStores, self, topology } = turn.state;
   const isHandedOver = Object.values(dataStores).some(({ lease }) => lease?.record.handover);
   const lastBeatAt = agents[self]?.seenAt;
@@ -87,8 +87,8 @@ function whileHandedOver(turn: Transition): InstantMs {
     : Number.NEGATIVE_INFINITY;
 }
 
-function heldBackUntil(turn: Transition): InstantMs {
-  return Math.max(nearExpiry(turn), whileHandedOver(turn));
+function delayedUntil(turn: Transition): InstantMs {
+  return Math.max(delayForExpiry(turn), delayForHandover(turn));
 }
 
 /**
@@ -96,16 +96,18 @@ function heldBackUntil(turn: Transition): InstantMs {
  * is down.
  */
 export function isDelayingHeartbeat(turn: Transition): boolean {
-  return turn.state.own.pending === null && turn.at < heldBackUntil(turn);
+  return turn.state.own.pending === null && turn.at < delayedUntil(turn);
 }
 
 export function handleHeartbeatOutcome(turn: Transition, outcome: WriteOutcome): void {
-  const { own, self } = turn.state;
-  const written = own.pending?.record;
+  const { own: heartbeat, self } = turn.state;
+  const written = heartbeat.pending?.record;
   if (outcome.kind === "succeeded" && written) {
-    const revision = Math.max(own.revision, outcome.revision);
-    const took = [...own.took, turn.at - (own.pending?.sentAt ?? turn.at)].slice(-latencySamples);
-    turn.state.own = { ...own, pending: null, revision, took };
+    const revision = Math.max(heartbeat.revision, outcome.revision);
+    const latencies = [...heartbeat.took, turn.at - (heartbeat.pending?.sentAt ?? turn.at)].slice(
+      -latencySamples,
+    );
+    turn.state.own = { ...heartbeat, pending: null, revision, took: latencies };
     const before = turn.state.agents[self];
     touchDistances(turn, before?.record, written);
     if (!before || before.revision < outcome.revision)
@@ -121,14 +123,14 @@ export function handleHeartbeatOutcome(turn: Transition, outcome: WriteOutcome):
     return;
   }
   // The write may have failed, so retry it. A conflict reports the current revision, even if the record was deleted.
-  const { revision = own.revision } = outcome.kind === "conflict" ? outcome : own;
+  const { revision = heartbeat.revision } = outcome.kind === "conflict" ? outcome : heartbeat;
   turn.state.own = {
-    ...own,
+    ...heartbeat,
     revision,
     pending: null,
     dirty: outcome.kind === "conflict",
     ...(outcome.kind === "unknown" && { slowAt: turn.at }),
-    nextBeatAt: Math.min(own.nextBeatAt, turn.at + turn.state.timing.retryMs),
+    nextBeatAt: Math.min(heartbeat.nextBeatAt, turn.at + turn.state.timing.retryMs),
   };
 }
 
@@ -139,24 +141,31 @@ const latencySamples = 8;
 const storeStepMs = 40;
 
 function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
-  const { speaks, neighbours = {}, silentPlanes, roundTripMs, self, topology } = turn.state;
+  const {
+    speaks: versionInfo,
+    neighbours: localProcesses = {},
+    silentPlanes,
+    roundTripMs,
+    self,
+    topology,
+  } = turn.state;
   const edges = edgesManagedBy(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
-  const unledMs: Record<string, number> = {};
+  const withoutPrimaryMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
-  const holding: Record<string, string> = {};
-  const asks: Record<string, PendingDecision> = {};
+  const holdReasons: Record<string, string> = {};
+  const pendingDecisions: Record<string, PendingDecision> = {};
   for (const current of Object.values(turn.state.dataStores)) {
     const { name } = current.dataStore;
     if (current.voted !== null && current.voted === current.lease?.revision) expired[name] = current.voted;
     const phase = current.lease?.record.phase;
     if (name in expired || phase === "vacant" || phase === "claimed")
-      unledMs[name] = Math.round(turn.at - current.heardAt);
-    const report = current.member ? ownReport({ ...current }) : null;
+      withoutPrimaryMs[name] = Math.round(turn.at - current.heardAt);
+    const report = current.member ? localReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
     const why = current.holding || current.local.problem;
-    if (why) holding[name] = why;
-    if (current.asked?.because === why) asks[name] = current.asked.ask;
+    if (why) holdReasons[name] = why;
+    if (current.asked?.because === why) pendingDecisions[name] = current.asked.ask;
   }
   return {
     schema: 1,
@@ -164,17 +173,17 @@ function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
     boot: turn.state.boot,
     beat,
     expired,
-    ...(Object.keys(unledMs).length > 0 && { unledMs }),
+    ...(Object.keys(withoutPrimaryMs).length > 0 && { unledMs: withoutPrimaryMs }),
     members,
     ...reportedObservations(turn),
     applied: turn.state.routing.applied,
     storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
-    ...(speaks && reportedVersions(speaks, neighbours, edges)),
+    ...(versionInfo && reportedVersions(versionInfo, localProcesses, edges)),
     ...(roundTripMs && { roundTripMs }),
     ...(silentPlanes && { silentPlanes }),
     topology: turn.state.topology.digest,
-    holding,
-    ...(Object.keys(asks).length > 0 && { asks }),
+    holding: holdReasons,
+    ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
     ...(turn.state.delays && { fit: fit(turn.state.delays, turn.at).because }),
   };
 }

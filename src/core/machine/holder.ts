@@ -31,9 +31,18 @@ import { touchRouting } from "./routing.ts";
 import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
-import { type DataStoreDraft, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isGivingUp,
+  note,
+  patchHolderState,
+  runOp,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
-export function beginTenure(
+export function initHolderState(
   draft: DataStoreDraft,
   record: LeaseRecord,
   at: InstantMs,
@@ -79,8 +88,8 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
     // This agent has restarted and still holds the lease. Nothing is confirmed before the first renewal.
     const { record } = lease;
     const configured = record.phase === "claimed" ? initialQuorum(turn, draft, null) : record.durable;
-    beginTenure(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);
-    patchTenure(draft, {
+    initHolderState(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);
+    patchHolderState(draft, {
       unseenSince: turn.at,
       // The age of unreplicated writes is unknown, so they count as exceeding the RPO until a standby has them (P3).
       trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
@@ -98,7 +107,7 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
 
   watchRole(turn, draft);
   watchDeadlines(turn, draft);
-  if (draft.tenure?.over) return relinquish(turn, draft);
+  if (isGivingUp(draft.tenure)) return relinquish(turn, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(turn, draft, lease.record);
   else advancePrimary(turn, draft, lease.record);
@@ -106,83 +115,89 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
 
 /** HOLDER-1. */
 function watchRole(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, local } = draft;
+  const { tenure: holderState, local } = draft;
   const lease = draft.lease;
-  if (!tenure || tenure.over || !lease) return;
-  const giveUp = (over: string) => patchTenure(draft, { over });
-  if (local.firedEpoch >= tenure.epoch)
-    return giveUp(`the fencer killed ${draft.member} in epoch ${tenure.epoch}`);
+  if (!holderState || isGivingUp(holderState) || !lease) return;
+  if (local.firedEpoch >= holderState.epoch)
+    return giveUpLease(draft, `the fencer killed ${draft.member} in epoch ${holderState.epoch}`);
   // STORAGE-6
   const stall = stallIn(lease.record);
-  if (stall) return giveUp(stall.because);
-  const sight = local.sight;
-  if (!sight || sight.state === "unknown" || isStopping(draft)) return;
+  if (stall) return giveUpLease(draft, stall.because);
+  const inspection = local.sight;
+  if (!inspection || inspection.state === "unknown" || isStopping(draft)) return;
   if (lease.record.phase !== "committed") {
     if (needsInitialization(lease.record)) return;
-    if (sight.state === "standby" && sight.position < provenAt(draft))
-      return giveUp(
-        `the copy of ${draft.member} ends at ${sight.position}, and it was claimed for what it had before: it was put back since`,
+    if (inspection.state === "standby" && inspection.position < provenPosition(draft))
+      return giveUpLease(
+        draft,
+        `the copy of ${draft.member} ends at ${inspection.position}, and it was claimed for what it had before: it was put back since`,
       );
-    const gone = sight.state === "stopped" || sight.state === "absent";
+    const gone = inspection.state === "stopped" || inspection.state === "absent";
     if (gone && !local.op)
-      giveUp(
-        `${draft.member} is ${sight.state} and cannot be promoted${sight.problem ? ` (${sight.problem})` : ""}`,
+      giveUpLease(
+        draft,
+        `${draft.member} is ${inspection.state} and cannot be promoted${inspection.problem ? ` (${inspection.problem})` : ""}`,
       );
     return;
   }
 
   const { record } = lease;
-  const { inserted } = sight;
-  if (sight.state === "primary") {
-    if (sight.epoch !== tenure.epoch)
-      return giveUp(
-        `${draft.member} is primary in epoch ${sight.epoch} by its own disk, the lease is for ${tenure.epoch}`,
+  const { inserted } = inspection;
+  if (inspection.state === "primary") {
+    if (inspection.epoch !== holderState.epoch)
+      return giveUpLease(
+        draft,
+        `${draft.member} is primary in epoch ${inspection.epoch} by its own disk, the lease is for ${holderState.epoch}`,
       );
     const ahead = record.durable.standbys.find(({ flushed = 0 }) => 0 < inserted && inserted < flushed);
     if (ahead)
-      return patchTenure(draft, {
+      return patchHolderState(draft, {
         over: `${draft.member} lacks writes that ${ahead.member} has from it: it was put back while it ran`,
-        unseenSince: tenure.unseenSince ?? turn.at,
+        unseenSince: holderState.unseenSince ?? turn.at,
       });
-    if (tenure.hungSince !== null || tenure.unseenSince !== undefined)
-      patchTenure(draft, { hungSince: null, unseenSince: undefined });
+    if (holderState.hungSince !== null || holderState.unseenSince !== undefined)
+      patchHolderState(draft, { hungSince: null, unseenSince: undefined });
     return watchDiskAndGate(turn, draft, record);
   }
-  if (sight.state === "hung" || sight.state === "rejoining") {
-    const since = tenure.hungSince ?? turn.at;
-    if (tenure.hungSince === null) patchTenure(draft, { hungSince: since });
+  if (inspection.state === "hung" || inspection.state === "rejoining") {
+    const since = holderState.hungSince ?? turn.at;
+    if (holderState.hungSince === null) patchHolderState(draft, { hungSince: since });
     if (isBlockedByStorage(turn, draft, record)) {
       // After a stall PostgreSQL gets the full time to respond again.
-      if (local.storage?.report.condition === "stalled") patchTenure(draft, { hungSince: turn.at });
+      if (local.storage?.report.condition === "stalled") patchHolderState(draft, { hungSince: turn.at });
       return;
     }
     const until = since + turn.state.timing.hungMs;
     if (turn.at < until) return wakeBy(draft, until);
-    return giveUp(`${draft.member} has not answered for ${Math.round(turn.at - since)} ms`);
+    return giveUpLease(draft, `${draft.member} has not answered for ${Math.round(turn.at - since)} ms`);
   }
-  giveUp(`PostgreSQL of ${draft.member} is ${sight.state}${sight.problem ? ` (${sight.problem})` : ""}`);
+  giveUpLease(
+    draft,
+    `PostgreSQL of ${draft.member} is ${inspection.state}${inspection.problem ? ` (${inspection.problem})` : ""}`,
+  );
 }
 
 /**
  * The position that the claim was proven for (HOLDER-5): an older data directory may be restored between claim and promotion.
  * After a restart the agent uses the position of its reported seal. Without one, nothing is proven.
  */
-function provenAt({ proof, claim, tenure }: DataStoreDraft): Lsn {
-  if (proof?.epoch === tenure?.epoch) return proof?.position ?? Number.POSITIVE_INFINITY;
-  return (claim?.epoch === tenure?.epoch ? claim?.position : null) ?? Number.POSITIVE_INFINITY;
+function provenPosition({ proof, claim, tenure: holderState }: DataStoreDraft): Lsn {
+  if (proof?.epoch === holderState?.epoch) return proof?.position ?? Number.POSITIVE_INFINITY;
+  return (claim?.epoch === holderState?.epoch ? claim?.position : null) ?? Number.POSITIVE_INFINITY;
 }
 
 /** LEASE-5: freezes, then stops the member, by the holder's own clock. The gate and the fencer use their own clocks (LEASE-7). */
 function watchDeadlines(turn: Transition, draft: DataStoreDraft): void {
-  const tenure = draft.tenure;
-  if (!tenure || tenure.over) return;
-  const confirmed = confirmedAt(tenure);
+  const holderState = draft.tenure;
+  if (!holderState || isGivingUp(holderState)) return;
+  const confirmed = confirmedAt(holderState);
   if (confirmed === Number.NEGATIVE_INFINITY) return;
   const { freezeAt, stopAt } = holderDeadlines(confirmed, profileOf(turn, draft));
   if (turn.at >= stopAt)
-    return patchTenure(draft, {
-      over: `the lease of epoch ${tenure.epoch} was not renewed for ${Math.round(turn.at - confirmed)} ms`,
-    });
+    return giveUpLease(
+      draft,
+      `the lease of epoch ${holderState.epoch} was not renewed for ${Math.round(turn.at - confirmed)} ms`,
+    );
   wakeBy(draft, stopAt);
   if (turn.at < freezeAt) return wakeBy(draft, freezeAt);
   freeze(turn, draft, "lease");
@@ -190,21 +205,23 @@ function watchDeadlines(turn: Transition, draft: DataStoreDraft): void {
 
 /** Turns a claim of this agent into a primary: promotes the member, then commits. */
 function advancePromotion(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const tenure = draft.tenure;
-  if (!tenure || !draft.member) return;
+  const holderState = draft.tenure;
+  if (!holderState || !draft.member) return;
   const { promoteWithinMs, initializeWithinMs } = turn.state.timing;
   const withinMs = needsInitialization(record) ? initializeWithinMs : promoteWithinMs;
-  const giveUpAt = tenure.since + withinMs;
+  const giveUpAt = holderState.since + withinMs;
   if (turn.at >= giveUpAt) {
-    patchTenure(draft, {
-      over: `${draft.member} did not become primary of epoch ${tenure.epoch} within ${withinMs} ms`,
-    });
+    giveUpLease(
+      draft,
+      `${draft.member} did not become primary of epoch ${holderState.epoch} within ${withinMs} ms`,
+    );
     return relinquish(turn, draft);
   }
   wakeBy(draft, giveUpAt);
   const { local } = draft;
+  const inspection = local.sight;
 
-  const { promoted } = tenure;
+  const { promoted } = holderState;
   if (promoted) {
     if (draft.write) return;
     // Clients may authenticate while the commit is in flight.
@@ -218,13 +235,13 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
       primary: {
         member: draft.member,
         incarnation: promoted.incarnation,
-        epoch: tenure.epoch,
+        epoch: holderState.epoch,
         ...(promoted.fork && { fork: promoted.fork }),
         ...(wasChosenByOperator(record) && { asked: true }),
       },
       // All writes before the promotion are below this position. A standby that has not reached it is not trusted (PROOF-3).
       durable: {
-        ...tenure.configured,
+        ...holderState.configured,
         position: promoted.position,
         final: false,
         ...promotionOf(turn.state, record, promoted),
@@ -234,32 +251,35 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
     });
   }
   renewIfDue(turn, draft);
-  if (tenure.renewedAt === Number.NEGATIVE_INFINITY) return;
-  if (turn.at < tenure.promoteFrom) return wakeBy(draft, tenure.promoteFrom);
-  if (local.op || local.guard || !local.sight || local.sight.state === "unknown") return;
+  if (holderState.renewedAt === Number.NEGATIVE_INFINITY) return;
+  if (turn.at < holderState.promoteFrom) return wakeBy(draft, holderState.promoteFrom);
+  if (local.op || local.guard || !inspection || inspection.state === "unknown") return;
   if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
   sendKeepalive(turn, draft);
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
   // the commit.
   orderGate(turn, draft, "closed");
   if (needsInitialization(record) && !advanceInitialization(turn, draft, record)) return;
-  const wanted = Math.min(
+  const acknowledgements = Math.min(
     draft.dataStore.replication === "synchronous" ? draft.dataStore.acknowledgements : 0,
-    tenure.configured.standbys.length,
+    holderState.configured.standbys.length,
   );
-  const set = {
-    acknowledgements: wanted,
-    standbys: wanted > 0 || draft.dataStore.replication === "asynchronous" ? tenure.configured.standbys : [],
+  const quorum = {
+    acknowledgements,
+    standbys:
+      acknowledgements > 0 || draft.dataStore.replication === "asynchronous"
+        ? holderState.configured.standbys
+        : [],
   };
-  patchTenure(draft, { configured: set });
+  patchHolderState(draft, { configured: quorum });
   runOp(
     turn,
     draft,
     {
       kind: "promote",
-      epoch: tenure.epoch,
-      acknowledgements: wanted,
-      standbys: wanted > 0 ? names(set.standbys) : [],
+      epoch: holderState.epoch,
+      acknowledgements,
+      standbys: acknowledgements > 0 ? names(quorum.standbys) : [],
     },
     giveUpAt - turn.at,
   );
@@ -277,19 +297,23 @@ function needsInitialization(record: LeaseRecord): boolean {
 
 /** Creates, adopts or restores the member's data, resuming an interrupted attempt. Returns true when it is ready for promotion. */
 function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  const { tenure, local, lease } = draft;
-  if (!tenure || !local.sight || !lease) return false;
-  const { state, epoch, position, incarnation, adoptable, follows } = local.sight;
+  const { tenure: holderState, local, lease } = draft;
+  const inspection = local.sight;
+  if (!holderState || !inspection || !lease) return false;
+  const { state, epoch, position, incarnation, adoptable, follows } = inspection;
   const { initializeWithinMs } = turn.state.timing;
   if (isRestoring(record) && state !== "primary") {
     const op = { kind: "initialize", epoch: record.epoch, adopts: true, restores: true } as const;
     runOp(turn, draft, op, initializeWithinMs);
     return false;
   }
-  if ((state === "standby" && !follows) || (state === "primary" && epoch === tenure.epoch && tenure.adopted))
+  if (
+    (state === "standby" && !follows) ||
+    (state === "primary" && epoch === holderState.epoch && holderState.adopted)
+  )
     return true;
-  const foreign = whyForeign(local.sight);
-  if (foreign !== "") patchTenure(draft, { over: foreign });
+  const foreignReason = whyForeign(inspection);
+  if (foreignReason !== "") giveUpLease(draft, foreignReason);
   else if (state === "absent" || adoptable)
     runOp(
       turn,
@@ -299,8 +323,8 @@ function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: 
     );
   else if (state === "stopped")
     runOp(turn, draft, { kind: "start-sealed", basis: lease.revision }, turn.state.timing.stopWithinMs * 10);
-  else if (state === "primary" && epoch === tenure.epoch && incarnation) {
-    patchTenure(draft, { promoted: { position, incarnation } });
+  else if (state === "primary" && epoch === holderState.epoch && incarnation) {
+    patchHolderState(draft, { promoted: { position, incarnation } });
     wakeBy(draft, turn.at);
   }
   return false;
@@ -308,31 +332,32 @@ function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: 
 
 /** Runs a committed primary: renews the lease, controls its guards, maintains the commit quorum and performs planned changes. */
 function advancePrimary(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const sight = draft.local.sight;
+  const inspection = draft.local.sight;
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
-  if (!sight || sight.state === "unknown") return;
-  if (sight.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);
+  if (!inspection || inspection.state === "unknown") return;
+  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);
   if (isBlockedByStorage(turn, draft, record)) renewIfDue(turn, draft);
   requestExtensionIfDue(turn, draft);
-  const tenure = draft.tenure;
-  if (!tenure) return;
-  const confirmed = confirmedAt(tenure);
-  const fresh =
+  const holderState = draft.tenure;
+  if (!holderState) return;
+  const confirmed = confirmedAt(holderState);
+  const isLeaseFresh =
     confirmed !== Number.NEGATIVE_INFINITY && turn.at < confirmed + profileOf(turn, draft).freezeMs;
   if (tracksRpo(turn, draft, record)) trackUnreplicatedWrites(turn, draft);
-  const heldOver = tenure.frozen === "" && sight.frozen && draft.local.sightAt > tenure.since;
+  const isStaleFreeze =
+    holderState.frozen === "" && inspection.frozen && draft.local.sightAt > holderState.since;
   const { guard, guardRetryAt } = draft.local;
-  const held = (tenure.frozen === "lease" || heldOver) && fresh && !guard;
+  const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !guard;
   // If the RPO requires it too, writes stay on hold, now for that reason.
-  if (held && rpoDueAt(draft) <= turn.at) patchTenure(draft, { frozen: "rpo" });
-  const mayThaw = held && draft.tenure?.frozen !== "rpo";
+  if (hasNeedlessFreeze && rpoDueAt(draft) <= turn.at) patchHolderState(draft, { frozen: "rpo" });
+  const mayThaw = hasNeedlessFreeze && draft.tenure?.frozen !== "rpo";
   if (mayThaw && turn.at < guardRetryAt) wakeBy(draft, guardRetryAt);
   else if (mayThaw) {
-    patchTenure(draft, { frozen: "" });
+    patchHolderState(draft, { frozen: "" });
     runOp(turn, draft, { kind: "thaw" }, turn.state.timing.endWithinMs);
     note(turn, "info", draft.dataStore.name, "writes continue: the lease is renewed");
   }
-  if (fresh && !tenure.gateOpen && gateModeOf(tenure) !== "closed") orderGate(turn, draft);
+  if (isLeaseFresh && !holderState.gateOpen && gateModeOf(holderState) !== "closed") orderGate(turn, draft);
   advanceQuorum(turn, draft, record);
   advanceChange(turn, draft, record);
   watchStorage(turn, draft, record);
@@ -346,12 +371,12 @@ function isStopping({ local }: DataStoreDraft): boolean {
 }
 
 function renewIfDue(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, lease } = draft;
-  if (!tenure || !lease) return;
+  const { tenure: holderState, lease } = draft;
+  if (!holderState || !lease) return;
   if (draft.write) return;
-  if (turn.at < tenure.nextRenewAt) return wakeBy(draft, tenure.nextRenewAt);
+  if (turn.at < holderState.nextRenewAt) return wakeBy(draft, holderState.nextRenewAt);
   const nextRenewAt = nextRenewalAt(turn, profileOf(turn, draft).renewMs);
-  patchTenure(draft, { nextRenewAt });
+  patchHolderState(draft, { nextRenewAt });
   const { durable } = lease.record;
   const record = {
     ...lease.record,

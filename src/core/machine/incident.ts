@@ -22,18 +22,19 @@ export function openIncident(
 ): void {
   const stall = before ? stallIn(before) : undefined;
   const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
-  const heldMs = heldMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
-  const overAt = (draft.overSince ?? sentAt) - stuckMs;
+  const pauseMs = pauseMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
+  const detectedAt = (draft.overSince ?? sentAt) - stuckMs;
   const startedAt =
-    heldMs === null ? Math.min(lastPrimaryAt(turn, draft), turn.at) - stuckMs : overAt - heldMs;
+    pauseMs === null ? Math.min(lastPrimaryAt(turn, draft), turn.at) - stuckMs : detectedAt - pauseMs;
   const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
   const kind = incidentKind(claimed, request);
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
   const decided = since(turn.at);
   // An agent that was dead or cut off does not know when the others noticed.
-  const isBack = before?.holder === claimed.holder && startedAt < turn.state.startedAt;
-  const wasAway =
-    kind === "failover" && (isBack || 3 * turn.state.topology.profile.leaseMs < overAt - startedAt);
+  const isRestartedHolder = before?.holder === claimed.holder && startedAt < turn.state.startedAt;
+  const missedDetection =
+    kind === "failover" &&
+    (isRestartedHolder || 3 * turn.state.topology.profile.leaseMs < detectedAt - startedAt);
   const because =
     kind === "failover" && before ? `${whyEnded(before, draft)}; ${claimed.because}` : claimed.because;
   const record: IncidentRecord = {
@@ -50,7 +51,7 @@ export function openIncident(
     chronicle: {
       ...emptyChronicle,
       // A hung primary's agent detected the problem when it began.
-      t1Detected: wasAway ? null : since(overAt),
+      t1Detected: missedDetection ? null : since(detectedAt),
       t2Acknowledged: decided,
       t3Decided: decided,
       // A claim is only possible after the old holder is fenced: it wrote `vacant`, or the lease has expired by every clock.
@@ -107,7 +108,7 @@ export function describeHandover(change: PlannedChange | null, at: InstantMs): s
   return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;
 }
 
-function heldMsIn(because: string): SpanMs | null {
+function pauseMsIn(because: string): SpanMs | null {
   const [, ms] = /^handed over .* after a pause of (\d+) ms/.exec(because) ?? [];
   return ms === undefined ? null : Number(ms);
 }
@@ -119,13 +120,18 @@ function stuckMsOf(before: LeaseRecord | null): SpanMs {
 }
 
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */
-function lastPrimaryAt({ at, state }: Transition, { dataStore, heardAt }: DataStoreDraft): InstantMs {
-  const told = Object.values(state.agents).flatMap(({ record, seenAt }) => {
-    const unledMs = record.unledMs?.[dataStore.name];
-    return unledMs === undefined || seenAt + state.timing.silentMs < at ? [] : [seenAt - unledMs];
+function lastPrimaryAt(
+  { at, state }: Transition,
+  { dataStore, heardAt: lastRenewalSeenAt }: DataStoreDraft,
+): InstantMs {
+  const reportedTimes = Object.values(state.agents).flatMap(({ record, seenAt }) => {
+    const withoutPrimaryMs = record.unledMs?.[dataStore.name];
+    return withoutPrimaryMs === undefined || seenAt + state.timing.silentMs < at
+      ? []
+      : [seenAt - withoutPrimaryMs];
   });
-  const earliest = Math.min(...told);
-  return earliest < state.startedAt ? earliest : heardAt;
+  const earliest = Math.min(...reportedTimes);
+  return earliest < state.startedAt ? earliest : lastRenewalSeenAt;
 }
 
 /** Describes logical replication slots that the new primary lacks, to explain why their consumers have stopped. */
@@ -135,12 +141,14 @@ function describeLostSlots(
   before: LeaseRecord | null,
   claimed: LeaseRecord,
 ): readonly string[] {
-  const old = before?.primary?.member;
+  const oldPrimary = before?.primary?.member;
   const reports = reportsOf(turn, draft);
   const copies = reports.get(claimed.holder)?.slotCopies ?? [];
-  const slots = (reports.get(old ?? "")?.slots ?? []).filter((slot) => !copies.includes(slot));
-  if (old === claimed.holder || slots.length === 0) return [];
-  return [`${slots.join(", ")} of ${old} did not come along: their consumers must start from a new copy`];
+  const slots = (reports.get(oldPrimary ?? "")?.slots ?? []).filter((slot) => !copies.includes(slot));
+  if (oldPrimary === claimed.holder || slots.length === 0) return [];
+  return [
+    `${slots.join(", ")} of ${oldPrimary} did not come along: their consumers must start from a new copy`,
+  ];
 }
 
 export function markStep(
@@ -160,23 +168,31 @@ export function markStep(
 export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident || incident.pending !== null) return;
-  const { tenure, lease } = draft;
-  if (!tenure || lease?.record.phase !== "committed" || tenure.epoch !== incident.record.epoch) {
+  const { tenure: holderState, lease } = draft;
+  if (!holderState || lease?.record.phase !== "committed" || holderState.epoch !== incident.record.epoch) {
     if (lease && lease.record.epoch > incident.record.epoch) draft.incident = null;
     return;
   }
   if (incident.record.status !== "running") return void (incident.dirty && write(turn, draft));
-  const { chronicle } = incident.record;
+  const { chronicle: timeline } = incident.record;
   const writable = isWritable(draft);
-  if (chronicle.t5Writable === null && writable) {
+  if (timeline.t5Writable === null && writable) {
     mark(turn, draft, { t5Writable: turn.at - incident.startedAt }, "writable");
-    patch(draft, { record: { ...draft.incident!.record, redundancy: tenure.configured.acknowledgements } });
+    patch(draft, {
+      record: { ...draft.incident!.record, redundancy: holderState.configured.acknowledgements },
+    });
   }
-  if (chronicle.t6Routed === null && isRouted(turn, draft))
+  if (timeline.t6Routed === null && isRouted(turn, draft))
     mark(turn, draft, { t6Routed: turn.at - incident.startedAt }, "route");
-  const now = draft.incident?.record.chronicle;
-  if (!now || now.t5Writable === null || now.t6Routed === null || incident.validating !== null) return;
-  if (now.t7Validated === null) {
+  const latestTimeline = draft.incident?.record.chronicle;
+  if (
+    !latestTimeline ||
+    latestTimeline.t5Writable === null ||
+    latestTimeline.t6Routed === null ||
+    incident.validating !== null
+  )
+    return;
+  if (latestTimeline.t7Validated === null) {
     if (turn.at < incident.validateAt) return wakeBy(draft, incident.validateAt);
     const id = nextId(turn);
     const timeoutMs = Math.max(1000, turn.state.topology.profile.leaseMs);
@@ -184,7 +200,7 @@ export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
     turn.commands.push({ kind: "validate", id, dataStore: draft.dataStore.name, timeoutMs });
     return;
   }
-  declare(turn, draft);
+  declareMitigated(turn, draft);
 }
 
 export function handleValidation(
@@ -215,7 +231,7 @@ export function handleIncidentOutcome(turn: Transition, draft: DataStoreDraft, o
   if (outcome.kind !== "succeeded") wakeBy(draft, turn.at + turn.state.timing.retryMs);
 }
 
-function declare(turn: Transition, draft: DataStoreDraft): void {
+function declareMitigated(turn: Transition, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident) return;
   mark(turn, draft, { t8Mitigated: turn.at - incident.startedAt }, "declare");
@@ -236,13 +252,15 @@ function declare(turn: Transition, draft: DataStoreDraft): void {
 
 /** Whether writes can be acknowledged: enough standbys stream, and confirm. */
 function isWritable(draft: DataStoreDraft): boolean {
-  const { tenure, local } = draft;
-  const sight = local.sight;
-  if (!tenure || tenure.frozen || sight?.state !== "primary") return false;
-  const waited = tenure.configured.standbys.filter((copy) =>
-    sight.replicas.some(({ member, streaming, isMute }) => member === copy.member && streaming && !isMute),
+  const { tenure: holderState, local } = draft;
+  const inspection = local.sight;
+  if (!holderState || holderState.frozen || inspection?.state !== "primary") return false;
+  const confirming = holderState.configured.standbys.filter((copy) =>
+    inspection.replicas.some(
+      ({ member, streaming, isMute }) => member === copy.member && streaming && !isMute,
+    ),
   );
-  return waited.length >= tenure.configured.acknowledgements;
+  return confirming.length >= holderState.configured.acknowledgements;
 }
 
 /** Whether the data planes of every live agent use a table with this epoch. */

@@ -31,11 +31,12 @@ export function initialQuorum(
  */
 function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): CopyRef[] {
   const { lease, member, dataStore, local } = draft;
+  const inspection = local.sight;
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
   const basis = basisOf(lease.record, lease.revision);
-  const sealedAt = local.sight?.sealedBasis ? local.sight.position : 0;
-  const end = durable.final ? durable.position : sealedAt;
+  const sealedPosition = inspection?.sealedBasis ? inspection.position : 0;
+  const walEnd = durable.final ? durable.position : sealedPosition;
   const intact: CopyRef[] = [];
   const damaged: CopyRef[] = [];
   for (const { member: name, incarnation } of [
@@ -43,24 +44,24 @@ function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseR
     ...(durable.final ? [primary] : []),
   ]) {
     const host = hostOfCopy(dataStore, name);
-    const isFound = [...intact, ...damaged].some((copy) => copy.member === name);
-    if (name === member || !host || !isAlive(turn, host) || isFound) continue;
+    const isListed = [...intact, ...damaged].some((copy) => copy.member === name);
+    if (name === member || !host || !isAlive(turn, host) || isListed) continue;
     const report = reportOf(turn, host, name);
     if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
     const isFollower = durable.followers?.some((copy) => copy.member === name);
-    if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < end)) continue;
-    const ended = durable.final && name === primary.member;
-    if (!ended && (report.state !== "standby" || name === before?.holder)) continue;
+    if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < walEnd)) continue;
+    const isStoppedPrimary = durable.final && name === primary.member;
+    if (!isStoppedPrimary && (report.state !== "standby" || name === before?.holder)) continue;
     // The member may have fetched WAL after its seal (PROOF-8).
-    const isSealed = report.seal?.basis === basis && report.seal.position <= end;
-    const isPart = report.position <= end && (durable.final || isSealed);
-    if (isPart) (report.damaged ? damaged : intact).push({ member: name, incarnation });
+    const isSealed = report.seal?.basis === basis && report.seal.position <= walEnd;
+    const isPrefix = report.position <= walEnd && (durable.final || isSealed);
+    if (isPrefix) (report.damaged ? damaged : intact).push({ member: name, incarnation });
   }
   if (dataStore.replication === "asynchronous") return intact;
   // SURVIVE-1
-  const having = (role: string, copies: readonly CopyRef[]) =>
+  const withRole = (role: string, copies: readonly CopyRef[]) =>
     copies.filter((copy) => standbyRole(turn.state.topology, dataStore, member, copy.member) === role);
-  const counting = having("counts", intact);
-  if (counting.length < dataStore.acknowledgements) counting.push(...having("counts", damaged));
-  return counting.length > 0 ? counting : having("fallback", intact);
+  const counting = withRole("counts", intact);
+  if (counting.length < dataStore.acknowledgements) counting.push(...withRole("counts", damaged));
+  return counting.length > 0 ? counting : withRole("fallback", intact);
 }

@@ -15,37 +15,47 @@ import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
 import { confirmedAt, renewGuards } from "./guards.ts";
 import { isDelayingHeartbeat } from "./heartbeat.ts";
-import type { Tenure } from "./state.ts";
-import { type DataStoreDraft, nextId, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import type { HolderState } from "./state.ts";
+import {
+  type DataStoreDraft,
+  isGivingUp,
+  nextId,
+  patchHolderState,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
 /** Enough requests to cover one lease. Responses to older ones could not extend it. */
-const asksMax = 32;
+const requestsMax = 32;
 
 export function requestExtensionIfDue(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, lease } = draft;
-  if (!tenure || !lease || tenure.over || tenure.renewedAt === Number.NEGATIVE_INFINITY) return;
+  const { tenure: holderState, lease } = draft;
+  if (!holderState || !lease || isGivingUp(holderState) || holderState.renewedAt === Number.NEGATIVE_INFINITY)
+    return;
   const { timing } = turn.state;
-  const askAt = Math.max(
-    tenure.renewedAt + timing.askAfterMs,
-    (tenure.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
+  const requestAt = Math.max(
+    holderState.renewedAt + timing.askAfterMs,
+    (holderState.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
   );
-  if (turn.at < askAt) return wakeBy(draft, askAt);
+  if (turn.at < requestAt) return wakeBy(draft, requestAt);
   // VOTER-4
-  if (draft.dataStore.shared && isMajority(turn, draft, tenure, [turn.state.self])) {
-    patchTenure(draft, { extendedAt: turn.at });
+  if (draft.dataStore.shared && isMajority(turn, draft, holderState, [turn.state.self])) {
+    patchHolderState(draft, { extendedAt: turn.at });
     renewGuards(turn, draft);
     return wakeBy(draft, turn.at + timing.askEveryMs);
   }
-  const regions = votersOf(turn.state.topology).filter((name) => name !== turn.state.self);
-  if (regions.length === 0) return;
+  const peers = votersOf(turn.state.topology).filter((name) => name !== turn.state.self);
+  if (peers.length === 0) return;
   const id = nextId(turn);
-  patchTenure(draft, { asks: [...tenure.asks, { id, sentAt: turn.at, promised: [] }].slice(-asksMax) });
+  patchHolderState(draft, {
+    asks: [...holderState.asks, { id, sentAt: turn.at, promised: [] }].slice(-requestsMax),
+  });
   turn.commands.push({
     kind: "ask-peers",
     id,
-    regions,
+    regions: peers,
     dataStore: draft.dataStore.name,
-    epoch: tenure.epoch,
+    epoch: holderState.epoch,
     revision: lease.revision,
     timeoutMs: timing.storeTimeoutMs,
   });
@@ -59,14 +69,18 @@ export function handleExtensionResponse(
   from: HostName,
   promised: boolean,
 ): void {
-  const { tenure } = draft;
-  const ask = tenure?.asks.find((candidate) => candidate.id === id);
-  if (!tenure || tenure.over || !ask || !promised || ask.promised.includes(from)) return;
-  const heard = { ...ask, promised: [...ask.promised, from] };
-  patchTenure(draft, { asks: tenure.asks.map((candidate) => (candidate.id === id ? heard : candidate)) });
-  const willWait = [turn.state.self, ...heard.promised];
-  if (!isMajority(turn, draft, tenure, willWait) || heard.sentAt <= confirmedAt(tenure)) return;
-  patchTenure(draft, { extendedAt: heard.sentAt });
+  const { tenure: holderState } = draft;
+  const request = holderState?.asks.find((candidate) => candidate.id === id);
+  if (!holderState || isGivingUp(holderState) || !request || !promised || request.promised.includes(from))
+    return;
+  const granted = { ...request, promised: [...request.promised, from] };
+  patchHolderState(draft, {
+    asks: holderState.asks.map((candidate) => (candidate.id === id ? granted : candidate)),
+  });
+  const promisingHosts = [turn.state.self, ...granted.promised];
+  if (!isMajority(turn, draft, holderState, promisingHosts) || granted.sentAt <= confirmedAt(holderState))
+    return;
+  patchHolderState(draft, { extendedAt: granted.sentAt });
   renewGuards(turn, draft);
 }
 
@@ -77,10 +91,10 @@ export function handleExtensionResponse(
 function isMajority(
   { state: { topology } }: Transition,
   { lease, write }: DataStoreDraft,
-  { unanswered }: Tenure,
+  { unanswered: unconfirmedWrites }: HolderState,
   promised: readonly HostName[],
 ): boolean {
-  const records = [lease, write, ...unanswered].flatMap((one) => one?.record ?? []);
+  const records = [lease, write, ...unconfirmedWrites].flatMap((one) => one?.record ?? []);
   return records.every((record) =>
     isPromiseQuorum(votersOn(record, topology), (host) => promised.includes(host)),
   );
@@ -90,26 +104,26 @@ function isMajority(
 export function handleExtensionRequest(
   turn: Transition,
   draft: DataStoreDraft,
-  question: { readonly id: number; readonly epoch: number },
+  request: { readonly id: number; readonly epoch: number },
 ): void {
   const { lease } = draft;
   const { profile } = turn.state.topology;
   const refuse = (because: string) =>
-    turn.commands.push({ kind: "answer-peer", id: question.id, promised: false, because });
+    turn.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
   if (!turn.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
-  const unseenMs = turn.at - turn.state.storeSeenAt;
-  if (unseenMs <= turn.state.timing.storeLostMs || isDelayingHeartbeat(turn))
-    return void refuse(`this agent saw the store ${Math.round(unseenMs)} ms ago`);
-  if (lease.record.epoch !== question.epoch || lease.record.phase === "vacant")
+  const storeSilenceMs = turn.at - turn.state.storeSeenAt;
+  if (storeSilenceMs <= turn.state.timing.storeLostMs || isDelayingHeartbeat(turn))
+    return void refuse(`this agent saw the store ${Math.round(storeSilenceMs)} ms ago`);
+  if (lease.record.epoch !== request.epoch || lease.record.phase === "vacant")
     return void refuse(`this agent knows epoch ${lease.record.epoch} (${lease.record.phase})`);
   // A vote from before a restart is still in the store, and counts until the agent replaces it.
-  const told = turn.state.agents[turn.state.self]?.record.expired[draft.dataStore.name] ?? 0;
-  if (Math.max(draft.voted ?? 0, told) >= lease.revision || draft.write)
+  const storedVote = turn.state.agents[turn.state.self]?.record.expired[draft.dataStore.name] ?? 0;
+  if (Math.max(draft.voted ?? 0, storedVote) >= lease.revision || draft.write)
     return void refuse(`this agent has called epoch ${lease.record.epoch} expired already`);
   draft.promisedUntil = turn.at + observedMs(lease.record, profile);
   turn.commands.push({
     kind: "answer-peer",
-    id: question.id,
+    id: request.id,
     promised: true,
     because: "no store seen here either",
   });

@@ -15,7 +15,7 @@ import { loneVoterOf, votersNext } from "../model/voters.ts";
 import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./guards.ts";
 import type { LeaseWrite } from "./state.ts";
-import { type DataStoreDraft, isAlive, nextId, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isAlive, nextId, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /**
  * Sends a compare-and-swap against the revision that this agent last saw. The caller must ensure that no other write is in
@@ -28,13 +28,13 @@ export function writeLease(
   unstamped: Omit<LeaseRecord, "stamp" | "voters" | "leaseMs">,
 ): void {
   const id = nextId(turn);
-  const alone = loneVoterOf(draft.dataStore, unstamped);
-  const voters = alone === null ? votersFor(turn, draft) : [alone];
-  const leaseMs = lengthFor(turn, draft, unstamped.phase);
+  const loneVoter = loneVoterOf(draft.dataStore, unstamped);
+  const voters = loneVoter === null ? votersFor(turn, draft) : [loneVoter];
+  const leaseMs = leaseDurationFor(turn, draft, unstamped.phase);
   const { boot, topology, startedAt } = turn.state;
   const stamp = stampOf(boot, id, listsHosts(topology) ? turn.at - startedAt : null);
   const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp };
-  const over = draft.write?.record;
+  const superseded = draft.write?.record;
   draft.write = { id, sentAt: turn.at, record, purpose };
   turn.commands.push({
     kind: "write",
@@ -42,17 +42,21 @@ export function writeLease(
     key: recordKeys.lease(draft.dataStore.name),
     expect: draft.lease?.revision ?? 0,
     record,
-    ...(over && { over }),
+    ...(superseded && { over: superseded }),
     timeoutMs: turn.state.timing.storeTimeoutMs,
   });
 }
 
 /** LEASE-8, LEASE-9. */
-function lengthFor(turn: Transition, { lease, tenure }: DataStoreDraft, phase: LeaseRecord["phase"]): SpanMs {
+function leaseDurationFor(
+  turn: Transition,
+  { lease, tenure: holderState }: DataStoreDraft,
+  phase: LeaseRecord["phase"],
+): SpanMs {
   const { startedAt, topology, delays } = turn.state;
   const before = lease?.record;
   if (delays === undefined) return namedMs(before, phase, topology.profile, turn.at - startedAt);
-  const since = Math.max(startedAt, tenure ? confirmedAt(tenure) : startedAt);
+  const since = Math.max(startedAt, holderState ? confirmedAt(holderState) : startedAt);
   return namedFittedMs(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
 }
 
@@ -61,17 +65,17 @@ function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string
   const { agents, self, topology } = turn.state;
   const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
   // Version 0.1.0 ignores the lease's voters, and counts every region of its topology.
-  const standing = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
+  const currentLease = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
-  return votersNext(standing, topology, (host) => isConfirmedAlive(turn, host));
+  return votersNext(currentLease, topology, (host) => isConfirmedAlive(turn, host));
 }
 
 /** The control store still has the last heartbeat of a removed host, so only a second heartbeat proves that an agent runs. */
 function isConfirmedAlive(turn: Transition, host: HostName): boolean {
   const { agents, self } = turn.state;
-  const seen = agents[host];
-  return host === self || (seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, host));
+  const agent = agents[host];
+  return host === self || (agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, host));
 }
 
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */
@@ -102,8 +106,9 @@ export function handleLeaseOutcome(
     // write expects the same revision, so at most one of the two succeeds. A write that superseded a renewal may succeed even
     // after that renewal, which is safe because it vacates the lease of a member that has already stopped.
     draft.doubtful = draft.lease?.revision ?? 0;
-    const { tenure } = draft;
-    if (tenure) patchTenure(draft, { unanswered: withoutOldest([...tenure.unanswered, write]) });
+    const { tenure: holderState } = draft;
+    if (holderState)
+      patchHolderState(draft, { unanswered: withoutOldest([...holderState.unanswered, write]) });
     wakeBy(draft, turn.at);
     return null;
   }
@@ -120,10 +125,15 @@ export function handleLeaseOutcome(
  * Whether an earlier write of this agent may have changed the lease in the store. This includes writes from before a restart, until a
  * renewal from after it is in the store.
  */
-export function hasUnconfirmedWrite({ write, doubtful, lease, tenure }: DataStoreDraft): boolean {
-  const isNew = tenure?.renewedAt === Number.NEGATIVE_INFINITY;
-  const isUnanswered = doubtful !== null && doubtful >= (lease?.revision ?? 0);
-  return write !== null || isUnanswered || isNew;
+export function hasUnconfirmedWrite({
+  write,
+  doubtful: unknownOutcomeRevision,
+  lease,
+  tenure: holderState,
+}: DataStoreDraft): boolean {
+  const isRestarted = holderState?.renewedAt === Number.NEGATIVE_INFINITY;
+  const mayStillApply = unknownOutcomeRevision !== null && unknownOutcomeRevision >= (lease?.revision ?? 0);
+  return write !== null || mayStillApply || isRestarted;
 }
 
 /** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
@@ -135,10 +145,10 @@ export function confirmTimedOutWrite(draft: DataStoreDraft, { stamp }: LeaseReco
 
 /** LEASE-1: the holder counts from before it sent the write. Any of its writes that is in the store is a renewal. */
 export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
-  const tenure = draft.tenure;
-  if (!tenure || tenure.epoch !== write.record.epoch) return;
+  const holderState = draft.tenure;
+  if (!holderState || holderState.epoch !== write.record.epoch) return;
   // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
-  patchTenure(draft, { renewedAt: Math.max(tenure.renewedAt, write.sentAt), unanswered: [] });
+  patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt), unanswered: [] });
 }
 
 /**
@@ -150,7 +160,8 @@ export function nextRenewalAt({ at, state }: Pick<Transition, "at" | "state">, r
   if (!state.alignsRenewals) return dueAt;
   // Less than half, so that of any two schedules at least one joins the other.
   const earliestAt = at + renewMs / 3;
-  for (const { tenure } of Object.values(state.dataStores))
-    if (tenure && earliestAt <= tenure.nextRenewAt) dueAt = Math.min(dueAt, tenure.nextRenewAt);
+  for (const { tenure: holderState } of Object.values(state.dataStores))
+    if (holderState && earliestAt <= holderState.nextRenewAt)
+      dueAt = Math.min(dueAt, holderState.nextRenewAt);
   return dueAt;
 }

@@ -14,39 +14,59 @@ import { notifyPeers, reportOf } from "./reports.ts";
 import { completeReseed } from "./reseed.ts";
 import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
-import type { Local } from "./state.ts";
+import type { LocalMemberState } from "./state.ts";
 import { handlePrimaryRestart, handleStepOutcome, repeatPreparation } from "./switchover.ts";
-import { type DataStoreDraft, isAlive, note, patchLocal, patchTenure, type Transition } from "./turn.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isAlive,
+  isGivingUp,
+  note,
+  patchHolderState,
+  patchLocal,
+  requestHeartbeat,
+  type Transition,
+} from "./turn.ts";
 
 export function handleInspection(
   turn: Transition,
   draft: DataStoreDraft,
-  seen: MemberInspection,
+  latest: MemberInspection,
   startedAt: number,
 ): void {
   const { local } = draft;
+  const previous = local.sight;
   if (startedAt < local.changedAt || startedAt < local.sightAt) return;
-  if (isUrgentChange(local.sight, seen)) turn.state.own = { ...turn.state.own, dirty: true };
-  if (seen.damaged && !local.sight?.damaged)
+  if (isUrgentChange(previous, latest)) requestHeartbeat(turn);
+  if (latest.damaged && !previous?.damaged)
     note(
       turn,
       "alarm",
       draft.dataStore.name,
       `the copy of ${draft.member} is damaged: pages failed their checksum`,
     );
-  const heldBy = seen.replay?.heldBy ?? "";
-  if (heldBy !== "" && heldBy !== local.sight?.replay?.heldBy)
+  const heldBy = latest.replay?.heldBy ?? "";
+  if (heldBy !== "" && heldBy !== previous?.replay?.heldBy)
     note(turn, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${heldBy}`);
-  if (seen.outdated && haveSamePasswords(turn, draft, seen.passwords) && draft.member)
+  if (latest.outdated && haveSamePasswords(turn, draft, latest.passwords) && draft.member)
     turn.commands.push({ kind: "renew-passwords", member: draft.member });
-  logLowDiskSpace(turn, draft, seen);
-  const storage = observeStorage(local.storage, seen, startedAt, storagePolicyOf(turn.state.topology));
-  patchLocal(draft, { sight: seen, sightAt: startedAt, storage, late: lateOf(local, seen, startedAt) });
+  logLowDiskSpace(turn, draft, latest);
+  const storage = observeStorage(local.storage, latest, startedAt, storagePolicyOf(turn.state.topology));
+  patchLocal(draft, {
+    sight: latest,
+    sightAt: startedAt,
+    storage,
+    late: lastResponsiveOf(local, latest, startedAt),
+  });
 }
 
-function lateOf({ sight, late }: Local, seen: MemberInspection, startedAt: number): Local["late"] {
-  if (seen.state !== "hung") return undefined;
-  return sight?.state === "primary" ? { sight, since: startedAt } : late;
+function lastResponsiveOf(
+  { sight: inspection, late: lastResponsive }: LocalMemberState,
+  latest: MemberInspection,
+  startedAt: number,
+): LocalMemberState["late"] {
+  if (latest.state !== "hung") return undefined;
+  return inspection?.state === "primary" ? { sight: inspection, since: startedAt } : lastResponsive;
 }
 
 /**
@@ -55,16 +75,16 @@ function lateOf({ sight, late }: Local, seen: MemberInspection, startedAt: numbe
  */
 function haveSamePasswords(
   turn: Transition,
-  { dataStore, member, lease, tenure }: DataStoreDraft,
+  { dataStore, member, lease, tenure: holderState }: DataStoreDraft,
   passwords?: string,
 ): boolean {
-  if (!tenure || tenure.over || lease?.record.phase !== "committed") return false;
-  return copiesIn(dataStore).every(({ name, ...place }) => {
-    const given = reportOf(turn, hostOf(place), name)?.passwords;
+  if (!holderState || isGivingUp(holderState) || lease?.record.phase !== "committed") return false;
+  return copiesIn(dataStore).every(({ name, ...location }) => {
+    const reported = reportOf(turn, hostOf(location), name)?.passwords;
     // A lost witness may be the reason for the change. A WAL copy that could not be opened has no report.
-    const isLeftOut =
-      name === dataStore.walCopy?.name && (given === undefined || !isAlive(turn, hostOf(place)));
-    return name === member || given === passwords || isLeftOut;
+    const isExempt =
+      name === dataStore.walCopy?.name && (reported === undefined || !isAlive(turn, hostOf(location)));
+    return name === member || reported === passwords || isExempt;
   });
 }
 
@@ -75,12 +95,12 @@ export function handleMemberOutcome(
   outcome: MemberOutcome,
 ): void {
   const { local } = draft;
-  const lane = (["op", "guard"] as const).find((name) => local[name]?.id === id);
-  if (!lane) return;
-  const running = local[lane];
+  const slot = (["op", "guard"] as const).find((name) => local[name]?.id === id);
+  if (!slot) return;
+  const running = local[slot];
   const { timing } = turn.state;
   const ok = outcome.kind === "succeeded";
-  if (lane === "guard")
+  if (slot === "guard")
     patchLocal(draft, {
       guard: null,
       changedAt: turn.at,
@@ -122,16 +142,16 @@ function applyOperation(
   const ok = outcome.kind === "succeeded";
   const patchInspection = (patch: Partial<MemberInspection>) => {
     if (!draft.local.sight) return;
-    const sight = { ...draft.local.sight, ...patch };
-    if (isUrgentChange(draft.local.sight, sight)) turn.state.own = { ...turn.state.own, dirty: true };
-    patchLocal(draft, { sight });
+    const inspection = { ...draft.local.sight, ...patch };
+    if (isUrgentChange(draft.local.sight, inspection)) requestHeartbeat(turn);
+    patchLocal(draft, { sight: inspection });
   };
   switch (op.kind) {
     case "end":
       if (!ok) return;
       patchInspection({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
       // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
-      if (draft.tenure?.over) patchTenure(draft, { ended: true, nextRenewAt: turn.at });
+      if (isGivingUp(draft.tenure)) patchHolderState(draft, { ended: true, nextRenewAt: turn.at });
       return;
     case "switch-data":
       // After a failure, only an inspection can determine which data the member has.
@@ -186,7 +206,7 @@ function applyOperation(
       // RESTORE-4
       if (!ok && op.kind === "initialize" && op.restores) {
         if (outcome.kind === "failed") failRestore(turn, draft, because);
-        patchTenure(draft, { over: because });
+        giveUpLease(draft, because);
       }
       if (ok && outcome.position !== undefined && outcome.incarnation !== undefined) {
         patchInspection({
@@ -204,8 +224,8 @@ function applyOperation(
           restored: undefined,
           follows: undefined,
         });
-        if (op.kind === "initialize" && op.adopts) return patchTenure(draft, { adopted: true });
-        return patchTenure(draft, {
+        if (op.kind === "initialize" && op.adopts) return patchHolderState(draft, { adopted: true });
+        return patchHolderState(draft, {
           promoted: {
             position: outcome.position,
             incarnation: outcome.incarnation,
@@ -215,15 +235,15 @@ function applyOperation(
       }
       return;
     case "set-quorum":
-      if (ok) return patchTenure(draft, { configuredAt: turn.at });
+      if (ok) return patchHolderState(draft, { configuredAt: turn.at });
       // Either the old or the new set is in force. The published set is weaker than both (QUORUM-2), so assume only that one.
-      return patchTenure(draft, {
+      return patchHolderState(draft, {
         configured: draft.lease?.record.durable ?? { acknowledgements: 0, standbys: [] },
         configuredAt: turn.at,
       });
     case "freeze":
       patchInspection({ frozen: ok });
-      if (!ok) patchTenure(draft, { frozen: "" });
+      if (!ok) patchHolderState(draft, { frozen: "" });
       return;
     case "thaw":
       return patchInspection({ frozen: !ok });
@@ -246,16 +266,14 @@ function applyOperation(
         handleStepOutcome(turn, draft, "stop", "succeeded", "");
         // The member starts again only after its successor is up, since a start costs CPU and disk at the worst moment.
         patchLocal(draft, { retryAt: turn.at + turn.state.topology.profile.leaseMs });
-        return patchTenure(draft, {
+        return patchHolderState(draft, {
           over: describeHandover(draft.tenure?.change ?? null, turn.at),
           ended: true,
           finalPosition: outcome.position,
           nextRenewAt: turn.at,
         });
       }
-      return patchTenure(draft, {
-        over: `${draft.member} did not stop in order: ${because}`,
-      });
+      return giveUpLease(draft, `${draft.member} did not stop in order: ${because}`);
     default:
       return op satisfies never;
   }

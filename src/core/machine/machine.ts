@@ -25,8 +25,8 @@ import type { AgentEvent, WriteOutcome } from "./event.ts";
 import { adaptTiming, measureLateness } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
 import { renewGuards } from "./guards.ts";
-import { advanceOwnRecord, handleHeartbeatOutcome } from "./heartbeat.ts";
-import { advanceHolder, beginTenure } from "./holder.ts";
+import { advanceHeartbeat, handleHeartbeatOutcome } from "./heartbeat.ts";
+import { advanceHolder, initHolderState } from "./holder.ts";
 import {
   advanceIncident,
   handleIncidentOutcome,
@@ -39,7 +39,7 @@ import { handleExtensionRequest, handleExtensionResponse } from "./lease-extensi
 import { confirmTimedOutWrite, handleLeaseOutcome } from "./lease-write.ts";
 import { handleInspection, handleMemberOutcome } from "./local-member.ts";
 import { observationsDiffer, recordObservations } from "./observations.ts";
-import { rememberPublication } from "./publication.ts";
+import { savePublication } from "./publication.ts";
 import { handleDirectReport, handleStopReport, reportOf } from "./reports.ts";
 import { handleRequestOutcome, nextRequestRetryAt, retryRequestUpdates } from "./requests.ts";
 import {
@@ -59,8 +59,8 @@ import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.
 import { handleStepOutcome } from "./switchover.ts";
 import {
   type DataStoreDraft,
+  patchHolderState,
   patchLocal,
-  patchTenure,
   resetWake,
   type Tools,
   type Transition,
@@ -77,9 +77,9 @@ export function transition(state: AgentState, event: AgentEvent, tools: Tools): 
   handleEvent(turn, event);
   adaptTiming(turn, state);
   advanceRouting(turn);
-  advanceOwnRecord(turn);
+  advanceHeartbeat(turn);
   retryRequestUpdates(turn);
-  turn.state.wakeAt = earliest(turn);
+  turn.state.wakeAt = nextWakeAt(turn);
   return { state: turn.state, commands: turn.commands };
 }
 
@@ -200,8 +200,8 @@ function handleRecord(turn: Transition, key: string, revision: number, record: u
         ...turn.state.agents,
         [name]: { record: agent, revision, seenAt: turn.at, aliveSince },
       };
-      const isHeardAgain = before?.aliveSince === before?.seenAt;
-      if (isHeardAgain || !before || observationsDiffer(before.record, agent)) touchHealth(turn);
+      const isSecondHeartbeat = before?.aliveSince === before?.seenAt;
+      if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent)) touchHealth(turn);
       touchDistances(turn, before?.record, agent);
       if (isBehind(turn, agent.applied)) touchRouting(turn);
       return forAll(turn, () => {});
@@ -335,9 +335,11 @@ function applyConfirmedWrite(
     case "bootstrap":
     case "claim": {
       openIncident(turn, draft, before, write);
-      beginTenure(draft, record, turn.at, write.sentAt, initialQuorum(turn, draft, before));
+      initHolderState(draft, record, turn.at, write.sentAt, initialQuorum(turn, draft, before));
       // The claim counts as a renewal (LEASE-1). Another one so soon would only delay the commit.
-      return patchTenure(draft, { nextRenewAt: write.sentAt + turn.state.topology.profile.freezeMs / 2 });
+      return patchHolderState(draft, {
+        nextRenewAt: write.sentAt + turn.state.topology.profile.freezeMs / 2,
+      });
     }
     case "commit":
       markStep(turn, draft, "commit", "succeeded");
@@ -364,7 +366,7 @@ function advance(turn: Transition, draft: DataStoreDraft): void {
   resetWake(draft);
   if (!turn.state.storeLoaded) return;
   const lease = draft.lease;
-  rememberPublication(turn, draft);
+  savePublication(turn, draft);
   const phase = lease?.record.phase;
   const isHolder = draft.member !== null && lease?.record.holder === draft.member;
   if (isHolder && (phase === "claimed" || phase === "committed")) advanceHolder(turn, draft);
@@ -372,38 +374,38 @@ function advance(turn: Transition, draft: DataStoreDraft): void {
   advanceIncident(turn, draft);
 }
 
-function forOne(turn: Transition, current: DataStoreState, take: (draft: DataStoreDraft) => void): void {
-  forEach(turn, [current], take);
+function forOne(turn: Transition, current: DataStoreState, update: (draft: DataStoreDraft) => void): void {
+  forEach(turn, [current], update);
 }
 
-function forAll(turn: Transition, take: (draft: DataStoreDraft) => void): void {
-  forEach(turn, Object.values(turn.state.dataStores), take);
+function forAll(turn: Transition, update: (draft: DataStoreDraft) => void): void {
+  forEach(turn, Object.values(turn.state.dataStores), update);
 }
 
 /** Runs the data stores one after the other, so that each sees the results of those before it. */
 function forEach(
   turn: Transition,
   dataStores: readonly DataStoreState[],
-  take: (draft: DataStoreDraft) => void,
+  update: (draft: DataStoreDraft) => void,
 ): void {
   const next = { ...turn.state.dataStores };
   turn.state.dataStores = next;
   for (const current of dataStores) {
     const draft: DataStoreDraft = { ...current };
-    take(draft);
+    update(draft);
     advance(turn, draft);
     next[current.dataStore.name] = draft;
   }
 }
 
-function forMember(turn: Transition, member: string, take: (draft: DataStoreDraft) => void): void {
+function forMember(turn: Transition, member: string, update: (draft: DataStoreDraft) => void): void {
   const current = Object.values(turn.state.dataStores).find((candidate) => candidate.member === member);
-  if (current) forOne(turn, current, take);
+  if (current) forOne(turn, current, update);
 }
 
-function earliest(turn: Transition): number {
-  const { own, routing, storeLoaded, dataStores } = turn.state;
-  let at = storeLoaded && !own.pending ? own.nextBeatAt : NEVER;
+function nextWakeAt(turn: Transition): number {
+  const { own: heartbeat, routing, storeLoaded, dataStores } = turn.state;
+  let at = storeLoaded && !heartbeat.pending ? heartbeat.nextBeatAt : NEVER;
   at = Math.min(at, routing.applyAt, nextRequestRetryAt(turn.state));
   if (storeLoaded && routing.stale && routing.pending === null) at = Math.min(at, nextTableAt(routing));
   for (const current of Object.values(dataStores)) at = Math.min(at, current.wakeAt);

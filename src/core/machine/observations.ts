@@ -23,20 +23,24 @@ interface Observations {
 /** Stores new observations. Returns whether any target's health changed. */
 export function recordObservations(
   turn: Transition,
-  told: Readonly<Record<string, Observation>>,
+  updates: Readonly<Record<string, Observation>>,
   unlisted?: "up",
 ): boolean {
   const { state } = turn;
   const before = state.sees;
-  const rest = unlisted ?? state.unlisted;
-  const isNews = Object.entries(told).some(([target, sight]) => (before[target] ?? state.unlisted) !== sight);
-  if (!isNews && rest === state.unlisted) return false;
-  const sees = Object.entries({ ...before, ...told });
-  state.sees = Object.fromEntries(rest === undefined ? sees : sees.filter(([, sight]) => sight !== rest));
-  if (rest !== undefined) state.unlisted = rest;
+  const defaultHealth = unlisted ?? state.unlisted;
+  const hasChanged = Object.entries(updates).some(
+    ([target, health]) => (before[target] ?? state.unlisted) !== health,
+  );
+  if (!hasChanged && defaultHealth === state.unlisted) return false;
+  const sees = Object.entries({ ...before, ...updates });
+  state.sees = Object.fromEntries(
+    defaultHealth === undefined ? sees : sees.filter(([, health]) => health !== defaultHealth),
+  );
+  if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
-  if (isNews && !outgrowsFirstVersion(state.topology)) state.own = { ...state.own, dirty: true };
-  return isNews;
+  if (hasChanged && !outgrowsFirstVersion(state.topology)) state.own = { ...state.own, dirty: true };
+  return hasChanged;
 }
 
 /**
@@ -45,19 +49,19 @@ export function recordObservations(
  */
 export function reportedObservations(turn: Transition): Observations {
   const { topology, agents } = turn.state;
-  const own = ownObservations(turn);
-  const isShort =
+  const local = localObservations(turn);
+  const omitsHealthy =
     outgrowsFirstVersion(topology) ||
     (everyAgentReads(turn.state, "unlisted-sights") &&
       votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest));
-  return isShort ? own : { sees: allObservations(topology, own) };
+  return omitsHealthy ? local : { sees: allObservations(topology, local) };
 }
 
 /** VERDICT-2 needs to know whether a vantage point sees everything down. It then lists every target, and omits `unlisted`. */
-function ownObservations({ state }: Transition): Observations {
+function localObservations({ state }: Transition): Observations {
   const { topology, sees, unlisted } = state;
-  const isRest = unlisted !== undefined && Object.keys(sees).length < countTargets(topology);
-  return isRest ? { sees, unlisted } : { sees };
+  const hasUnlisted = unlisted !== undefined && Object.keys(sees).length < countTargets(topology);
+  return hasUnlisted ? { sees, unlisted } : { sees };
 }
 
 /** Expands `unlisted` into an entry for every target. */
@@ -77,10 +81,10 @@ export function statusObservations(
   { topology, self, agents, sees, unlisted }: AgentState,
   region: RegionName,
 ) {
-  const told = region === self ? { sees, unlisted, topology: topology.digest } : agents[region]?.record;
-  if (told === undefined) return {};
-  const isShort = outgrowsFirstVersion(topology) || told.topology !== topology.digest;
-  return isShort ? told.sees : allObservations(topology, told);
+  const reported = region === self ? { sees, unlisted, topology: topology.digest } : agents[region]?.record;
+  if (reported === undefined) return {};
+  const omitsHealthy = outgrowsFirstVersion(topology) || reported.topology !== topology.digest;
+  return omitsHealthy ? reported.sees : allObservations(topology, reported);
 }
 
 export function observationsDiffer(before: AgentRecord, now: AgentRecord): boolean {
@@ -98,10 +102,10 @@ export function observationsDiffer(before: AgentRecord, now: AgentRecord): boole
  */
 export function vantageOf(turn: Transition, region: RegionName): Vantage {
   const { self, topology, agents } = turn.state;
-  if (region === self) return { region, fresh: true, ...ownObservations(turn) };
-  const seen = agents[region];
-  const fresh = seen !== undefined && seen.aliveSince < seen.seenAt && isAlive(turn, region);
-  const { sees = {}, unlisted, topology: digest } = seen?.record ?? {};
+  if (region === self) return { region, fresh: true, ...localObservations(turn) };
+  const agent = agents[region];
+  const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, region);
+  const { sees = {}, unlisted, topology: digest } = agent?.record ?? {};
   // `unlisted` has a meaning only if that agent has the same topology.
   return { region, fresh, sees, ...(unlisted && digest === topology.digest && { unlisted }) };
 }

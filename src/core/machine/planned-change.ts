@@ -9,7 +9,7 @@ import { drainedRegions, regionsInMaintenance } from "./drains.ts";
 import { writeRequest } from "./requests.ts";
 import { confirmedReports, reachableReports } from "./restart-reports.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, isAlive, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isAlive, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */
 const lagMaxBytes = 16 * 1024 * 1024;
@@ -24,7 +24,7 @@ export function evaluateSwitchover(
   lease: LeaseRecord,
   request: RequestRecord,
 ): SwitchoverDecision {
-  const { sight } = draft.local;
+  const { sight: inspection } = draft.local;
   return decideSwitchover({
     request: { ...request, toRegion: wantedRegion(draft, request) },
     lease,
@@ -33,9 +33,9 @@ export function evaluateSwitchover(
     drained: drainedRegions(turn.state),
     inMaintenance: regionsInMaintenance(turn.state),
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-    reports: sight?.waitsFor ? confirmedReports(turn, draft) : reachableReports(turn, draft),
+    reports: inspection?.waitsFor ? confirmedReports(turn, draft) : reachableReports(turn, draft),
     silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(turn, host))),
-    position: sight?.position ?? 0,
+    position: inspection?.position ?? 0,
     lagMaxBytes,
   });
 }
@@ -57,18 +57,18 @@ export function awaitReadiness(
   { epoch }: LeaseRecord,
   because: string,
 ): boolean {
-  const { since = seenAt, saidAt = Number.NEGATIVE_INFINITY } = draft.tenure ?? {};
+  const { since = seenAt, saidAt: reportedAt = Number.NEGATIVE_INFINITY } = draft.tenure ?? {};
   const until = Math.max(seenAt, since) + readyWithinMs;
   if (until <= turn.at) return false;
   draft.holding = `the ${request.kind} waits: ${because}`;
   wakeBy(draft, until);
   const detail = `waits: ${because}`;
   if (request.detail === detail) return true;
-  if (turn.at < saidAt + reportEveryMs) {
-    wakeBy(draft, saidAt + reportEveryMs);
+  if (turn.at < reportedAt + reportEveryMs) {
+    wakeBy(draft, reportedAt + reportEveryMs);
     return true;
   }
-  patchTenure(draft, { saidAt: turn.at });
+  patchHolderState(draft, { saidAt: turn.at });
   // Pin the request to this epoch: after another change of primary, operators no longer expect it to run.
   writeRequest(turn, { ...request, ifEpoch: epoch }, revision, "pending", detail);
   return true;

@@ -9,17 +9,18 @@
  *
  * No step waits until members have saved the number: that takes milliseconds, and restoring a store takes longer.
  */
-import { rememberedPublication } from "../decide/claim.ts";
+import { highestSavedPublication } from "../decide/claim.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { reportsOf } from "./reports.ts";
 import { type DataStoreDraft, patchLocal, type Transition } from "./turn.ts";
 
-export function rememberPublication(turn: Transition, draft: DataStoreDraft): void {
+export function savePublication(turn: Transition, draft: DataStoreDraft): void {
   const { lease, member, local } = draft;
+  const inspection = local.sight;
   const { primary, durable } = lease?.record ?? {};
-  if (!member || !primary || !durable || local.sight?.floor !== primary.epoch) return;
+  if (!member || !primary || !durable || inspection?.floor !== primary.epoch) return;
   const publication = durable.publication ?? 0;
-  if (publication <= (local.sight.publication ?? 0) || turn.at < local.rememberAt) return;
+  if (publication <= (inspection.publication ?? 0) || turn.at < local.rememberAt) return;
   // An inspection shows whether the number is on disk. If not, the agent tries again.
   patchLocal(draft, { rememberAt: turn.at + turn.state.timing.retryMs });
   turn.commands.push({ kind: "remember", member, epoch: primary.epoch, publication });
@@ -27,13 +28,13 @@ export function rememberPublication(turn: Transition, draft: DataStoreDraft): vo
 
 /** PUBLISH-2: whether a member remembers a higher number than this primary has published. */
 export function isOutdated(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  return (record.durable.publication ?? 0) < remembered(turn, draft, record);
+  return (record.durable.publication ?? 0) < highestSaved(turn, draft, record);
 }
 
 export function nextPublication(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): number {
-  return Math.max(record.durable.publication ?? 0, remembered(turn, draft, record)) + 1;
+  return Math.max(record.durable.publication ?? 0, highestSaved(turn, draft, record)) + 1;
 }
 
-function remembered(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): number {
-  return rememberedPublication(reportsOf(turn, draft), record.epoch);
+function highestSaved(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): number {
+  return highestSavedPublication(reportsOf(turn, draft), record.epoch);
 }

@@ -12,12 +12,12 @@ import { orderGate } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
-import type { Tenure } from "./state.ts";
+import type { HolderState } from "./state.ts";
 import {
   type DataStoreDraft,
   note,
+  patchHolderState,
   patchLocal,
-  patchTenure,
   runOp,
   type Transition,
   wakeBy,
@@ -25,41 +25,41 @@ import {
 
 /** HOLDER-2. */
 export function relinquish(turn: Transition, draft: DataStoreDraft): void {
-  const { tenure, lease, member, local } = draft;
-  if (!tenure || !lease || !member) return;
-  if (tenure.gateOpen) orderGate(turn, draft, "closed");
-  if (!tenure.ended) {
+  const { tenure: holderState, lease, member, local } = draft;
+  if (!holderState || !lease || !member) return;
+  if (holderState.gateOpen) orderGate(turn, draft, "closed");
+  if (!holderState.ended) {
     if (local.guard?.op.kind === "end") return;
     if (turn.at < local.guardRetryAt) return wakeBy(draft, local.guardRetryAt);
     note(
       turn,
       "alarm",
       draft.dataStore.name,
-      `${draft.member} stops being primary of epoch ${tenure.epoch}: ${tenure.over}`,
+      `${draft.member} stops being primary of epoch ${holderState.epoch}: ${holderState.over}`,
     );
     return runOp(turn, draft, { kind: "end" }, turn.state.timing.endWithinMs);
   }
   if (draft.write && draft.write.purpose !== "renew") return;
-  if (mayBePrimaryElsewhere(turn, draft, tenure, lease)) return;
+  if (mayBePrimaryElsewhere(turn, draft, holderState, lease)) return;
   // Retry immediately against a new revision, and after a pause against the same one.
-  if (turn.at < tenure.nextRenewAt && tenure.vacatedOn === lease.revision)
-    return wakeBy(draft, tenure.nextRenewAt);
-  patchTenure(draft, { nextRenewAt: turn.at + turn.state.timing.askEveryMs, vacatedOn: lease.revision });
+  if (turn.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
+    return wakeBy(draft, holderState.nextRenewAt);
+  patchHolderState(draft, { nextRenewAt: turn.at + turn.state.timing.askEveryMs, vacatedOn: lease.revision });
   // Supersede a renewal in flight. Waiting for it would double the delay with a distant store.
   const record = draft.write?.record ?? lease.record;
-  const final = tenure.finalPosition;
+  const final = holderState.finalPosition;
   const isCrash = final === null && lease.record.phase === "committed";
   const durable = final === null ? record.durable : { ...record.durable, position: final, final: true };
-  if (final !== null && tenure.change?.inPlace === "restore")
-    return claimRestored(turn, draft, lease, { ...record, durable }, tenure.change.request);
+  if (final !== null && holderState.change?.inPlace === "restore")
+    return claimRestored(turn, draft, lease, { ...record, durable }, holderState.change.request);
   writeLease(turn, draft, "vacate", {
     ...record,
     ...(isRestoring(record) && { restored: undefined }),
     phase: "vacant",
-    basis: isCrash ? announceStop(turn, draft, tenure, lease.revision) : record.basis,
+    basis: isCrash ? announceStop(turn, draft, holderState, lease.revision) : record.basis,
     renewal: record.renewal + 1,
     durable,
-    because: tenure.over,
+    because: holderState.over,
   });
   if (final === null) patchLocal(draft, { failures: 0 });
 }
@@ -68,14 +68,14 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
 function mayBePrimaryElsewhere(
   turn: Transition,
   draft: DataStoreDraft,
-  { unseenSince, epoch }: Tenure,
+  { unseenSince: watchingSince, epoch }: HolderState,
   { record, seenAt }: SeenLease,
 ): boolean {
-  if (unseenSince === undefined || epoch <= draft.local.firedEpoch) return false;
-  const { storeHeardAt, timing, topology } = turn.state;
+  if (watchingSince === undefined || epoch <= draft.local.firedEpoch) return false;
+  const { storeHeardAt: storeRespondedAt, timing, topology } = turn.state;
   // Without the store, a holder can continue on its peers' promises (LEASE-6), so the wait restarts.
-  const since = storeHeardAt + timing.storeLostMs < turn.at ? turn.at : Math.max(unseenSince, seenAt);
-  if (since !== unseenSince) patchTenure(draft, { unseenSince: since });
+  const since = storeRespondedAt + timing.storeLostMs < turn.at ? turn.at : Math.max(watchingSince, seenAt);
+  if (since !== watchingSince) patchHolderState(draft, { unseenSince: since });
   const until = since + observedMs(record, topology.profile);
   if (until <= turn.at) return false;
   draft.holding = `${draft.member} is not primary here: waiting for a full lease in which no other host renews it`;
@@ -90,11 +90,11 @@ function mayBePrimaryElsewhere(
 function announceStop(
   turn: Transition,
   draft: DataStoreDraft,
-  { epoch, endBasis }: Tenure,
+  { epoch, endBasis }: HolderState,
   revision: Revision,
 ): Revision {
   const basis = endBasis ?? -revision;
-  patchTenure(draft, { endBasis: basis });
+  patchHolderState(draft, { endBasis: basis });
   notifyPeers(turn, draft, { epoch, basis });
   return basis;
 }

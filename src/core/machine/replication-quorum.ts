@@ -18,58 +18,67 @@ import { standbyRole } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { regionsExcludedFromQuorum, regionsInMaintenance } from "./drains.ts";
-import { advanceRemote, withFollowers } from "./followers.ts";
+import { advanceRemoteRpo, withFollowers } from "./followers.ts";
 import { suspendsQuorum } from "./guards.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { isReseedRequested } from "./reseed.ts";
 import { enforceRpo } from "./rpo.ts";
-import { type DataStoreDraft, isAlive, note, patchTenure, runOp, type Transition, wakeBy } from "./turn.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  isGivingUp,
+  note,
+  patchHolderState,
+  runOp,
+  type Transition,
+  wakeBy,
+} from "./turn.ts";
 
 export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure, local } = draft;
-  const sight = local.sight;
-  if (!tenure || tenure.over || sight?.state !== "primary") return;
+  const { tenure: holderState, local } = draft;
+  const inspection = local.sight;
+  if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
   if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(turn, draft, record);
-  advanceRemote(turn, draft, record);
-  if (suspendsQuorum(tenure) || tenure.frozen || draft.local.guard || sight.frozen) return;
-  const real = sight.waitsFor;
+  advanceRemoteRpo(turn, draft, record);
+  if (suspendsQuorum(holderState) || holderState.frozen || draft.local.guard || inspection.frozen) return;
+  const actual = inspection.waitsFor;
   // If PostgreSQL refuses the agent's connection, its standbys are unknown. They may all stream, so leave them published.
-  if (real === null) return;
+  if (actual === null) return;
   // A stalled primary may stop sending, and could not apply a new set. A failover needs the standbys that are published now.
   if (local.storage?.report.waitingMs !== undefined) return;
 
   const wanted = wantedSet(turn, draft, record);
   const published: QuorumSet = record.durable;
-  const next = nextQuorumStep(published, tenure.configured, wanted);
+  const next = nextQuorumStep(published, holderState.configured, wanted);
   if (next.kind === "done") {
     // After a restart of this agent, or a manual change, PostgreSQL may wait for other standbys than the state says.
-    const believed = tenure.configured.standbys.map((copy) => copy.member);
-    const isInForce = local.sightAt > tenure.configuredAt;
-    const hasOthers = !real.standbys.every((name) => believed.includes(name));
+    const expected = holderState.configured.standbys.map((copy) => copy.member);
+    const isInForce = local.sightAt > holderState.configuredAt;
+    const hasOthers = !actual.standbys.every((name) => expected.includes(name));
     const differs =
       isInForce &&
-      (real.acknowledgements !== tenure.configured.acknowledgements ||
-        real.standbys.length !== believed.length ||
+      (actual.acknowledgements !== holderState.configured.acknowledgements ||
+        actual.standbys.length !== expected.length ||
         hasOthers);
     // QUORUM-1
-    if (differs && (hasOthers || real.acknowledgements < tenure.configured.acknowledgements)) {
-      if (tenure.looseTo !== Number.POSITIVE_INFINITY)
+    if (differs && (hasOthers || actual.acknowledgements < holderState.configured.acknowledgements)) {
+      if (holderState.looseTo !== Number.POSITIVE_INFINITY)
         note(
           turn,
           "warning",
           draft.dataStore.name,
-          `synchronous_standby_names was changed outside Holdfast: commits waited for ${real.acknowledgements} standby(s)${hasOthers ? ` (${real.standbys.join(", ")})` : ""}, and wait for ${tenure.configured.acknowledgements} again`,
+          `synchronous_standby_names was changed outside Holdfast: commits waited for ${actual.acknowledgements} standby(s)${hasOthers ? ` (${actual.standbys.join(", ")})` : ""}, and wait for ${holderState.configured.acknowledgements} again`,
         );
-      patchTenure(draft, { looseTo: Number.POSITIVE_INFINITY });
-    } else if (isInForce && tenure.looseTo === Number.POSITIVE_INFINITY)
-      patchTenure(draft, { looseTo: sight.inserted });
+      patchHolderState(draft, { looseTo: Number.POSITIVE_INFINITY });
+    } else if (isInForce && holderState.looseTo === Number.POSITIVE_INFINITY)
+      patchHolderState(draft, { looseTo: inspection.inserted });
     // TRAP-8, as below.
     if (differs && !local.op && !hasUnconfirmedWrite(draft) && turn.at >= local.retryAt)
-      configure(turn, draft, tenure.configured);
+      configure(turn, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
-    const isLoose = isInForce && record.durable.position < (draft.tenure?.looseTo ?? 0);
-    if (differs || !(isLoose || isOutdated(turn, draft, record))) return;
+    const hasUnderReplicatedWrites = isInForce && record.durable.position < (draft.tenure?.looseTo ?? 0);
+    if (differs || !(hasUnderReplicatedWrites || isOutdated(turn, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
     if (local.op || hasUnconfirmedWrite(draft)) return;
@@ -81,13 +90,13 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   const set = next.kind === "publish" ? next.set : wanted;
   // Writes from before the new set took effect may be only on other standbys. So the published position must be measured
   // after that moment, and a standby below it is not trusted (PROOF-3).
-  const strengthened = sameSet(set, tenure.configured);
-  if (strengthened && local.sightAt <= tenure.configuredAt) return;
+  const strengthened = sameSet(set, holderState.configured);
+  if (strengthened && local.sightAt <= holderState.configuredAt) return;
   const position = strengthened
-    ? Math.max(record.durable.position, set.acknowledgements > 0 ? sight.inserted : sight.position)
+    ? Math.max(record.durable.position, set.acknowledgements > 0 ? inspection.inserted : inspection.position)
     : record.durable.position;
-  const lost = set.acknowledgements < draft.dataStore.acknowledgements;
-  if (lost && set.acknowledgements < record.durable.acknowledgements)
+  const isBelowRequired = set.acknowledgements < draft.dataStore.acknowledgements;
+  if (isBelowRequired && set.acknowledgements < record.durable.acknowledgements)
     note(
       turn,
       "alarm",
@@ -122,7 +131,7 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
     turn.state.timing.endWithinMs,
   );
   // The new set is in force only after its confirmation. A position from before says nothing about it.
-  patchTenure(draft, { configured: set, configuredAt: NEVER });
+  patchHolderState(draft, { configured: set, configuredAt: NEVER });
 }
 
 /**
@@ -140,17 +149,18 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
  *   to wait for its seal too.
  */
 function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
-  const { dataStore, local, tenure } = draft;
+  const { dataStore, local, tenure: holderState } = draft;
+  const inspection = local.sight;
   const detachedSince: Record<string, number> = {};
   const intact = { standbys: [] as CopyRef[], attached: 0 };
   const spare = { standbys: [] as CopyRef[], attached: 0 };
   const wal = { standbys: [] as CopyRef[], attached: 0 };
   const fallback = { standbys: [] as CopyRef[], attached: 0 };
-  const leaving = regionsInMaintenance(turn.state);
-  const givenUp = regionsExcludedFromQuorum(turn.state);
+  const inMaintenance = regionsInMaintenance(turn.state);
+  const excluded = regionsExcludedFromQuorum(turn.state);
   const policy = storagePolicyOf(turn.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
-  const isStoreHeard = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
+  const isStoreAvailable = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
   const lost = onLostHosts(turn, draft, record);
   for (const member of copiesIn(dataStore)) {
     if (member.name === draft.member || lost.includes(member.name)) continue;
@@ -159,43 +169,43 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
     const isWalCopy = member === dataStore.walCopy;
     if (isWalCopy && !everyAgentReads(turn.state, "wal-copies")) continue;
     const streaming =
-      local.sight?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
+      inspection?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
     const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
     if (report?.damaged && isReseedRequested(turn, draft, member)) continue;
-    if (isInAnyScope(givenUp, member) && !dataStore.strict) continue;
+    if (isInAnyScope(excluded, member) && !dataStore.strict) continue;
     const hasBadStorage =
       isAlive(turn, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
     if (hasBadStorage && !dataStore.strict) continue;
     const isAttached =
-      streaming && report !== undefined && report.epoch === tenure?.epoch && report.seal === null;
-    const isManaged = isAttached && (isAlive(turn, hostOf(member)) || !isStoreHeard);
+      streaming && report !== undefined && report.epoch === holderState?.epoch && report.seal === null;
+    const isManaged = isAttached && (isAlive(turn, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
-    const since = tenure?.detachedSince[member.name] ?? turn.at;
-    const until = since + (isInAnyScope(leaving, member) ? 0 : turn.state.timing.redundancyWaitMs);
+    const since = holderState?.detachedSince[member.name] ?? turn.at;
+    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : turn.state.timing.redundancyWaitMs);
     if (!isManaged) detachedSince[member.name] = since;
-    const isGone = !isManaged && until <= turn.at;
-    const usualRank = isWalCopy ? wal : intact;
-    const rank = isGone || hasBadStorage || isSpare(turn, draft, member) ? spare : usualRank;
-    if (role === "fallback" && rank === spare) continue;
-    const side = role === "fallback" ? fallback : rank;
-    const counted = record.durable.standbys.find((copy) => copy.member === member.name);
+    const isPastGrace = !isManaged && until <= turn.at;
+    const usualTier = isWalCopy ? wal : intact;
+    const healthTier = isPastGrace || hasBadStorage || isSpare(turn, draft, member) ? spare : usualTier;
+    if (role === "fallback" && healthTier === spare) continue;
+    const tier = role === "fallback" ? fallback : healthTier;
+    const published = record.durable.standbys.find((copy) => copy.member === member.name);
     if (isAttached && report.incarnation) {
-      side.attached++;
-      side.standbys.push({ member: member.name, incarnation: report.incarnation });
-      if (!isManaged && !isGone) wakeBy(draft, until);
-    } else if (counted && !isGone) {
-      side.standbys.push(counted);
+      tier.attached++;
+      tier.standbys.push({ member: member.name, incarnation: report.incarnation });
+      if (!isManaged && !isPastGrace) wakeBy(draft, until);
+    } else if (published && !isPastGrace) {
+      tier.standbys.push(published);
       wakeBy(draft, until);
     }
   }
-  patchTenure(draft, { detachedSince });
+  patchHolderState(draft, { detachedSince });
   const needed = dataStore.acknowledgements;
-  const sides = needed < intact.attached ? [intact] : [intact, wal];
-  if (intact.attached + wal.attached < needed) sides.push(spare);
-  const counting = sides.flatMap((side) => side.standbys);
+  const tiers = needed < intact.attached ? [intact] : [intact, wal];
+  if (intact.attached + wal.attached < needed) tiers.push(spare);
+  const counting = tiers.flatMap((tier) => tier.standbys);
   // SURVIVE-1
   const standbys = counting.length > 0 ? counting : fallback.standbys;
-  const attached = sides.reduce((sum, side) => sum + side.attached, 0);
+  const attached = tiers.reduce((sum, tier) => sum + tier.attached, 0);
   const acknowledgements = Math.min(dataStore.acknowledgements, standbys.length);
   if (dataStore.strict && attached < dataStore.acknowledgements)
     return { acknowledgements: record.durable.acknowledgements, standbys: record.durable.standbys };
@@ -209,21 +219,21 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
 function onLostHosts(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly MemberName[] {
   const {
     dataStore,
-    tenure,
-    local: { sight },
+    tenure: holderState,
+    local: { sight: inspection },
   } = draft;
-  if (!dataStore.survive || dataStore.strict || !sight) return [];
-  const behind = sight.replicas
-    .filter(({ flushed }) => flushed < sight.position)
+  if (!dataStore.survive || dataStore.strict || !inspection) return [];
+  const behind = inspection.replicas
+    .filter(({ flushed }) => flushed < inspection.position)
     .map(({ member, flushed }) => {
-      const before = tenure?.behind?.[member];
+      const before = holderState?.behind?.[member];
       return [member, before?.flushed === flushed ? before : { flushed, since: turn.at }] as const;
     });
-  patchTenure(draft, { behind: Object.fromEntries(behind) });
+  patchHolderState(draft, { behind: Object.fromEntries(behind) });
   const { leaseMs } = inForce(record, turn.state.topology.profile);
   return behind.flatMap(([member, { since }]) => {
-    const heardAt = turn.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
-    return Math.max(since, heardAt) + leaseMs < draft.local.sightAt ? [member] : [];
+    const heartbeatAt = turn.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
+    return Math.max(since, heartbeatAt) + leaseMs < draft.local.sightAt ? [member] : [];
   });
 }
 
@@ -244,15 +254,15 @@ export function isSpare(
 /** Position up to which enough published standbys have every write. It never goes down (TRAP-5). */
 export function publishedPosition(draft: DataStoreDraft): Lsn {
   const durable = draft.lease?.record.durable;
-  const sight = draft.local.sight;
-  if (!durable || sight?.state !== "primary") return 0;
+  const inspection = draft.local.sight;
+  if (!durable || inspection?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
-  if (count === 0) return sight.position;
+  if (count === 0) return inspection.position;
   // The RPO covers the loss of the region, so a standby in the same region does not advance the position.
-  const home = regionOf(draft.dataStore, draft.member ?? "");
-  const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== home);
+  const primaryRegion = regionOf(draft.dataStore, draft.member ?? "");
+  const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== primaryRegion);
   const flushed = (durable.acknowledgements === 0 && remote.length > 0 ? remote : durable.standbys)
-    .map((copy) => sight.replicas.find((replica) => replica.member === copy.member)?.flushed ?? 0)
+    .map((copy) => inspection.replicas.find((replica) => replica.member === copy.member)?.flushed ?? 0)
     .sort((a, b) => b - a);
   return flushed[count - 1] ?? 0;
 }
@@ -262,20 +272,26 @@ export function withFlushed(
   { lease, local }: DataStoreDraft,
   standbys: readonly CopyRef[],
 ): readonly CopyRef[] {
+  const inspection = local.sight;
   return standbys.map((copy) => {
     const { member, incarnation } = copy;
-    const known = lease?.record.durable.standbys.find(
+    const published = lease?.record.durable.standbys.find(
       (other) => other.member === member && other.incarnation === incarnation,
     );
-    const seen = local.sight?.replicas.find((replica) => replica.member === member);
-    const flushed = Math.max(known?.flushed ?? 0, seen?.flushed ?? 0);
+    const stream = inspection?.replicas.find((replica) => replica.member === member);
+    const flushed = Math.max(published?.flushed ?? 0, stream?.flushed ?? 0);
     return flushed > 0 ? { ...copy, flushed } : copy;
   });
 }
 
 /** The asynchronous standbys that stream or are already published. A corrupt one counts only if no intact one streams. */
-function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly CopyRef[] {
-  const { dataStore, local, tenure } = draft;
+function asynchronousStandbys(
+  turn: Transition,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): readonly CopyRef[] {
+  const { dataStore, local, tenure: holderState } = draft;
+  const inspection = local.sight;
   const intact: CopyRef[] = [];
   const damaged: CopyRef[] = [];
   let intactStreams = false;
@@ -283,31 +299,33 @@ function copiesOf(turn: Transition, draft: DataStoreDraft, record: LeaseRecord):
     if (member.name === draft.member) continue;
     const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
     const standbys = report?.damaged ? damaged : intact;
-    const streaming = local.sight?.replicas.some(
+    const streaming = inspection?.replicas.some(
       (replica) => replica.member === member.name && replica.streaming,
     );
-    const counted = record.durable.standbys.find((copy) => copy.member === member.name);
-    if (streaming && report?.incarnation && report.epoch === tenure?.epoch) {
+    const published = record.durable.standbys.find((copy) => copy.member === member.name);
+    if (streaming && report?.incarnation && report.epoch === holderState?.epoch) {
       standbys.push({ member: member.name, incarnation: report.incarnation });
       intactStreams ||= !report.damaged;
-    } else if (counted) standbys.push(counted);
+    } else if (published) standbys.push(published);
   }
   return intactStreams ? intact : [...intact, ...damaged];
 }
 
 /** An asynchronous primary that has never had a standby enforces no RPO. */
 export function tracksRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  return draft.dataStore.replication === "synchronous" || copiesOf(turn, draft, record).length > 0;
+  return (
+    draft.dataStore.replication === "synchronous" || asynchronousStandbys(turn, draft, record).length > 0
+  );
 }
 
 /** Publishes the standbys, and enforces the RPO. */
 function advanceAsynchronous(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure } = draft;
-  if (!tenure) return;
-  const standbys = copiesOf(turn, draft, record);
+  const { tenure: holderState } = draft;
+  if (!holderState) return;
+  const standbys = asynchronousStandbys(turn, draft, record);
   const wanted: QuorumSet = { acknowledgements: 0, standbys };
   const isNew = !sameSet(record.durable, wanted) || isOutdated(turn, draft, record);
-  if (isNew && !draft.write && !suspendsQuorum(tenure))
+  if (isNew && !draft.write && !suspendsQuorum(holderState))
     writeLease(turn, draft, "publish", {
       ...record,
       renewal: record.renewal + 1,

@@ -20,21 +20,21 @@ import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
 export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: DirectReport["ended"]): void {
-  const report = ownReport(draft);
+  const report = localReport(draft);
   if (!draft.member || !report) return;
   const others = copiesIn(draft.dataStore).filter(({ name }) => name !== draft.member);
-  const { boot, own } = turn.state;
+  const { boot, own: heartbeat } = turn.state;
   turn.commands.push({
     kind: "tell-seal",
     regions: [...new Set(others.map(hostOf))],
     member: draft.member,
-    told: { boot, beat: own.beat, report, ...(ended && { ended }) },
+    told: { boot, beat: heartbeat.beat, report, ...(ended && { ended }) },
     timeoutMs: turn.state.timing.storeTimeoutMs,
   });
 }
 
-export function handleDirectReport(turn: Transition, member: string, told: DirectReport): void {
-  if (told.report.seal !== null) turn.state.told = { ...turn.state.told, [member]: told };
+export function handleDirectReport(turn: Transition, member: string, directReport: DirectReport): void {
+  if (directReport.report.seal !== null) turn.state.told = { ...turn.state.told, [member]: directReport };
 }
 
 export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: DirectReport): void {
@@ -45,9 +45,10 @@ export function handleStopReport(draft: DataStoreDraft, member: string, { boot, 
 /** The latest report about the member of another host. */
 export function reportOf(turn: Transition, host: HostName, member: string): MemberReport | undefined {
   const record = turn.state.agents[host]?.record;
-  const told = turn.state.told[member];
-  const isNewer = told !== undefined && told.boot === record?.boot && record.beat <= told.beat;
-  return isNewer ? told.report : record?.members[member];
+  const directReport = turn.state.told[member];
+  const isNewer =
+    directReport !== undefined && directReport.boot === record?.boot && record.beat <= directReport.beat;
+  return isNewer ? directReport.report : record?.members[member];
 }
 
 /** The latest reports of all members and the WAL copy. */
@@ -55,56 +56,67 @@ export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, 
   const reports = new Map<string, MemberReport>();
   for (const member of copiesIn(draft.dataStore)) {
     const report =
-      member.name === draft.member ? ownReport(draft) : reportOf(turn, hostOf(member), member.name);
+      member.name === draft.member ? localReport(draft) : reportOf(turn, hostOf(member), member.name);
     if (report) reports.set(member.name, report);
   }
   return reports;
 }
 
 /** A primary under load misses single inspections. It is reported as hung only after this time; the holder's own rules do not wait. */
-const lateMaxMs: SpanMs = 2000;
+const reportHungAfterMs: SpanMs = 2000;
 
-function reportedInspection({ sight, sightAt, late }: DataStoreDraft["local"]): MemberInspection | null {
-  return late && sight?.state === "hung" && sightAt < late.since + lateMaxMs ? late.sight : sight;
+function reportedInspection({
+  sight: inspection,
+  sightAt: inspectedAt,
+  late: lastResponsive,
+}: DataStoreDraft["local"]): MemberInspection | null {
+  return lastResponsive &&
+    inspection?.state === "hung" &&
+    inspectedAt < lastResponsive.since + reportHungAfterMs
+    ? lastResponsive.sight
+    : inspection;
 }
 
-export function ownReport(draft: DataStoreDraft): MemberReport | null {
-  const sight = reportedInspection(draft.local);
-  if (!sight) return null;
+export function localReport(draft: DataStoreDraft): MemberReport | null {
+  const inspection = reportedInspection(draft.local);
+  if (!inspection) return null;
   return {
-    state: sight.state,
-    incarnation: sight.incarnation,
-    timeline: sight.timeline,
-    position: sight.position,
-    epoch: sight.epoch,
-    floor: sight.floor,
-    ...(sight.publication && { publication: sight.publication }),
-    seal: sight.sealedBasis === 0 ? null : { basis: sight.sealedBasis, position: sight.sealedPosition },
-    streaming: sight.streaming,
+    state: inspection.state,
+    incarnation: inspection.incarnation,
+    timeline: inspection.timeline,
+    position: inspection.position,
+    epoch: inspection.epoch,
+    floor: inspection.floor,
+    ...(inspection.publication && { publication: inspection.publication }),
+    seal:
+      inspection.sealedBasis === 0
+        ? null
+        : { basis: inspection.sealedBasis, position: inspection.sealedPosition },
+    streaming: inspection.streaming,
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-    ...(sight.state === "primary" && sight.waitsFor && { streamsTo: streamingFrom(sight) }),
-    ...(sight.full && { full: true }),
+    ...(inspection.state === "primary" && inspection.waitsFor && { streamsTo: streamingFrom(inspection) }),
+    ...(inspection.full && { full: true }),
     ...(draft.local.storage && { storage: draft.local.storage.report }),
-    ...(typeof sight.freePercent === "number" && { freePercent: sight.freePercent }),
-    ...(sight.leastFree && { leastFree: sight.leastFree }),
-    ...(sight.connections && { connections: sight.connections }),
-    ...(sight.damaged && { damaged: sight.damaged }),
-    ...(sight.replay && { replay: sight.replay }),
-    ...(sight.refused && { refused: sight.refused }),
-    ...whyIdle(sight, draft.local.problem),
-    ...(sight.pending && { pending: sight.pending }),
-    ...(sight.coupled && { coupled: sight.coupled }),
-    ...(sight.early && { early: sight.early }),
-    ...(sight.aside && { aside: sight.aside }),
-    ...(sight.remarks && { remarks: sight.remarks }),
-    ...(sight.shared && { shared: sight.shared }),
-    ...(sight.slots && { slots: sight.slots }),
-    ...(sight.lostSlots && { lostSlots: sight.lostSlots }),
-    ...(sight.slotCopies && { slotCopies: sight.slotCopies }),
-    ...(sight.passwords && { passwords: sight.passwords }),
-    ...(sight.adoptable && { adoptable: true }),
-    ...(sight.follows && { follows: sight.follows }),
-    ...(sight.oldPrimary && { oldPrimary: sight.oldPrimary }),
+    ...(typeof inspection.freePercent === "number" && { freePercent: inspection.freePercent }),
+    ...(inspection.leastFree && { leastFree: inspection.leastFree }),
+    ...(inspection.connections && { connections: inspection.connections }),
+    ...(inspection.damaged && { damaged: inspection.damaged }),
+    ...(inspection.replay && { replay: inspection.replay }),
+    ...(inspection.refused && { refused: inspection.refused }),
+    ...whyIdle(inspection, draft.local.problem),
+    ...(inspection.pending && { pending: inspection.pending }),
+    ...(inspection.coupled && { coupled: inspection.coupled }),
+    ...(inspection.early && { early: inspection.early }),
+    ...(inspection.aside && { aside: inspection.aside }),
+    ...(inspection.remarks && { remarks: inspection.remarks }),
+    ...(inspection.shared && { shared: inspection.shared }),
+    ...(inspection.slots && { slots: inspection.slots }),
+    ...(inspection.lostSlots && { lostSlots: inspection.lostSlots }),
+    ...(inspection.slotCopies && { slotCopies: inspection.slotCopies }),
+    ...(inspection.passwords && { passwords: inspection.passwords }),
+    ...(inspection.adoptable && { adoptable: true }),
+    ...(inspection.follows && { follows: inspection.follows }),
+    ...(inspection.oldPrimary && { oldPrimary: inspection.oldPrimary }),
   };
 }
 
@@ -112,10 +124,11 @@ const streamingFrom = ({ replicas }: MemberInspection) =>
   replicas.filter(({ streaming }) => streaming).map(({ member }) => member);
 
 /** Bounds the record, which every agent reads each second. */
-const becauseMax = 300;
+const reasonLengthMax = 300;
 
-function whyIdle(sight: MemberInspection, problem: string): Pick<MemberReport, "because" | "isFailing"> {
-  if (sight.state === "primary" || sight.streaming || sight.adoptable || sight.follows) return {};
-  if (sight.problem !== "") return { because: sight.problem.slice(0, becauseMax) };
-  return problem === "" ? {} : { because: problem.slice(0, becauseMax), isFailing: true };
+function whyIdle(inspection: MemberInspection, problem: string): Pick<MemberReport, "because" | "isFailing"> {
+  if (inspection.state === "primary" || inspection.streaming || inspection.adoptable || inspection.follows)
+    return {};
+  if (inspection.problem !== "") return { because: inspection.problem.slice(0, reasonLengthMax) };
+  return problem === "" ? {} : { because: problem.slice(0, reasonLengthMax), isFailing: true };
 }

@@ -40,18 +40,20 @@ function send(turn: Transition, { record, revision }: SeenRequest): void {
     record,
     timeoutMs: turn.state.timing.storeTimeoutMs,
   });
-  remember(turn, { record, revision, answer: { id, retryAt: NEVER } });
+  cacheRequest(turn, { record, revision, answer: { id, retryAt: NEVER } });
 }
 
 /** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
 export function handleRequestOutcome(turn: Transition, id: number, outcome: WriteOutcome): boolean {
-  const seen = Object.values(turn.state.requests).find(({ answer }) => answer?.id === id);
+  const seen = Object.values(turn.state.requests).find(
+    ({ answer: pendingUpdate }) => pendingUpdate?.id === id,
+  );
   if (!seen) return false;
   const { record, revision } = seen;
   // REQUEST-1. After a conflict the watch reports the current record.
   if (outcome.kind === "unknown")
-    remember(turn, { ...seen, answer: { id, retryAt: turn.at + turn.state.timing.retryMs } });
-  else remember(turn, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
+    cacheRequest(turn, { ...seen, answer: { id, retryAt: turn.at + turn.state.timing.retryMs } });
+  else cacheRequest(turn, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
   return true;
 }
 
@@ -62,10 +64,13 @@ export function retryRequestUpdates(turn: Transition): void {
 }
 
 export function nextRequestRetryAt({ requests }: Transition["state"]): InstantMs {
-  return Math.min(NEVER, ...Object.values(requests).map(({ answer }) => answer?.retryAt ?? NEVER));
+  return Math.min(
+    NEVER,
+    ...Object.values(requests).map(({ answer: pendingUpdate }) => pendingUpdate?.retryAt ?? NEVER),
+  );
 }
 
-function remember(turn: Transition, seen: SeenRequest): void {
+function cacheRequest(turn: Transition, seen: SeenRequest): void {
   const { id } = seen.record;
   const seenAt = turn.state.requests[id]?.seenAt ?? turn.at;
   turn.state.requests = { ...turn.state.requests, [id]: { ...seen, seenAt } };

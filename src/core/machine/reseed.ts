@@ -23,8 +23,8 @@ export function acceptReseed(turn: Transition, draft: DataStoreDraft, lease: Lea
     const { record: request, revision } = seen;
     if (request.kind !== "reseed" || request.status !== "pending" || request.dataStore !== dataStore.name)
       continue;
-    const whose = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
-    if (whose !== draft.member) continue;
+    const responsibleMember = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
+    if (responsibleMember !== draft.member) continue;
     const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(turn, draft) });
     if (decision.kind === "reseed") return request.id;
     if (decision.kind === "wait" && (decision.because === "" || seen.answer)) continue;

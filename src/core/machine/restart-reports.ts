@@ -8,16 +8,16 @@ import { reportsOf } from "./reports.ts";
 import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /** A member counts as unreachable after this long without a heartbeat. An agent's restart or upgrade takes less. */
-const goneAfterMs: SpanMs = 30_000;
+const unreachableAfterMs: SpanMs = 30_000;
 
 /** The latest reports of reachable members. The primary is always included, because its lease shows that it runs. */
 export function reachableReports(
   turn: Transition,
   draft: DataStoreDraft,
 ): ReadonlyMap<MemberName, MemberReport> {
-  const isHeard = (name: MemberName) =>
-    name === draft.lease?.record.holder || turn.at <= heardAt(turn, draft, name) + goneAfterMs;
-  return new Map([...reportsOf(turn, draft)].filter(([name]) => isHeard(name)));
+  const isReachable = (name: MemberName) =>
+    name === draft.lease?.record.holder || turn.at <= lastHeartbeatAt(turn, draft, name) + unreachableAfterMs;
+  return new Map([...reportsOf(turn, draft)].filter(([name]) => isReachable(name)));
 }
 
 /** Like `reachableReports`, with streaming confirmed by the local primary. A standby's last report may predate its restart. */
@@ -25,19 +25,20 @@ export function confirmedReports(
   turn: Transition,
   draft: DataStoreDraft,
 ): ReadonlyMap<MemberName, MemberReport> {
-  const replicas = draft.local.sight?.replicas ?? [];
-  const isThere = (name: MemberName) =>
+  const inspection = draft.local.sight;
+  const replicas = inspection?.replicas ?? [];
+  const isStreaming = (name: MemberName) =>
     replicas.some(({ member, streaming }) => member === name && streaming);
   return new Map(
     [...reachableReports(turn, draft)].map(([name, report]) => [
       name,
-      name === draft.member ? report : { ...report, streaming: report.streaming && isThere(name) },
+      name === draft.member ? report : { ...report, streaming: report.streaming && isStreaming(name) },
     ]),
   );
 }
 
 /** When the last heartbeat of a member's agent arrived. */
-export function heardAt(
+export function lastHeartbeatAt(
   turn: Transition,
   { dataStore, member }: DataStoreDraft,
   name: MemberName,

@@ -1,11 +1,11 @@
-/** Stores the progress and result of a rolling restart in its request record. A `RestartTurn` is the restart of one member. */
-import { withTurn } from "../decide/restart.ts";
+/** Stores the progress and result of a rolling restart in its request record. A `MemberRestart` is the restart of one member. */
+import { withMemberRestart } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
-import type { LeaseRecord, RestartProgress, RestartTurn } from "../model/record.ts";
+import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { writeRequest } from "./requests.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /** Shorter waits are normal, and appear only in the status of the primary's agent. */
 const reportAfterMs: SpanMs = 10_000;
@@ -28,31 +28,31 @@ function openRestarts(turn: Transition, { dataStore }: DataStoreDraft): readonly
 }
 
 /** Refuses concurrent requests, which could restart two members at once. */
-export function refuseOthers(turn: Transition, draft: DataStoreDraft, underWay: string): void {
-  for (const { record, revision, answer } of openRestarts(turn, draft))
-    if (record.id !== underWay && record.status === "pending" && !answer)
+export function refuseOthers(turn: Transition, draft: DataStoreDraft, runningId: string): void {
+  for (const { record, revision, answer: pendingUpdate } of openRestarts(turn, draft))
+    if (record.id !== runningId && record.status === "pending" && !pendingUpdate)
       writeRequest(
         turn,
         record,
         revision,
         "refused",
-        `another rolling restart is under way (request ${underWay}): "holdfast status" shows how far it is`,
+        `another rolling restart is under way (request ${runningId}): "holdfast status" shows how far it is`,
       );
 }
 
 /** Records which member restarts next. For the primary, `ifEpoch` stores its epoch: a later epoch shows that it has restarted. */
-export function assignTurn(
+export function assignMemberRestart(
   turn: Transition,
   { record, revision }: SeenRequest,
   progress: RestartProgress,
-  whose: RestartTurn,
+  current: MemberRestart,
   { epoch }: LeaseRecord,
 ): void {
-  const ifEpoch = whose.how === "start" ? record.ifEpoch : epoch;
-  write(turn, { record: { ...record, ifEpoch }, revision }, withTurn(progress, whose));
+  const ifEpoch = current.how === "start" ? record.ifEpoch : epoch;
+  write(turn, { record: { ...record, ifEpoch }, revision }, withMemberRestart(progress, current));
 }
 
-export function finishTurn(
+export function finishMemberRestart(
   turn: Transition,
   seen: SeenRequest,
   progress: RestartProgress,
@@ -63,7 +63,7 @@ export function finishTurn(
 }
 
 /** Cancels the current member's restart, so that the next member is chosen again. */
-export function cancelTurn(
+export function cancelMemberRestart(
   turn: Transition,
   seen: SeenRequest,
   progress: RestartProgress,
@@ -81,9 +81,9 @@ function write(
   writeRequest(turn, { ...record, restart }, revision, "running", describeProgress(restart, why));
 }
 
-function describeProgress({ members, done, turn: whose }: RestartProgress, why: string): string {
-  const now = whose === null ? "" : `${whose.member} restarts; `;
-  return `${now}${done.length} of ${new Set(members).size} done${why && `; ${why}`}`;
+function describeProgress({ members, done, turn: current }: RestartProgress, why: string): string {
+  const currentText = current === null ? "" : `${current.member} restarts; `;
+  return `${currentText}${done.length} of ${new Set(members).size} done${why && `; ${why}`}`;
 }
 
 /** Since when the restart has been at this step, as this agent has seen it. */
@@ -92,7 +92,7 @@ export function stepSince(turn: Transition, draft: DataStoreDraft, { record }: S
   const step = `${record.id} ${JSON.stringify(record.restart ?? null)}`;
   const restart = draft.tenure?.restart;
   if (restart?.step === step) return restart.since;
-  patchTenure(draft, { restart: { step, since: turn.at } });
+  patchHolderState(draft, { restart: { step, since: turn.at } });
   return turn.at;
 }
 
@@ -126,10 +126,10 @@ export function waitFor(
 /** Members that have not restarted get their new settings at their next start. */
 export function fail(turn: Transition, { record, revision }: SeenRequest, because: string): void {
   const { members = [], done = [] } = record.restart ?? {};
-  const left = [...new Set(members)].filter((name) => !done.includes(name));
-  const later =
-    left.length === 0
+  const remaining = [...new Set(members)].filter((name) => !done.includes(name));
+  const remainingText =
+    remaining.length === 0
       ? ""
-      : `; not restarted: ${left.join(", ")}, which will take new settings at the next start`;
-  writeRequest(turn, record, revision, "failed", `${because}${later}`);
+      : `; not restarted: ${remaining.join(", ")}, which will take new settings at the next start`;
+  writeRequest(turn, record, revision, "failed", `${because}${remainingText}`);
 }

@@ -8,18 +8,18 @@
 
 import { decideRestart, describeMember, describeSkipped, membersToRestart } from "../decide/restart.ts";
 import { isUpdateRestart } from "../model/package-update.ts";
-import type { LeaseRecord, RequestRecord, RestartProgress, RestartTurn } from "../model/record.ts";
+import type { LeaseRecord, MemberRestart, RequestRecord, RestartProgress } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
 import { isSpare } from "./replication-quorum.ts";
 import { createRequest, writeRequest } from "./requests.ts";
-import { confirmedReports, heardAt } from "./restart-reports.ts";
+import { confirmedReports, lastHeartbeatAt } from "./restart-reports.ts";
 import {
-  assignTurn,
-  cancelTurn,
+  assignMemberRestart,
+  cancelMemberRestart,
   fail,
-  finishTurn,
+  finishMemberRestart,
   refuseOthers,
   restartOf,
   stepSince,
@@ -56,10 +56,11 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
     draft.holding = `the rolling restart waits: only a newer version knows how ${current.member} restarts now; upgrade this agent`;
   else if (current.member !== lease.holder) awaitReturn(turn, draft, seen, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
-  else if (current.how === "start") cancelTurn(turn, seen, progress, `${current.member} is the primary now`);
+  else if (current.how === "start")
+    cancelMemberRestart(turn, seen, progress, `${current.member} is the primary now`);
   // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
-    finishTurn(turn, seen, progress, current.member);
+    finishMemberRestart(turn, seen, progress, current.member);
   else if (current.how === "in-place") return request.id;
   else handOver(turn, draft, seen, lease, progress);
   return null;
@@ -69,8 +70,8 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
 export function dueStandbyRestart(turn: Transition, draft: DataStoreDraft): string | null {
   const seen = restartOf(turn, draft);
   const current = seen?.record.restart?.turn;
-  const isOurs = seen?.record.status === "running" && current?.member === draft.member;
-  return isOurs && !seen.answer && current?.how === "start" ? seen.record.id : null;
+  const isLocalMember = seen?.record.status === "running" && current?.member === draft.member;
+  return isLocalMember && !seen.answer && current?.how === "start" ? seen.record.id : null;
 }
 
 /** Records the outcome of the local member's restart. */
@@ -84,7 +85,7 @@ export function recordRestartOutcome(
   const progress = seen?.record.restart;
   // Meanwhile the request may have finished, or moved on to another member.
   if (!draft.member || seen?.record.status !== "running" || progress?.turn?.member !== draft.member) return;
-  if (outcome.kind === "succeeded") return finishTurn(turn, seen, progress, draft.member);
+  if (outcome.kind === "succeeded") return finishMemberRestart(turn, seen, progress, draft.member);
   // The primary was lost meanwhile. The next holder continues the request (RESTART-3).
   if (draft.tenure === null && (draft.overSince !== null || draft.lease?.record.phase !== "committed"))
     return;
@@ -119,7 +120,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
   if (decision.kind === "finished")
     return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");
   const members = membersToRestart({ dataStore, reports, isAfterUpdate });
-  assignTurn(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
+  assignMemberRestart(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
   note(
     turn,
     "info",
@@ -148,16 +149,16 @@ function continueRestart(
   const decision = decideRestart(facts);
   if (decision.kind === "turn") {
     if (decision.turn.how === "hand-over" && !facts.isSettled) return;
-    return assignTurn(turn, seen, progress, decision.turn, lease);
+    return assignMemberRestart(turn, seen, progress, decision.turn, lease);
   }
   if (decision.kind === "wait" || decision.kind === "refuse")
     return waitOrFail(turn, draft, seen, decision.because);
   const { done } = progress;
-  const passedOver = facts.isAfterUpdate ? "" : describeSkipped(facts, done);
+  const skipped = facts.isAfterUpdate ? "" : describeSkipped(facts, done);
   const restarted = `${done.join(", ")} ${done.length === 1 ? "has" : "have"} restarted`;
-  const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${passedOver && `; ${passedOver}`}`;
+  const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${skipped && `; ${skipped}`}`;
   writeRequest(turn, seen.record, seen.revision, "succeeded", detail);
-  note(turn, passedOver === "" ? "info" : "warning", draft.dataStore.name, detail);
+  note(turn, skipped === "" ? "info" : "warning", draft.dataStore.name, detail);
 }
 
 /**
@@ -177,14 +178,14 @@ function awaitReturn(
   seen: SeenRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
-  { member, how }: RestartTurn,
+  { member, how }: MemberRestart,
 ): void {
   const report = confirmedReports(turn, draft).get(member);
-  const isBack = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
-  if (isBack && how !== "start") return finishTurn(turn, seen, progress, member);
+  const isStreaming = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
+  if (isStreaming && how !== "start") return finishMemberRestart(turn, seen, progress, member);
   // RESTART-4: the member was unreachable before its restart began.
-  if (report === undefined && heardAt(turn, draft, member) <= stepSince(turn, draft, seen))
-    return cancelTurn(turn, seen, progress, `${member} is ${describeMember(report)}`);
+  if (report === undefined && lastHeartbeatAt(turn, draft, member) <= stepSince(turn, draft, seen))
+    return cancelMemberRestart(turn, seen, progress, `${member} is ${describeMember(report)}`);
   const because = `${member} has not come back from its restart: it is ${describeMember(report)}`;
   waitOrFail(turn, draft, seen, because);
 }
@@ -216,7 +217,7 @@ function handOver(
       detail: "",
     });
   if (change.status === "pending" || change.status === "running") return;
-  if (change.status === "succeeded") return finishTurn(turn, seen, progress, lease.holder);
+  if (change.status === "succeeded") return finishMemberRestart(turn, seen, progress, lease.holder);
   fail(turn, seen, `${lease.holder} could not hand over: ${change.detail}`);
   note(
     turn,

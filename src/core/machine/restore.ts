@@ -18,7 +18,8 @@ import { type DataStoreDraft, patchLocal, type Transition } from "./turn.ts";
 
 /** The ID of the request whose restored data is staged on this host, or null. */
 export function readyRestore(turn: Transition, { local }: DataStoreDraft): string | null {
-  const { restored } = local.sight ?? {};
+  const inspection = local.sight;
+  const { restored } = inspection ?? {};
   const request = restored?.isReady ? turn.state.requests[restored.request]?.record : undefined;
   return request?.kind === "restore" && request.status === "running" ? request.id : null;
 }

@@ -21,7 +21,7 @@ import { drainsOf, trialsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
 import { vantageOf } from "./observations.ts";
 import type { DataStoreState, Routing } from "./state.ts";
-import { isAlive, nextId, type Transition } from "./turn.ts";
+import { isAlive, isGivingUp, nextId, type Transition } from "./turn.ts";
 
 export function handleTable(turn: Transition, revision: number, signed: SignedTable | null): void {
   const { routing } = turn.state;
@@ -72,7 +72,7 @@ export function handleDrain(
 }
 
 export function handleTableApplied(turn: Transition, generation: number): void {
-  const { routing, own, timing } = turn.state;
+  const { routing, own: heartbeat, timing } = turn.state;
   if (generation <= routing.applied) return;
   const applyAt = generation >= (routing.signed?.table.generation ?? 0) ? NEVER : routing.applyAt;
   turn.state.routing = { ...routing, applied: generation, applyAt };
@@ -80,8 +80,8 @@ export function handleTableApplied(turn: Transition, generation: number): void {
   // to the store would disturb the clients that return just now.
   if (isBehind(turn, generation)) touchRouting(turn);
   const isAwaited = Object.values(routing.signed?.table.stores ?? {}).some(({ changing }) => changing);
-  const nextBeatAt = Math.min(own.nextBeatAt, turn.at + timing.tellAppliedWithinMs);
-  turn.state.own = isAwaited ? { ...own, dirty: true } : { ...own, nextBeatAt };
+  const nextBeatAt = Math.min(heartbeat.nextBeatAt, turn.at + timing.tellAppliedWithinMs);
+  turn.state.own = isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextBeatAt };
 }
 
 /**
@@ -94,7 +94,7 @@ export function isBehind({ state: { routing } }: Transition, applied: Generation
 
 export function handleTableOutcome(turn: Transition, outcome: WriteOutcome): void {
   const { timing } = turn.state;
-  const { problem: _, restUntil, ...routing } = turn.state.routing;
+  const { problem: _, restUntil: throttledUntil, ...routing } = turn.state.routing;
   const isUnknown = outcome.kind === "unknown";
   const pauseMs = isUnknown && outcome.lasting ? timing.retryMaxMs : timing.retryMs;
   // The record may have been deleted.
@@ -106,7 +106,7 @@ export function handleTableOutcome(turn: Transition, outcome: WriteOutcome): voi
     stale: outcome.kind !== "succeeded",
     retryAt: isUnknown ? turn.at + pauseMs : routing.retryAt,
     ...(isUnknown && { problem: outcome.because }),
-    ...(outcome.kind === "succeeded" && restUntil !== undefined && { restUntil }),
+    ...(outcome.kind === "succeeded" && throttledUntil !== undefined && { restUntil: throttledUntil }),
   };
 }
 
@@ -120,14 +120,14 @@ export function advanceRouting(turn: Transition): void {
 function watchTrials(turn: Transition): void {
   const { topology, routing } = turn.state;
   if (trialsOf(turn.state).length === 0) return;
-  const isWhole = topology.regions.every(
+  const areAllRegionsAlive = topology.regions.every(
     ({ name, role, agent }) =>
       role === "witness" ||
       agent === undefined ||
       hostsIn(topology, name).some((host) => isAlive(turn, host.name)),
   );
-  if (isWhole === routing.isWhole) return;
-  turn.state.routing = { ...routing, isWhole };
+  if (areAllRegionsAlive === routing.isWhole) return;
+  turn.state.routing = { ...routing, isWhole: areAllRegionsAlive };
   touchRouting(turn);
 }
 
@@ -168,13 +168,13 @@ function publishIfDue(turn: Transition): void {
     issuedBy: turn.state.self,
     digest: turn.tools.digest,
   });
-  const rest = isLarge ? { restUntil: turn.at + healthEveryMs } : {};
+  const throttle = isLarge ? { restUntil: turn.at + healthEveryMs } : {};
   if (table === previous) {
-    turn.state.routing = { ...routing, stale: false, ...rest };
+    turn.state.routing = { ...routing, stale: false, ...throttle };
     return;
   }
   const id = nextId(turn);
-  turn.state.routing = { ...routing, stale: false, pending: id, ...rest };
+  turn.state.routing = { ...routing, stale: false, pending: id, ...throttle };
   turn.commands.push({
     kind: "publish",
     id,
@@ -194,7 +194,7 @@ function isPublisher(turn: Transition): boolean {
     const current = dataStores[dataStore.name];
     const record = current && leaseOf(current);
     if (record?.phase !== "committed" || current?.voted === current?.lease?.revision) continue;
-    return record.holder === current?.member && current.tenure !== null && current.tenure.over === "";
+    return record.holder === current?.member && current.tenure !== null && !isGivingUp(current.tenure);
   }
   if (topology.dataStores.length > 0) return false;
   return votersOf(topology).find((region) => isAlive(turn, region)) === self;
@@ -256,7 +256,7 @@ function factsOf(turn: Transition): RoutingFacts {
     return credibleVantages(all)[0] ?? all.slice(0, 1);
   });
   const trusted = credibleVantages(vantages);
-  const doubted = new Set(
+  const suspected = new Set(
     trusted.flatMap(({ sees }) => Object.keys(sees).filter((target) => sees[target] !== "up")),
   );
   const health: Record<string, Record<string, "down">> = {};
@@ -264,16 +264,16 @@ function factsOf(turn: Transition): RoutingFacts {
     const listed = routing.signed?.table.services[name]?.targets;
     for (const { region } of endpoints) {
       const target = `${name}/${region}`;
-      const isOut = listed !== undefined && !listed.some((other) => other.region === region);
-      if (!isOut && !doubted.has(target)) continue;
+      const isExcluded = listed !== undefined && !listed.some((other) => other.region === region);
+      if (!isExcluded && !suspected.has(target)) continue;
       const { kind } = judgeBy(target, trusted, vantages.length);
-      if (kind === "down" || (kind === "unknown" && isOut))
+      if (kind === "down" || (kind === "unknown" && isExcluded))
         health[name] = { ...health[name], [region]: "down" };
     }
   }
   // FORMAT-3
-  const known = everyAgentReads(turn.state, "versions") ? trialsOf(turn.state) : [];
-  const trials = known.filter(({ percent }) => routing.isWhole === true || percent === 100);
+  const supportedTrials = everyAgentReads(turn.state, "versions") ? trialsOf(turn.state) : [];
+  const trials = supportedTrials.filter(({ percent }) => routing.isWhole === true || percent === 100);
   const levels = Object.fromEntries(
     Object.entries(turn.state.levels).map(([service, { record }]) => [service, orderedLevel(record)]),
   );
@@ -291,8 +291,8 @@ function factsOf(turn: Transition): RoutingFacts {
 
 /** Marks the table for recompilation. Call this after every change that the table depends on. */
 export function touchRouting(turn: Transition): void {
-  const { restUntil, ...routing } = turn.state.routing;
-  if (!routing.stale || restUntil !== undefined) turn.state.routing = { ...routing, stale: true };
+  const { restUntil: throttledUntil, ...routing } = turn.state.routing;
+  if (!routing.stale || throttledUntil !== undefined) turn.state.routing = { ...routing, stale: true };
 }
 
 /** Like `touchRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
@@ -306,8 +306,8 @@ export function touchDistances(turn: Transition, before: AgentRecord | undefined
 }
 
 /** The earliest time of the next compilation. */
-export function nextTableAt({ retryAt, restUntil }: Routing): InstantMs {
-  return Math.max(retryAt, restUntil ?? retryAt);
+export function nextTableAt({ retryAt, restUntil: throttledUntil }: Routing): InstantMs {
+  return Math.max(retryAt, throttledUntil ?? retryAt);
 }
 
 /** The first routing table of a topology, used to compute its size before anything runs. */

@@ -12,7 +12,7 @@ import type { SeenLease } from "../lease/lease.ts";
 import type { CutoverOrder } from "../model/database/cutover.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { StorageMove } from "../model/database/storage.ts";
-import type { Neighbours, Readers } from "../model/formats.ts";
+import type { LocalProcessVersions, Readers } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import type {
   Epoch,
@@ -55,7 +55,7 @@ export interface AgentState {
   /** This agent's version and supported formats (`model/formats.ts`). Absent in 0.1.0. */
   readonly speaks?: VersionInfo;
   /** The latest reports of the local edges and fencers. Absent until one responds. */
-  readonly neighbours?: Neighbours;
+  readonly neighbours?: LocalProcessVersions;
   /** Local edges and routers that do not respond. */
   readonly silentPlanes?: readonly string[] | undefined;
   readonly roundTripMs?: AgentRecord["roundTripMs"];
@@ -97,7 +97,7 @@ export interface AgentState {
    * of them yet.
    */
   readonly unlisted?: "up";
-  readonly own: OwnRecord;
+  readonly own: HeartbeatState;
   readonly routing: Routing;
   readonly dataStores: Readonly<Record<StoreName, DataStoreState>>;
 }
@@ -130,7 +130,7 @@ export interface SeenDrain {
 }
 
 /** The record of this agent, and the progress of its writes. */
-export interface OwnRecord {
+export interface HeartbeatState {
   readonly revision: Revision;
   readonly beat: number;
   /** Whether something that other agents wait for has changed since the last write. */
@@ -190,7 +190,7 @@ export interface DataStoreState {
    */
   readonly doubtful: Revision | null;
   /** This agent's state as the lease holder of one epoch, or null if it is not the holder. */
-  readonly tenure: Tenure | null;
+  readonly tenure: HolderState | null;
   /** Until when this agent has promised a holder not to vote that its lease has expired (LEASE-6). */
   readonly promisedUntil: InstantMs;
   /** The lease revision that this agent has voted expired. */
@@ -201,7 +201,7 @@ export interface DataStoreState {
   readonly overSince: InstantMs | null;
   /** The number of votes and seals for an expired or vacant lease revision, and when it last rose. */
   readonly evidence?: { readonly revision: Revision; readonly count: number; readonly since: InstantMs };
-  readonly local: Local;
+  readonly local: LocalMemberState;
   /** Why the agent is waiting instead of acting, for the status. Empty if there is nothing to do. */
   readonly holding: string;
   /** The operator action that would end the wait. Valid only while `holding` equals `because`. */
@@ -231,7 +231,7 @@ export interface LeaseWrite {
 }
 
 /** The state of the lease holder during one epoch. */
-export interface Tenure {
+export interface HolderState {
   readonly epoch: Epoch;
   readonly since: InstantMs;
   /** No promotion before this instant: this agent may have promised a holder to wait, perhaps before a restart (LEASE-6). */
@@ -271,7 +271,7 @@ export interface Tenure {
   /** Revision of the lease that a vacating write was last sent against. */
   readonly vacatedOn: Revision | null;
   /** The holder's recent lease extension requests, with the hosts that granted each (LEASE-6). */
-  readonly asks: readonly PeerAsk[];
+  readonly asks: readonly ExtensionRequest[];
   readonly configured: QuorumSet;
   readonly configuredAt: InstantMs;
   /**
@@ -298,7 +298,7 @@ export interface Tenure {
   readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
 }
 
-export interface PeerAsk {
+export interface ExtensionRequest {
   readonly id: number;
   readonly sentAt: InstantMs;
   readonly promised: readonly HostName[];
@@ -313,7 +313,7 @@ export interface PlannedChange {
 }
 
 /** The local member: its last inspection (`sight`) and the operations running on it. */
-export interface Local {
+export interface LocalMemberState {
   /** The last inspection of the member, updated with the results of later operations. It is null before the first one. */
   readonly sight: MemberInspection | null;
   /** When the inspection behind `sight` began. */
@@ -375,7 +375,7 @@ export function initialState(options: {
   readonly delays?: StoredDelays;
   readonly alignsRenewals?: boolean;
 }): AgentState {
-  const { self, boot, speaks, topology, at } = options;
+  const { self, boot, speaks: versionInfo, topology, at } = options;
   const dataStores: Record<StoreName, DataStoreState> = {};
   for (const dataStore of topology.dataStores) {
     dataStores[dataStore.name] = {
@@ -416,7 +416,7 @@ export function initialState(options: {
   return {
     self,
     boot,
-    ...(speaks && { speaks }),
+    ...(versionInfo && { speaks: versionInfo }),
     topology,
     timing: timing(topology.profile, options.storeTimeoutMs),
     ...(topology.profile.name === "fitted" && { delays: delaysFrom(options.delays, at) }),

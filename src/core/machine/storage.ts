@@ -13,14 +13,14 @@ import { type StorageMove, storagePolicyOf } from "../model/database/storage.ts"
 import { hostOfCopy } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
-import { hasNeighbours } from "../model/survival.ts";
+import { hasMultiHostRegion } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
 import { drainedRegions } from "./drains.ts";
 import { automaticRequester } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
-import { type DataStoreDraft, note, patchTenure, type Transition, wakeBy } from "./turn.ts";
+import { type DataStoreDraft, isGivingUp, note, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 const dayMs: SpanMs = 24 * 3_600_000;
 /** Shorter than an inspection's timeout, so that a sync which starts after one timeout can explain the next. */
@@ -28,14 +28,14 @@ const blockingMs: SpanMs = 200;
 
 /** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueStorageSwitchover`. */
 export function watchStorage(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure } = draft;
-  if (!tenure || tenure.over) return;
+  const { tenure: holderState } = draft;
+  if (!holderState || isGivingUp(holderState)) return;
   const decision = decide(turn, draft, record);
   const code = decision?.kind === "hold" ? decision.code : decision?.kind;
-  const isNew = code !== tenure.storageDecision;
-  if (isNew) patchTenure(draft, { storageDecision: code });
+  const isNew = code !== holderState.storageDecision;
+  if (isNew) patchHolderState(draft, { storageDecision: code });
   if (decision?.kind === "fail-over" && isNew) {
-    patchTenure(draft, { nextRenewAt: turn.at });
+    patchHolderState(draft, { nextRenewAt: turn.at });
     wakeBy(draft, turn.at);
   }
   if (decision?.kind !== "hold") return;
@@ -53,7 +53,8 @@ export function isBlockedByStorage(
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): boolean {
-  const { state, storage } = draft.local.sight ?? {};
+  const inspection = draft.local.sight;
+  const { state, storage } = inspection ?? {};
   if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
   // HOLDER-8: this agent has not seen its member as primary yet.
   if (draft.tenure?.unseenSince !== undefined) return false;
@@ -81,7 +82,7 @@ export function dueStorageSwitchover(
     kind: "switchover",
     dataStore: draft.dataStore.name,
     toRegion: decision.to,
-    ...(hasNeighbours(draft.dataStore) && { toMember: decision.member }),
+    ...(hasMultiHostRegion(draft.dataStore) && { toMember: decision.member }),
     ifEpoch: record.epoch,
     by: automaticRequester,
     why: decision.because,
@@ -93,16 +94,16 @@ export function dueStorageSwitchover(
 
 /** Counts a switchover when it begins, so that the hold-down also spaces out attempts that are cancelled. */
 export function countSwitchover(turn: Transition, draft: DataStoreDraft, because: string): void {
-  const { tenure } = draft;
-  if (!tenure) return;
+  const { tenure: holderState } = draft;
+  if (!holderState) return;
   const move = {
-    epoch: tenure.epoch,
+    epoch: holderState.epoch,
     cause: "slow",
-    ageMs: tenure.since - turn.at,
+    ageMs: holderState.since - turn.at,
     stalledMs: 0,
     because,
   } as const;
-  patchTenure(draft, { storageMoves: [...(tenure.storageMoves ?? []), move] });
+  patchHolderState(draft, { storageMoves: [...(holderState.storageMoves ?? []), move] });
 }
 
 /** What the next write of the lease lists: the moves of the last 24 hours, and a failover that is due now (STORAGE-6). */
@@ -113,7 +114,7 @@ export function movesToRecord(
 ): Pick<LeaseRecord, "storageMoves"> {
   const moves = [...recentMoves(draft, turn.at)];
   const decision = decide(turn, draft, record);
-  if (decision?.kind === "fail-over" && !draft.tenure?.over) {
+  if (decision?.kind === "fail-over" && !isGivingUp(draft.tenure)) {
     const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
     moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
   }
@@ -121,23 +122,29 @@ export function movesToRecord(
   return record.storageMoves ? { storageMoves: undefined } : {};
 }
 
-function recentMoves({ tenure }: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
-  if (!tenure?.storageMoves) return [];
-  return tenure.storageMoves
-    .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - tenure.since) }))
+function recentMoves({ tenure: holderState }: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
+  if (!holderState?.storageMoves) return [];
+  return holderState.storageMoves
+    .map((move) => ({ ...move, ageMs: Math.round(move.ageMs + at - holderState.since) }))
     .filter(({ ageMs }) => ageMs < dayMs);
 }
 
 function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): StorageDecision | null {
   const { dataStore, local } = draft;
-  const own = local.storage?.report;
+  const inspection = local.sight;
+  const primaryStorage = local.storage?.report;
   const { lossyLinks } = turn.state;
-  if (!own || (own.condition === "ok" && !lossyLinks) || !local.sight || lease.phase !== "committed")
+  if (
+    !primaryStorage ||
+    (primaryStorage.condition === "ok" && !lossyLinks) ||
+    !inspection ||
+    lease.phase !== "committed"
+  )
     return null;
-  if (local.sight.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
+  if (inspection.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
   const { topology, agents, self, timing } = turn.state;
   // An older report may be from before a fault that all regions share.
-  const isHeard = (host: HostName) =>
+  const hasRecentHeartbeat = (host: HostName) =>
     host !== self && turn.at - (agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
   const voters = votersOn(lease, topology);
   return decideStorage({
@@ -146,13 +153,13 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
     lease,
     dataStore,
     regions: topology.regions,
-    own,
+    primaryStorage,
     lossyLinks,
-    position: local.sight.position,
+    position: inspection.position,
     reports: new Map(
-      [...reportsOf(turn, draft)].filter(([name]) => isHeard(hostOfCopy(dataStore, name) ?? self)),
+      [...reportsOf(turn, draft)].filter(([name]) => hasRecentHeartbeat(hostOfCopy(dataStore, name) ?? self)),
     ),
-    hasVotes: isVoteQuorum(voters, isHeard),
+    hasVotes: isVoteQuorum(voters, hasRecentHeartbeat),
     drained: drainedRegions(turn.state),
     moveAgesMs: recentMoves(draft, turn.at).map(({ ageMs }) => ageMs),
     isApproved: approvalFor(turn, draft, lease) !== null,

@@ -22,10 +22,12 @@ import type { PlannedChange } from "./state.ts";
 import { countSwitchover, dueStorageSwitchover, movesToRecord } from "./storage.ts";
 import {
   type DataStoreDraft,
+  giveUpLease,
   isAlive,
+  isGivingUp,
   nextId,
   note,
-  patchTenure,
+  patchHolderState,
   runOp,
   type Transition,
   wakeBy,
@@ -40,13 +42,13 @@ const steps: readonly SagaStep[] = [
 ];
 
 export function advanceChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure } = draft;
-  if (!tenure || tenure.over || tenure.frozen === "lease") return;
-  if (!tenure.change) return startNextChange(turn, draft, record);
+  const { tenure: holderState } = draft;
+  if (!holderState || isGivingUp(holderState) || holderState.frozen === "lease") return;
+  if (!holderState.change) return startNextChange(turn, draft, record);
 
-  if (awaitsCheckpoint(tenure.change))
+  if (awaitsCheckpoint(holderState.change))
     draft.holding = `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
-  const next = nextSagaStep(steps, tenure.change.log);
+  const next = nextSagaStep(steps, holderState.change.log);
   switch (next.kind) {
     case "run":
       return runStep(turn, draft, record, next.step);
@@ -57,7 +59,7 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
     case "finished": {
       if (next.outcome === "succeeded") return;
       const isUndone = next.outcome === "undone";
-      const { request: id, inPlace } = tenure.change;
+      const { request: id, inPlace } = holderState.change;
       const request = turn.state.requests[id];
       if (inPlace === "restart") {
         const kind = isUndone ? "failed" : "unknown";
@@ -72,7 +74,7 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
         );
       const what = inPlace ? `the ${inPlace} of ${draft.member}` : "the planned change of primary";
       note(turn, "warning", draft.dataStore.name, `${what} was cancelled: ${next.because}`);
-      patchTenure(draft, { change: null });
+      patchHolderState(draft, { change: null });
       return;
     }
     default:
@@ -81,7 +83,8 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
 }
 
 function startNextChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  if (draft.local.sight?.state !== "primary" || draft.write || draft.local.op) return;
+  const inspection = draft.local.sight;
+  if (inspection?.state !== "primary" || draft.write || draft.local.op) return;
   // STORAGE-5: an approval may be meant for this stall.
   if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(turn, draft, record);
   for (const seen of Object.values(turn.state.requests)) {
@@ -93,7 +96,7 @@ function startNextChange(turn: Transition, draft: DataStoreDraft, record: LeaseR
       // The agent was killed during the change. It undoes nothing, since steps may have taken effect, and starts the change again.
       return beginChange(turn, draft, { request: request.id, to: record.handover.to });
     if (request.status === "running") {
-      settle(turn, draft, request, revision, record);
+      completeInheritedRequest(turn, draft, request, revision, record);
       continue;
     }
     // This agent's last update of the request must be confirmed first.
@@ -113,7 +116,7 @@ function startNextChange(turn: Transition, draft: DataStoreDraft, record: LeaseR
   if (restart !== null)
     return beginChange(turn, draft, { request: restart, to: record.holder, inPlace: "restart" });
   // The agent was killed during a change that was cancelled since. Edges would hold writes for ever.
-  if (record.handover !== null) return withdraw(turn, draft, record);
+  if (record.handover !== null) return withdrawHandover(turn, draft, record);
   const due = dueStorageSwitchover(turn, draft, record) ?? dueFailback(turn, draft, record);
   if (due === null) return;
   const request: RequestRecord = { ...due, id: `${turn.state.boot}-${nextId(turn)}` };
@@ -138,12 +141,12 @@ function handOver(
   beginChange(turn, draft, { request: request.id, to });
 }
 
-function withdraw(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+function withdrawHandover(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
   writeLease(turn, draft, "announce", { ...record, renewal: record.renewal + 1, handover: null });
 }
 
 /** Completes a request that another agent started, so that its client does not wait forever. */
-function settle(
+function completeInheritedRequest(
   turn: Transition,
   draft: DataStoreDraft,
   request: RequestRecord,
@@ -178,8 +181,10 @@ export function completeRequest(
     wanted === null
       ? isChange
       : regionOf(draft.dataStore, holder) === wanted && holder === (request.toMember ?? holder);
-  const leads = `${holder} is primary in epoch ${epoch}`;
-  const detail = reached ? leads : `${leads}, and not ${request.toMember ?? wanted ?? "another"}: ${because}`;
+  const primaryText = `${holder} is primary in epoch ${epoch}`;
+  const detail = reached
+    ? primaryText
+    : `${primaryText}, and not ${request.toMember ?? wanted ?? "another"}: ${because}`;
   writeRequest(turn, request, revision, reached ? "succeeded" : "failed", detail);
 }
 
@@ -188,7 +193,7 @@ function beginChange(
   draft: DataStoreDraft,
   change: Pick<PlannedChange, "request" | "to" | "inPlace">,
 ): void {
-  patchTenure(draft, { change: { ...change, log: [] } });
+  patchHolderState(draft, { change: { ...change, log: [] } });
   wakeBy(draft, turn.at);
 }
 
@@ -197,9 +202,9 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
   if (!change || draft.local.guard) return;
   // SAGA-2: a step whose outcome is unknown may have taken effect.
   const isFirst = step !== "prepare" && change.log.every((entry) => entry.step !== step);
-  const gone = isFirst ? whyTargetUnavailable(turn, draft, change) : "";
-  if (gone !== "") {
-    logStep(turn, draft, step, "failed", gone);
+  const unavailableReason = isFirst ? whyTargetUnavailable(turn, draft, change) : "";
+  if (unavailableReason !== "") {
+    logStep(turn, draft, step, "failed", unavailableReason);
     return wakeBy(draft, turn.at);
   }
   const { timing } = turn.state;
@@ -212,7 +217,7 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
       return runOp(
         turn,
         draft,
-        { kind: "prepare-stop", ...(record.handover === null && nextOf(draft, change)) },
+        { kind: "prepare-stop", ...(record.handover === null && nextPrimaryOf(draft, change)) },
         30_000,
       );
     case "announce":
@@ -249,19 +254,22 @@ function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, s
 /** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
 function whyTargetUnavailable(
   turn: Transition,
-  { dataStore, cutover, local: { sight } }: DataStoreDraft,
+  { dataStore, cutover, local: { sight: inspection } }: DataStoreDraft,
   { to, inPlace, request }: PlannedChange,
 ): string {
   if (inPlace === "cutover" && cutover?.id !== request) return "the upgrade was cancelled";
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-  if (inPlace || !sight?.waitsFor) return "";
+  if (inPlace || !inspection?.waitsFor) return "";
   const host = hostOfCopy(dataStore, to);
   if (host !== undefined && !isAlive(turn, host)) return `the agent of ${host} is silent`;
-  const streams = sight.replicas.some(({ member, streaming }) => member === to && streaming);
+  const streams = inspection.replicas.some(({ member, streaming }) => member === to && streaming);
   return streams ? "" : `${to} does not stream any more`;
 }
 
-function nextOf({ dataStore }: DataStoreDraft, { to, inPlace }: PlannedChange): { next?: NextPrimary } {
+function nextPrimaryOf(
+  { dataStore }: DataStoreDraft,
+  { to, inPlace }: PlannedChange,
+): { next?: NextPrimary } {
   const member = dataStore.members.find(({ name }) => name === to);
   if (!member || inPlace) return {};
   return { next: { member: member.name, region: member.region, gate: member.gate } };
@@ -280,14 +288,20 @@ function pollStep(
   const startedAt = change.log.findLast((entry) => entry.step === step)?.at ?? turn.at;
   const table = turn.state.routing.signed?.table;
   const announced = table?.stores[draft.dataStore.name];
-  const holds =
+  const areEdgesHolding =
     announced?.changing === true &&
     announced.epoch === record.epoch &&
     isAppliedByAll(turn, table?.generation ?? 0);
   const until = startedAt + turn.state.timing.holdWithinMs;
   // An unresponsive edge does not block the change. At worst it fails a request that is not idempotent.
-  if (!holds && turn.at < until) return wakeBy(draft, until);
-  logStep(turn, draft, "hold", "succeeded", holds ? "all edges hold" : "not all edges answered in time");
+  if (!areEdgesHolding && turn.at < until) return wakeBy(draft, until);
+  logStep(
+    turn,
+    draft,
+    "hold",
+    "succeeded",
+    areEdgesHolding ? "all edges hold" : "not all edges answered in time",
+  );
   wakeBy(draft, turn.at);
 }
 
@@ -301,7 +315,7 @@ function undoStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, 
     case "announce":
       if (draft.write) return;
       logStep(turn, draft, step, "undo-started");
-      return withdraw(turn, draft, record);
+      return withdrawHandover(turn, draft, record);
   }
 }
 
@@ -309,7 +323,7 @@ function undoStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, 
 export function repeatPreparation(turn: Transition, draft: DataStoreDraft): void {
   const change = draft.tenure?.change;
   if (!change || !isPreparing(change)) return;
-  patchTenure(draft, { change: { ...change, log: [] } });
+  patchHolderState(draft, { change: { ...change, log: [] } });
   logStep(turn, draft, "prepare", "unknown");
   wakeBy(draft, turn.at);
 }
@@ -341,23 +355,26 @@ export function handlePrimaryRestart(
 ): void {
   if (outcome.kind === "failed") return handleStepOutcome(turn, draft, "stop", "failed", outcome.because);
   if (outcome.kind === "unknown")
-    return patchTenure(draft, {
-      over: `${draft.member} did not come back from its restart: ${outcome.because}`,
-    });
+    return giveUpLease(draft, `${draft.member} did not come back from its restart: ${outcome.because}`);
   handleStepOutcome(turn, draft, "stop", "succeeded", "");
-  patchTenure(draft, { change: null });
+  patchHolderState(draft, { change: null });
   recordRestartOutcome(turn, draft, request, outcome);
 }
 
 /** Logs how long each step took, which explains the pause in writes. */
 function logStepDurations(turn: Transition, draft: DataStoreDraft): void {
   const log = draft.tenure?.change?.log ?? [];
-  const took = log.flatMap(({ step, event, at, because }) => {
+  const durations = log.flatMap(({ step, event, at, because }) => {
     const begun = log.findLast((entry) => entry.step === step && entry.event === "started");
     if (event !== "succeeded" || !begun) return [];
     return [`${step} ${Math.round(at - begun.at)} ms${because && ` (${because})`}`];
   });
-  note(turn, "info", draft.dataStore.name, `${draft.member} stopped for the handover: ${took.join(", ")}`);
+  note(
+    turn,
+    "info",
+    draft.dataStore.name,
+    `${draft.member} stopped for the handover: ${durations.join(", ")}`,
+  );
 }
 
 function logStep(
@@ -369,5 +386,7 @@ function logStep(
 ): void {
   const change = draft.tenure?.change;
   if (!change) return;
-  patchTenure(draft, { change: { ...change, log: [...change.log, { step, at: turn.at, event, because }] } });
+  patchHolderState(draft, {
+    change: { ...change, log: [...change.log, { step, at: turn.at, event, because }] },
+  });
 }

@@ -3,7 +3,7 @@
 import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
 import type { Command, MemberOp } from "./command.ts";
-import type { AgentState, DataStoreState, Local, Tenure } from "./state.ts";
+import type { AgentState, DataStoreState, HolderState, LocalMemberState } from "./state.ts";
 
 export type Draft<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -40,12 +40,26 @@ export function resetWake(draft: DataStoreDraft): void {
   draft.wakeAt = NEVER;
 }
 
-export function patchLocal(draft: DataStoreDraft, patch: Partial<Local>): void {
+export function patchLocal(draft: DataStoreDraft, patch: Partial<LocalMemberState>): void {
   draft.local = { ...draft.local, ...patch };
 }
 
-export function patchTenure(draft: DataStoreDraft, patch: Partial<Tenure>): void {
+export function patchHolderState(draft: DataStoreDraft, patch: Partial<HolderState>): void {
   if (draft.tenure) draft.tenure = { ...draft.tenure, ...patch };
+}
+
+/** Stops renewing the lease. `relinquish.ts` then kills the member and writes the lease as vacant. */
+export function giveUpLease(draft: DataStoreDraft, reason: string): void {
+  patchHolderState(draft, { over: reason });
+}
+
+export function isGivingUp(holderState: HolderState | null): boolean {
+  return Boolean(holderState?.over);
+}
+
+/** Makes the next heartbeat due now, because other agents wait for a change in this agent's record. */
+export function requestHeartbeat(turn: Transition): void {
+  turn.state.own = { ...turn.state.own, dirty: true };
 }
 
 /** Starts an operation on the local member. A fencing operation may run alongside one other operation. */
@@ -72,6 +86,6 @@ export function note(
 /** Whether the agent of `host` has sent a heartbeat recently enough to count as alive. */
 export function isAlive(turn: Transition, host: HostName): boolean {
   if (host === turn.state.self) return true;
-  const seen = turn.state.agents[host];
-  return seen !== undefined && turn.at - seen.seenAt <= turn.state.timing.silentMs;
+  const agent = turn.state.agents[host];
+  return agent !== undefined && turn.at - agent.seenAt <= turn.state.timing.silentMs;
 }

@@ -9,7 +9,7 @@ export interface ArchivePhrase {
 }
 
 /** Shorter restores get no figure. */
-export const briefMs = 10_000;
+export const briefRestoreMs = 10_000;
 
 /** The parts of one line, with semicolons between them. */
 export function describeArchive(
@@ -17,42 +17,56 @@ export function describeArchive(
   now: WallMs,
   iso: (at: WallMs) => string,
 ): readonly ArchivePhrase[] {
-  const { place, from, behindMs, problem, restoreMs, restoreWithinMs, proof, undone, keyless } = archive;
-  const keys = keyless ? [{ text: keyless, isBad: true }] : [];
-  const second = (at: WallMs) => `${iso(at).slice(0, 19)}Z`;
+  const {
+    place: destination,
+    from,
+    behindMs,
+    problem,
+    restoreMs,
+    restoreWithinMs,
+    proof: restoreTest,
+    undone: failedTask,
+    keyless: missingKeyText,
+  } = archive;
+  const keyWarnings = missingKeyText ? [{ text: missingKeyText, isBad: true }] : [];
+  const isoSeconds = (at: WallMs) => `${iso(at).slice(0, 19)}Z`;
   const earlier = (archive.earlier ?? []).map((range) => ({
-    text: `with the previous PostgreSQL version from ${second(range.from + 999)} to ${second(range.until)}`,
+    text: `with the previous PostgreSQL version from ${isoSeconds(range.from + 999)} to ${isoSeconds(range.until)}`,
     isBad: false,
   }));
-  if (problem !== "") return [{ text: `archive ${place} stands still: ${problem}`, isBad: true }];
+  if (problem !== "") return [{ text: `archive ${destination} stands still: ${problem}`, isBad: true }];
   // A base backup counts once the WAL up to its end is there too.
   if (behindMs === null || from === null || now - behindMs < from) {
-    const unknown =
+    const unknownStartText =
       "the earliest restorable time is not known yet: the agents are looking for a base backup, or taking one";
-    return [{ text: `archive ${place}: ${undone?.text ?? unknown}`, isBad: !!undone }, ...earlier, ...keys];
+    return [
+      { text: `archive ${destination}: ${failedTask?.text ?? unknownStartText}`, isBad: !!failedTask },
+      ...earlier,
+      ...keyWarnings,
+    ];
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
   const objective = restoreWithinMs === null ? "" : `, objective ${formatDuration(restoreWithinMs)}`;
   return [
     {
-      text: `archive ${place}: restorable from ${second(Math.ceil(from / 1000) * 1000)} to ${ago} ago`,
+      text: `archive ${destination}: restorable from ${isoSeconds(Math.ceil(from / 1000) * 1000)} to ${ago} ago`,
       isBad: false,
     },
     ...earlier,
     {
-      text: `${(restoreMs ?? 0) < briefMs ? "some seconds" : describeSpan(restoreMs ?? 0)} to restore${objective}`,
+      text: `${(restoreMs ?? 0) < briefRestoreMs ? "some seconds" : describeSpan(restoreMs ?? 0)} to restore${objective}`,
       isBad: (restoreWithinMs ?? Number.POSITIVE_INFINITY) < (restoreMs ?? 0),
     },
-    { text: describeRestoreTest(proof, now), isBad: Boolean(proof?.problem) },
-    ...(undone
-      ? [{ text: undone.text, isBad: undone.kind === "back-up" || undone.isPersistent === true }]
+    { text: describeRestoreTest(restoreTest, now), isBad: Boolean(restoreTest?.problem) },
+    ...(failedTask
+      ? [{ text: failedTask.text, isBad: failedTask.kind === "back-up" || failedTask.isPersistent === true }]
       : []),
-    ...keys,
+    ...keyWarnings,
   ];
 }
 
-function describeRestoreTest(proof: ArchiveView["proof"], now: WallMs): string {
-  if (!proof) return "not proven yet";
-  if (proof.problem !== "") return `a trial restore failed: ${proof.problem}`;
-  return `proven ${describeSpan(Math.max(0, now - proof.at))} ago`;
+function describeRestoreTest(restoreTest: ArchiveView["proof"], now: WallMs): string {
+  if (!restoreTest) return "not proven yet";
+  if (restoreTest.problem !== "") return `a trial restore failed: ${restoreTest.problem}`;
+  return `proven ${describeSpan(Math.max(0, now - restoreTest.at))} ago`;
 }

@@ -13,7 +13,7 @@ export interface ArchivedUpTo {
   readonly lineage?: readonly { readonly id: string; readonly begin: Lsn }[] | undefined;
 }
 
-export interface Shipped {
+export interface WalShipResult {
   readonly upTo: ArchivedUpTo;
   /** Whether the destination has all requested WAL. If not, the caller repeats the call. */
   readonly isComplete: boolean;
@@ -62,9 +62,9 @@ export interface ArchiveRecord {
   /** What could be restored before each of the last changes of the major version, the oldest first. */
   readonly earlier?: readonly RestoreRange[] | undefined;
   /** Marker transactions, oldest first. */
-  readonly marks?: readonly ArchiveMark[] | undefined;
+  readonly marks?: readonly MarkerTransaction[] | undefined;
   /** The result of the last restore test. */
-  readonly proof?: ArchiveProof | undefined;
+  readonly proof?: RestoreTestResult | undefined;
   /**
    * The history of the encryption keys. The field is absent if nothing was encrypted, or if only version 0.3.0 encrypted
    * objects.
@@ -105,7 +105,7 @@ export interface KeyHistory extends Pick<ArchiveKeys, "recipients" | "listed"> {
 export type BackupSummary = Pick<ArchivedBackup, "name" | "takenAt" | "endedAt" | "bytes" | "end">;
 
 /** A marker transaction, by which a restore test verifies its recovery point. */
-export interface ArchiveMark {
+export interface MarkerTransaction {
   readonly xid: string;
   /** Times taken before the transaction began, and after it was acknowledged. */
   readonly begunAt: WallMs;
@@ -113,7 +113,7 @@ export interface ArchiveMark {
 }
 
 /** The result of a restore test. */
-export interface ArchiveProof {
+export interface RestoreTestResult {
   readonly at: WallMs;
   /** The recovery target time. */
   readonly to: WallMs;
@@ -215,5 +215,5 @@ export interface ArchiveView {
   /** The restore time objective, or null. */
   readonly restoreWithinMs: SpanMs | null;
   /** The last restore test, or null. */
-  readonly proof: Pick<ArchiveProof, "at" | "problem"> | null;
+  readonly proof: Pick<RestoreTestResult, "at" | "problem"> | null;
 }

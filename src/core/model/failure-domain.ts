@@ -13,10 +13,10 @@ export interface SharedDomain {
 }
 
 export function sharedDomains({ regions }: Pick<Topology, "regions">): readonly SharedDomain[] {
-  const places = regions.flatMap(({ name: region, failureDomains }) =>
+  const memberships = regions.flatMap(({ name: region, failureDomains }) =>
     Object.entries(failureDomains).map(([kind, name]) => ({ kind, name, region })),
   );
-  return [...groupBy(places, ({ kind, name }) => `${kind}: ${name}`).values()].flatMap((group) => {
+  return [...groupBy(memberships, ({ kind, name }) => `${kind}: ${name}`).values()].flatMap((group) => {
     const [first] = group;
     return first === undefined || group.length < 2
       ? []

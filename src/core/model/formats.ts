@@ -42,7 +42,7 @@ export const formats = {
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
-const ofTables: ReadonlySet<string> = new Set<FormatName>([
+const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "open-tables",
   "follow-primary",
   "major-upgrades",
@@ -56,14 +56,14 @@ const ofTables: ReadonlySet<string> = new Set<FormatName>([
 ]);
 
 /** Formats that need fencers of a later version than 0.1.0, which refuse a longer lease than they were started with. */
-const ofFencers: ReadonlySet<string> = new Set<FormatName>(["topologies"]);
+const newerFencerFormats: ReadonlySet<string> = new Set<FormatName>(["topologies"]);
 
 /** Formats that every fencer of the host must list. */
 export const fencerReads: readonly FormatName[] = ["singletons"];
 
 /** Formats that a host lists only while its agent and its edges have certificates. */
-const ofHosts: ReadonlySet<string> = new Set<FormatName>(["encrypted"]);
-/** The key of the host's own certificates in `Neighbours`. */
+const certificateFormats: ReadonlySet<string> = new Set<FormatName>(["encrypted"]);
+/** The key of the host's own certificates in `LocalProcessVersions`. */
 export const ownCertificates = "certificates";
 
 export type FormatName = keyof typeof formats;
@@ -107,12 +107,12 @@ export function listsFormat({ agents }: Readers, host: HostName, format: string)
 
 /** Whether `host` is known to run a process from before the version `since`, and therefore cannot read `format`. */
 export function isTooOld(readers: Readers, host: HostName, format: string, since: string): boolean {
-  const seen = readers.agents[host];
+  const agent = readers.agents[host];
   // The control store keeps the last record of a removed host, whose name may be declared again.
-  if (!seen || seen.revision < (readers.featureLevel?.revision ?? 0)) return false;
+  if (!agent || agent.revision < (readers.featureLevel?.revision ?? 0)) return false;
   if (listsFormat(readers, host, format)) return false;
-  const { version = firstVersion, beside = {} } = seen.record;
-  return [version, ...Object.values(beside)].some((running) => isOlder(running, since));
+  const { version = firstVersion, beside: processVersions = {} } = agent.record;
+  return [version, ...Object.values(processVersions)].some((running) => isOlder(running, since));
 }
 
 /** The oldest version that reads every format of the level. */
@@ -141,45 +141,47 @@ export function isTlsRequired(readers: Readers, wasRequired: boolean): boolean {
 }
 
 /** The processes that run alongside an agent, by name: `edge edge-west`, `fencer pg-west`. */
-export type Neighbours = Readonly<Record<string, VersionInfo>>;
+export type LocalProcessVersions = Readonly<Record<string, VersionInfo>>;
 
 /**
  * The versions and formats that an agent reports for its host. `edges`: the edges to which it sends tables. An edge that has not
  * responded yet may run any version.
  */
 export function reportedVersions(
-  own: VersionInfo,
-  neighbours: Neighbours,
+  agentVersion: VersionInfo,
+  localProcesses: LocalProcessVersions,
   edges: readonly string[],
 ): Partial<AgentRecord> {
-  const isEarly = Object.entries(neighbours).some(
+  const hasFirstVersionFencer = Object.entries(localProcesses).some(
     ([name, { version }]) => name.startsWith("fencer ") && version === firstVersion,
   );
-  const fencers = Object.entries(neighbours).filter(([name]) => name.startsWith("fencer "));
-  const isRead = (name: string) =>
+  const fencers = Object.entries(localProcesses).filter(([name]) => name.startsWith("fencer "));
+  const isSupported = (name: string) =>
     (!fencerReads.some((one) => one === name) || fencers.every(([, { reads }]) => reads.includes(name))) &&
-    (!ofHosts.has(name) || neighbours[ownCertificates]?.reads.includes(name) === true) &&
-    ((!ofTables.has(name) && !ofHosts.has(name)) ||
-      edges.every((edge) => neighbours[`edge ${edge}`]?.reads.includes(name) === true)) &&
-    !(ofFencers.has(name) && isEarly);
-  const awaits = awaitsOf(neighbours);
+    (!certificateFormats.has(name) || localProcesses[ownCertificates]?.reads.includes(name) === true) &&
+    ((!edgeFormats.has(name) && !certificateFormats.has(name)) ||
+      edges.every((edge) => localProcesses[`edge ${edge}`]?.reads.includes(name) === true)) &&
+    !(newerFencerFormats.has(name) && hasFirstVersionFencer);
+  const awaits = pendingRestartsOf(localProcesses);
   return {
-    version: own.version,
-    reads: own.reads.filter(isRead),
-    beside: versionsOf(neighbours),
+    version: agentVersion.version,
+    reads: agentVersion.reads.filter(isSupported),
+    beside: versionsOf(localProcesses),
     ...(Object.keys(awaits).length > 0 && { awaits }),
   };
 }
 
 /** Process -> the topology changes that take effect at its next restart. */
-export function awaitsOf(neighbours: Neighbours): Readonly<Record<string, readonly string[]>> {
+export function pendingRestartsOf(
+  localProcesses: LocalProcessVersions,
+): Readonly<Record<string, readonly string[]>> {
   return Object.fromEntries(
-    Object.entries(neighbours).flatMap(([name, { awaits }]) => (awaits?.length ? [[name, awaits]] : [])),
+    Object.entries(localProcesses).flatMap(([name, { awaits }]) => (awaits?.length ? [[name, awaits]] : [])),
   );
 }
 
 /** Process -> version. */
-export function versionsOf(neighbours: Neighbours): Readonly<Record<string, string>> {
-  const processes = Object.entries(neighbours).filter(([name]) => name !== ownCertificates);
-  return Object.fromEntries(processes.map(([name, { version }]) => [name, version]));
+export function versionsOf(localProcesses: LocalProcessVersions): Readonly<Record<string, string>> {
+  const entries = Object.entries(localProcesses).filter(([name]) => name !== ownCertificates);
+  return Object.fromEntries(entries.map(([name, { version }]) => [name, version]));
 }

@@ -13,8 +13,8 @@ const cache = new WeakMap<Regions["regions"], readonly Host[]>();
 
 /** All hosts with an agent, in the order of the file. */
 export function hostsOf({ regions }: Regions): readonly Host[] {
-  const known = cache.get(regions);
-  if (known) return known;
+  const cached = cache.get(regions);
+  if (cached) return cached;
   const all = regions.flatMap(({ name: region, agent, hosts }) => {
     if (hosts) return hosts.map((host) => ({ ...host, region }));
     return agent ? [{ name: region, region, zone: region, agent }] : [];
@@ -63,14 +63,18 @@ export function placeOf({ region, hostName }: Placed): Placed {
   return hostName === undefined || hostName === region ? { region } : { region, hostName };
 }
 
-/** The host of `place`, its zone and its region, each with the hosts that fail with it. */
-export function failureScopes(topology: Regions, place: Placed) {
-  const host = hostOf(place);
-  const { zone = place.region } = hostNamed(topology, host) ?? {};
-  const near = hostsIn(topology, place.region);
+/** The host of `location`, its zone and its region, each with the hosts that fail with it. */
+export function failureScopes(topology: Regions, location: Placed) {
+  const host = hostOf(location);
+  const { zone = location.region } = hostNamed(topology, host) ?? {};
+  const regionHosts = hostsIn(topology, location.region);
   return [
     { scope: "host", name: host, hosts: [host] },
-    { scope: "zone", name: zone, hosts: near.filter((one) => one.zone === zone).map(({ name }) => name) },
-    { scope: "region", name: place.region, hosts: near.map(({ name }) => name) },
+    {
+      scope: "zone",
+      name: zone,
+      hosts: regionHosts.filter((one) => one.zone === zone).map(({ name }) => name),
+    },
+    { scope: "region", name: location.region, hosts: regionHosts.map(({ name }) => name) },
   ] as const;
 }

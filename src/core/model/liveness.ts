@@ -16,7 +16,7 @@ export type Liveness = "heard" | "late" | "silent" | "hidden" | "new" | "none";
  * Regions whose agent counts as running. `agentAlive` alone stays true until the lease expires, long after the agent is
  * reported down.
  */
-export function livingOf(regions: readonly RegionView[]): readonly RegionName[] {
+export function liveRegions(regions: readonly RegionView[]): readonly RegionName[] {
   return regions.flatMap((one) => (one.agentAlive && livenessOf(one) !== "silent" ? [one.name] : []));
 }
 

@@ -17,7 +17,7 @@ export interface MemberDiagnostic {
 }
 
 /** Diagnostics that also have their own status field, for clients of 0.2.0, in display order. New diagnostics need no field. */
-const withField = {
+const legacyFields = {
   "old-primary": { field: "oldPrimary", urgency: "page" },
   damaged: { field: "damaged", urgency: "page" },
   disk: { field: "disk", urgency: "page" },
@@ -32,10 +32,12 @@ const withField = {
   Record<string, Omit<MemberDiagnostic, "key" | "text"> & { readonly field: string }>
 >;
 
-export type KnownDiagnostic = keyof typeof withField;
-export type DiagnosticFields = { readonly [K in KnownDiagnostic as (typeof withField)[K]["field"]]?: string };
+export type KnownDiagnostic = keyof typeof legacyFields;
+export type DiagnosticFields = {
+  readonly [K in KnownDiagnostic as (typeof legacyFields)[K]["field"]]?: string;
+};
 
-const known = Object.keys(withField) as readonly KnownDiagnostic[];
+const legacyKeys = Object.keys(legacyFields) as readonly KnownDiagnostic[];
 
 /** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
 export const unloggedKey = "unlogged";
@@ -56,30 +58,36 @@ export function lacksGateText(member: string): string {
   return `the gate of ${member} does not answer`;
 }
 
-type ByRemark = Readonly<Partial<Record<KnownDiagnostic, string | undefined>>>;
+type TextByDiagnostic = Readonly<Partial<Record<KnownDiagnostic, string | undefined>>>;
 
 /** `texts` holds the text of each active diagnostic. */
-export function diagnosticsFrom(texts: ByRemark, codes: ByRemark = {}): readonly MemberDiagnostic[] {
-  return known.flatMap((key) => {
-    const { field: _, ...kind } = withField[key];
+export function diagnosticsFrom(
+  texts: TextByDiagnostic,
+  codes: TextByDiagnostic = {},
+): readonly MemberDiagnostic[] {
+  return legacyKeys.flatMap((key) => {
+    const { field: _, ...kind } = legacyFields[key];
     const [text, code] = [texts[key], codes[key]];
     return text ? [{ key, ...(code && { code }), ...kind, text }] : [];
   });
 }
 
-export function fieldsOf(remarks: readonly MemberDiagnostic[]): DiagnosticFields {
+export function fieldsOf(diagnostics: readonly MemberDiagnostic[]): DiagnosticFields {
   return Object.fromEntries(
-    remarks.flatMap(({ key, text }) => {
-      const field = known.find((one) => one === key);
-      return field === undefined ? [] : [[withField[field].field, text]];
+    diagnostics.flatMap(({ key, text }) => {
+      const field = legacyKeys.find((one) => one === key);
+      return field === undefined ? [] : [[legacyFields[field].field, text]];
     }),
   );
 }
 
-type Remarked = DiagnosticFields & { readonly name: string; readonly remarks?: readonly MemberDiagnostic[] };
+type DiagnosedMember = DiagnosticFields & {
+  readonly name: string;
+  readonly remarks?: readonly MemberDiagnostic[];
+};
 
-export function memberDiagnostics(member: Remarked): readonly Diagnostic[] {
-  return (member.remarks ?? legacyRemarks(member)).map(
+export function memberDiagnostics(member: DiagnosedMember): readonly Diagnostic[] {
+  return (member.remarks ?? legacyDiagnostics(member)).map(
     ({ key, code: variant, urgency, text, isLostByChange }) =>
       diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
         variant,
@@ -88,14 +96,17 @@ export function memberDiagnostics(member: Remarked): readonly Diagnostic[] {
   );
 }
 
-export function hasError(member: Remarked): boolean {
+export function hasError(member: DiagnosedMember): boolean {
   return worstOf(memberDiagnostics(member)) === "error";
 }
 
 /** Agents of 0.2.0 send only these sentences, which can no longer change. */
-function legacyRemarks(member: DiagnosticFields): readonly MemberDiagnostic[] {
-  return diagnosticsFrom(Object.fromEntries(known.map((key) => [key, member[withField[key].field]])), {
-    disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
-    "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,
-  });
+function legacyDiagnostics(member: DiagnosticFields): readonly MemberDiagnostic[] {
+  return diagnosticsFrom(
+    Object.fromEntries(legacyKeys.map((key) => [key, member[legacyFields[key].field]])),
+    {
+      disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
+      "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,
+    },
+  );
 }

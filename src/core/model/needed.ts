@@ -13,7 +13,7 @@ import { copiesOf, type DataStoreView, hostViews, type RegionView, type StatusVi
 import type { Placed } from "./topology.ts";
 import { countVotes, majorityOf } from "./voters.ts";
 
-export interface Need {
+export interface ShutdownBlocker {
   readonly because: string;
   /** True if waiting does not help, because the topology has too few members. */
   readonly isLasting: boolean;
@@ -23,39 +23,43 @@ export interface Need {
   readonly primaryOf?: string;
 }
 
-type Known = Pick<StatusView, "dataStores" | "regions">;
+type ClusterView = Pick<StatusView, "dataStores" | "regions">;
 
 /** Lists what prevents a shutdown of the scope. Traffic is checked separately, by `servicesIn`. */
-export function needsFor(view: Known, scope: Scope): readonly Need[] {
-  const worked = scopesInMaintenance(view).filter((other) => other !== scope);
-  const away = new Set([scope, ...worked]);
-  const meanwhile =
-    worked.length === 0
+export function shutdownBlockers(view: ClusterView, scope: Scope): readonly ShutdownBlocker[] {
+  const inMaintenance = scopesInMaintenance(view).filter((other) => other !== scope);
+  const offline = new Set([scope, ...inMaintenance]);
+  const maintenanceText =
+    inMaintenance.length === 0
       ? ""
-      : ` while ${worked.join(" and ")} ${worked.length === 1 ? "is" : "are"} in maintenance`;
+      : ` while ${inMaintenance.join(" and ")} ${inMaintenance.length === 1 ? "is" : "are"} in maintenance`;
   return [
-    ...view.dataStores.flatMap((store) => needOf(store, scope, away, meanwhile)),
-    ...votesNeeded(view, scope, away, meanwhile),
+    ...view.dataStores.flatMap((store) => dataStoreBlockers(store, scope, offline, maintenanceText)),
+    ...votingBlockers(view, scope, offline, maintenanceText),
   ];
 }
 
 /** VOTER-5 */
-function votesNeeded(
-  view: Known,
+function votingBlockers(
+  view: ClusterView,
   scope: Scope,
-  away: ReadonlySet<Scope>,
-  meanwhile: string,
-): readonly Need[] {
+  offline: ReadonlySet<Scope>,
+  maintenanceText: string,
+): readonly ShutdownBlocker[] {
   const hosts = hostViews(view).map((host) => ({ ...host, hostName: host.name }));
   const voters = [...groupBy(hosts, ({ region }) => region).values()].map((group) => group.map(hostOf));
-  const count = (some: typeof hosts) => countVotes(voters, (name) => some.some((host) => host.name === name));
+  const count = (votingHosts: typeof hosts) =>
+    countVotes(voters, (name) => votingHosts.some((host) => host.name === name));
   const others = hosts.filter((host) => !isInScope(scope, host));
-  const votes = count(others.filter((host) => host.agentAlive && !host.isGone && !isInAnyScope(away, host)));
+  const votes = count(
+    others.filter((host) => host.agentAlive && !host.isGone && !isInAnyScope(offline, host)),
+  );
   const needed = majorityOf(voters);
   if (others.length === hosts.length || needed <= votes) return [];
   const plural = votes === 1 ? "" : "s";
-  const left = voters.length < hosts.length ? `region${plural} would vote` : `agent${plural} would be alive`;
-  const because = `${votes} ${left}${meanwhile}, and no member can take over without ${needed}`;
+  const remainingText =
+    voters.length < hosts.length ? `region${plural} would vote` : `agent${plural} would be alive`;
+  const because = `${votes} ${remainingText}${maintenanceText}, and no member can take over without ${needed}`;
   return [{ because, isLasting: count(others) < needed }];
 }
 
@@ -88,13 +92,13 @@ export function primariesIn({ dataStores }: Pick<StatusView, "dataStores">, scop
 }
 
 /** Returns why maintenance elsewhere leaves a primary in the scope without a switchover target, or an empty string. */
-export function whyNoSwitchoverTarget({ dataStores, regions }: Known, scope: Scope): string {
-  const worked = scopesInMaintenance({ regions });
+export function whyNoSwitchoverTarget({ dataStores, regions }: ClusterView, scope: Scope): string {
+  const inMaintenance = scopesInMaintenance({ regions });
   for (const { name, primary, members } of dataStores) {
     const others = new Set(
       members
         .filter((member) => !isInScope(scope, member))
-        .map((member) => worked.find((other) => isInScope(other, member))),
+        .map((member) => inMaintenance.find((other) => isInScope(other, member))),
     );
     const [first] = others;
     if (primary && isInScope(scope, primary) && first !== undefined && !others.has(undefined))
@@ -108,52 +112,53 @@ export function servicesIn({ services }: Pick<StatusView, "services">, scope: Sc
   return services.filter(({ targets }) => targets.includes(scope)).map(({ name }) => name);
 }
 
-function needOf(
+function dataStoreBlockers(
   store: DataStoreView,
   scope: Scope,
-  away: ReadonlySet<Scope>,
-  meanwhile: string,
-): readonly Need[] {
+  offline: ReadonlySet<Scope>,
+  maintenanceText: string,
+): readonly ShutdownBlocker[] {
   const { name, primary, durable, members, walCopy, partOf } = store;
   // The other active-active regions accept its writes.
   if (partOf !== undefined) return [];
   if (primary === null) return [{ because: `${name} has no primary`, isLasting: false }];
   if (isInScope(scope, primary))
     return [{ because: `the primary of ${name} is there`, isLasting: false, primaryOf: name }];
-  const around = [...away].find((other) => isInScope(other, primary));
-  if (around !== undefined)
+  const primaryScope = [...offline].find((other) => isInScope(other, primary));
+  if (primaryScope !== undefined)
     return [
       {
-        because: `the primary of ${name} is in ${around}, which is in maintenance`,
+        because: `the primary of ${name} is in ${primaryScope}, which is in maintenance`,
         isLasting: false,
       },
     ];
-  const isAwaited = walCopy && isInScope(scope, walCopy) && durable.standbys.includes(walCopy.name);
-  if (!isAwaited && !members.some((member) => isInScope(scope, member))) return [];
+  const hasQuorumWalCopy = walCopy && isInScope(scope, walCopy) && durable.standbys.includes(walCopy.name);
+  if (!hasQuorumWalCopy && !members.some((member) => isInScope(scope, member))) return [];
   // SURVIVE-1: standbys in the primary's region and those in other regions do not replace each other.
-  const awaited = copiesOf(store).filter(
+  const quorumStandbys = copiesOf(store).filter(
     (copy) => durable.acknowledgements > 0 && durable.standbys.includes(copy.name),
   );
-  const isNear = ({ region }: Placed) => region === primary.region;
+  const isInPrimaryRegion = ({ region }: Placed) => region === primary.region;
   const mayCount = (copy: Placed) =>
-    awaited.length === 0 || awaited.some((one) => isNear(one) === isNear(copy));
+    quorumStandbys.length === 0 ||
+    quorumStandbys.some((one) => isInPrimaryRegion(one) === isInPrimaryRegion(copy));
   const elsewhere = copiesOf(store).filter(
     (member) => !isInScope(scope, member) && member.name !== primary.member && mayCount(member),
   );
-  const whole = elsewhere.filter(
+  const healthy = elsewhere.filter(
     (member) =>
-      !isInAnyScope(away, member) &&
+      !isInAnyScope(offline, member) &&
       member.streaming &&
       !member.damaged &&
       (durable.acknowledgements === 0 || durable.standbys.includes(member.name)),
   );
   const needed = Math.max(1, durable.acknowledgements);
-  if (needed <= whole.length) return [];
-  const left =
-    whole.length === 0 ? "no standby" : `${whole.length} of ${needed} standbys that commits wait for`;
+  if (needed <= healthy.length) return [];
+  const remainingText =
+    healthy.length === 0 ? "no standby" : `${healthy.length} of ${needed} standbys that commits wait for`;
   return [
     {
-      because: `${name} would have ${left}${elsewhere.some((member) => isInAnyScope(away, member)) ? meanwhile : ""}`,
+      because: `${name} would have ${remainingText}${elsewhere.some((member) => isInAnyScope(offline, member)) ? maintenanceText : ""}`,
       isLasting: elsewhere.length < needed,
       isCopy: true,
     },
@@ -164,10 +169,10 @@ function needOf(
 export function quorumStandbysIn(
   { dataStores }: Pick<StatusView, "dataStores">,
   scope: Scope,
-): readonly Need[] {
+): readonly ShutdownBlocker[] {
   // Asynchronous standbys stay published while they are down.
-  const waiting = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
-  return waiting.flatMap((store) =>
+  const synchronous = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
+  return synchronous.flatMap((store) =>
     copiesOf(store)
       .filter((copy) => isInScope(scope, copy) && store.durable.standbys.includes(copy.name))
       .map(({ name }) => ({ because: `commits may still wait for ${name}`, isLasting: false })),
@@ -177,11 +182,18 @@ export function quorumStandbysIn(
 /** Returns why the scope is not ready to leave maintenance, or an empty string. */
 export function notReadyReason(view: StatusView, scope: Scope): string {
   if (!isAlive(view, scope)) return `the agent of ${scope} is silent`;
-  const still = new Set(scopesInMaintenance(view).filter((other) => other !== scope && isHostScope(other)));
+  const hostsInMaintenance = new Set(
+    scopesInMaintenance(view).filter((other) => other !== scope && isHostScope(other)),
+  );
   for (const copy of view.dataStores.flatMap(copiesOf))
-    if (isInScope(scope, copy) && !isInAnyScope(still, copy) && copy.role !== "primary" && !copy.streaming)
+    if (
+      isInScope(scope, copy) &&
+      !isInAnyScope(hostsInMaintenance, copy) &&
+      copy.role !== "primary" &&
+      !copy.streaming
+    )
       return `${copy.name} does not stream yet`;
-  const down = view.services.filter((service) => service.down?.some((place) => place.region === scope));
+  const down = view.services.filter((service) => service.down?.some((outage) => outage.region === scope));
   return down.length === 0 ? "" : `${down.map(({ name }) => name).join(", ")} does not answer there`;
 }
 

@@ -26,7 +26,7 @@ export type StepAct =
       readonly toMember?: string;
     }
   | { readonly kind: "degrade"; readonly service: ServiceName; readonly level: number }
-  | OutsideAct
+  | ExternalAction
   /** Waits for a user with permission to approve. */
   | { readonly kind: "approval"; readonly text: string }
   | { readonly kind: "wait"; readonly for: Condition };
@@ -53,7 +53,7 @@ export interface MaintenanceOptions {
 }
 
 /** A step that acts outside Holdfast. */
-export type OutsideAct =
+export type ExternalAction =
   /** A command from a host's allow list. */
   | {
       readonly kind: "command";
@@ -135,29 +135,29 @@ export interface PlanStep {
   /** A postcondition, in addition to the action's own. */
   readonly until?: Condition;
   /** A rollback action, in addition to the action's built-in one. */
-  readonly undo?: OutsideAct;
+  readonly undo?: ExternalAction;
   /** Whether the whole run is rolled back or stopped when the step fails. By default an operator is asked. */
   readonly otherwise?: "undo" | "stop";
 }
 
 /** A `kind: Plan` document of the topology. A null `region` in a step means the run's region. */
-export interface WrittenPlan {
+export interface UserPlan {
   readonly name: string;
   readonly about: string;
   /** Also starts the plan automatically for a region that has lost a primary. */
   readonly afterFailover?: true;
-  readonly steps: readonly WrittenStep[];
+  readonly steps: readonly UserStep[];
 }
 
-export interface WrittenStep extends Pick<PlanStep, "only" | "withinMs" | "undo" | "otherwise"> {
+export interface UserStep extends Pick<PlanStep, "only" | "withinMs" | "undo" | "otherwise"> {
   readonly name: string;
   /** Runs in parallel with the previous step. */
   readonly together: boolean;
-  readonly do: WrittenAct;
-  readonly until?: WrittenCondition;
+  readonly do: UserAction;
+  readonly until?: UserCondition;
 }
 
-export type WrittenAct =
+export type UserAction =
   | { readonly kind: "leave" | "return"; readonly region: RegionName | null }
   | {
       readonly kind: "drain";
@@ -175,11 +175,11 @@ export type WrittenAct =
       readonly to: RegionName | null;
     }
   | { readonly kind: "degrade"; readonly service: ServiceName; readonly level: number }
-  | OutsideAct
+  | ExternalAction
   | { readonly kind: "approval"; readonly text: string }
-  | { readonly kind: "wait"; readonly for: WrittenCondition };
+  | { readonly kind: "wait"; readonly for: UserCondition };
 
-export type WrittenCondition =
+export type UserCondition =
   | Exclude<Condition, { readonly kind: "back" | "led-elsewhere" | "whole" | "sound" }>
   | { readonly kind: "back" | "whole"; readonly region: RegionName | null }
   | {
@@ -202,7 +202,7 @@ export interface PlanStepView extends Pick<PlanStep, "id" | "after" | "only"> {
   readonly undo: string | null;
   readonly who: readonly Role[];
   /** How long the step took in the past, or null if it has not been timed yet. */
-  readonly took: PastTime | null;
+  readonly took: PastDuration | null;
   /** Why the step would not succeed now. The string is empty if the step would succeed, or is already done. */
   readonly problem: string;
   /** Whether the step's postcondition already holds. */
@@ -210,7 +210,7 @@ export interface PlanStepView extends Pick<PlanStep, "id" | "after" | "only"> {
 }
 
 /** The median duration of earlier runs, and their number. */
-export interface PastTime {
+export interface PastDuration {
   readonly medianMs: SpanMs;
   readonly of: number;
 }
@@ -233,7 +233,7 @@ export interface PlansView {
   readonly topology: string;
   readonly plans: readonly PlanView[];
   /** Addresses and paths for manual recovery when no agent responds. */
-  readonly places: readonly PlanPlace[];
+  readonly places: readonly RegionAddresses[];
   /** The number of votes that a failover needs. */
   readonly majority: number;
   /** Why plans may be unable to run now, such as an unreachable control store. */
@@ -264,12 +264,12 @@ export interface PlanChecksView {
 }
 
 /** The file name of a plan's runbook on each host, such as `leave-eu-west.md`. */
-export function pageOf({ name }: Pick<PlanView, "name">): string {
+export function runbookFileName({ name }: Pick<PlanView, "name">): string {
   return `${name.replaceAll(" ", "-")}.md`;
 }
 
 /** Where the parts of a region are. */
-export interface PlanPlace {
+export interface RegionAddresses {
   readonly region: RegionName;
   readonly hasVote: boolean;
   /** `agent 10.1.0.5:7400`, `pg-west 10.1.0.6:5432, data in /var/lib/holdfast/pg-west` */

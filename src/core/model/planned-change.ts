@@ -4,8 +4,8 @@ import type { DataStoreView } from "./status.ts";
 
 /** Describes in sentences what a change of primary would lose. The list is empty if nothing is lost. */
 export function lostByChange({ primary, members }: DataStoreView): readonly string[] {
-  const leader = members.find(({ name }) => name === primary?.member);
-  return leader
-    ? memberDiagnostics(leader).flatMap(({ params, text }) => (params.isLostByChange ? [text] : []))
+  const primaryMember = members.find(({ name }) => name === primary?.member);
+  return primaryMember
+    ? memberDiagnostics(primaryMember).flatMap(({ params, text }) => (params.isLostByChange ? [text] : []))
     : [];
 }

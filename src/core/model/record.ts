@@ -3,7 +3,7 @@
  * An optional field is absent if it does not apply, or if an older version wrote the record.
  */
 
-import type { SharedReport } from "./database/active-active.ts";
+import type { ActiveActiveReport } from "./database/active-active.ts";
 import type { DivergedWrites } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { AsyncCommits, ConnectionCount, CoupledReport, PendingSetting } from "./database/postgres.ts";
@@ -270,7 +270,7 @@ export interface MemberFacts {
   /** Further diagnostics for operators. */
   readonly remarks?: readonly MemberDiagnostic[] | undefined;
   /** The progress of active-active replication. */
-  readonly shared?: SharedReport | undefined;
+  readonly shared?: ActiveActiveReport | undefined;
   /** Logical replication slots that are on this member alone, ten at most. The field is absent if no such slot is known. */
   readonly slots?: readonly string[] | undefined;
   /** Logical slots that were dropped when this member lost the primary role. Their consumers cannot resume. */
@@ -339,7 +339,7 @@ export interface ReplayLag {
 /** Free disk space below this raises a warning. */
 export const lowFreePercent = 10;
 /** Connection usage from this share on raises a warning. */
-export const manyConnections = 0.9;
+export const highConnectionShare = 0.9;
 
 /** Page corruption of a member, reported until it is reseeded. */
 export interface Damage {
@@ -413,14 +413,14 @@ export interface RestartProgress {
   readonly members: readonly MemberName[];
   readonly done: readonly MemberName[];
   /** The current turn of the rolling restart, or null while the primary's agent has yet to choose the next one. */
-  readonly turn: RestartTurn | null;
+  readonly turn: MemberRestart | null;
 }
 
 /**
  * The restart of one member. `start`: a standby restarts. `hand-over`: the primary switches over and returns as a standby.
  * `in-place`: the primary restarts and keeps its role. `unknown`: a value from a newer version.
  */
-export interface RestartTurn {
+export interface MemberRestart {
   readonly member: MemberName;
   readonly how: "start" | "hand-over" | "in-place" | "unknown";
 }

@@ -69,11 +69,11 @@ export interface TopologyView {
   /** The last rollout, without its topology texts, or null. */
   readonly rollout: RolloutView | null;
   /** The result of the action `try`. */
-  readonly lacks?: HostLacks;
+  readonly lacks?: UnmetRequirements;
 }
 
 /** Requirements of a topology that a host does not meet, one sentence each. */
-export interface HostLacks {
+export interface UnmetRequirements {
   /** Settings that its PostgreSQL refuses. */
   readonly refused: readonly string[];
   /** Missing packages and archive directories. Members keep running without them. */
@@ -88,7 +88,7 @@ export type RolloutView = Omit<RolloutRecord, "schema" | "next" | "before"> & {
 };
 
 /** The topology of the reporting agent's region, for the status. */
-export interface InForceView {
+export interface ActiveTopologyView {
   readonly source: TopologyView["source"];
   readonly number: number;
   /** Regions whose live agents run a different topology. */

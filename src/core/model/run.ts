@@ -24,7 +24,7 @@ export interface Run {
   /** The progress of each step, by step ID. A step that has not begun has no entry. */
   readonly progress: Readonly<Record<string, StepProgress>>;
   /** Operators' responses, oldest first. */
-  readonly answers: readonly GivenAnswer[];
+  readonly answers: readonly OperatorResponse[];
   /** Whether the run is rolling back. */
   readonly isBack: boolean;
   readonly ended: RunEnd | null;
@@ -64,7 +64,7 @@ export const runAnswers = ["done", "approve", "again", "skip", "undo", "stop"] a
 /** `undo` rolls back all steps in reverse order. `stop` leaves everything as it is. */
 export type RunAnswer = (typeof runAnswers)[number];
 
-export interface GivenAnswer {
+export interface OperatorResponse {
   readonly step: string;
   readonly answer: RunAnswer;
   readonly by: string;
@@ -109,7 +109,7 @@ export interface RunStepView extends Pick<PlanStepView, "id" | "after" | "text" 
 }
 
 /** The summary of an active run in the status. */
-export interface RunBrief {
+export interface RunSummary {
   readonly id: string;
   readonly plan: string;
   readonly by: string;

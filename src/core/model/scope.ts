@@ -8,7 +8,7 @@ import type { Placed } from "./topology.ts";
 export type Scope = string;
 
 /** A topology or a status. */
-interface Named {
+interface RegionList {
   readonly regions: readonly {
     readonly name: RegionName;
     readonly hosts?: readonly { readonly name: HostName }[];
@@ -19,20 +19,20 @@ export const isHostScope = (scope: Scope) => scope.includes(":");
 
 export const regionOfScope = (scope: Scope): RegionName => scope.split(":")[0] ?? scope;
 
-export const scopeOf = (placed: Placed): Scope => `${placed.region}:${hostOf(placed)}`;
+export const scopeOf = (location: Placed): Scope => `${location.region}:${hostOf(location)}`;
 
 /** The scope of exactly this host. A region that lists no hosts is its own. */
-export function hostScope({ regions }: Named, hostName: HostName): Scope {
+export function hostScope({ regions }: RegionList, hostName: HostName): Scope {
   const region = regions.find(({ hosts }) => hosts?.some(({ name }) => name === hostName));
   return region ? scopeOf({ region: region.name, hostName }) : hostName;
 }
 
-export function isInScope(scope: Scope, placed: Placed): boolean {
-  return scope === placed.region || scope === scopeOf(placed);
+export function isInScope(scope: Scope, location: Placed): boolean {
+  return scope === location.region || scope === scopeOf(location);
 }
 
-export function isInAnyScope(scopes: ReadonlySet<Scope>, placed: Placed): boolean {
-  return scopes.size > 0 && (scopes.has(placed.region) || scopes.has(scopeOf(placed)));
+export function isInAnyScope(scopes: ReadonlySet<Scope>, location: Placed): boolean {
+  return scopes.size > 0 && (scopes.has(location.region) || scopes.has(scopeOf(location)));
 }
 
 /** Every region and every listed host, with its scope as its name, and only the drains that were ordered for that scope. */

@@ -11,7 +11,7 @@ export type SecretName = (typeof secretNames)[number] | RoleSecret;
 export const roleOf = (name: SecretName): string | null =>
   name.startsWith("role:") ? name.slice("role:".length) : null;
 /** Each role that logs in can have a second login, as the application has. */
-export const secondOf = (role: string): string => `${role}_b`;
+export const secondLoginOf = (role: string): string => `${role}_b`;
 
 /** Secrets whose new value must be accepted everywhere before any process uses it. */
 export const stagedNames = ["token", "signing-key", "authority"] as const;

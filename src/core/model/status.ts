@@ -5,7 +5,7 @@
 
 import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
 import type { ArchiveView } from "./archive.ts";
-import type { SharedReport } from "./database/active-active.ts";
+import type { ActiveActiveReport } from "./database/active-active.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
@@ -18,9 +18,9 @@ import type { LeaseProfile } from "./profile.ts";
 import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget } from "./record.ts";
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
-import type { InForceView } from "./rollout.ts";
+import type { ActiveTopologyView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
-import type { RunBrief } from "./run.ts";
+import type { RunSummary } from "./run.ts";
 import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { Placed, PolicyMode } from "./topology.ts";
@@ -70,7 +70,7 @@ export interface StatusView {
   /** One-way network links between regions, measured at the receiver. */
   readonly links?: readonly LinkView[];
   /** The topology that this region runs. */
-  readonly inForce?: InForceView;
+  readonly inForce?: ActiveTopologyView;
   /** The certificates of this agent, its local processes and the other agents. Absent without TLS. */
   readonly certificates?: readonly CertificateView[];
   /** The certificates that this region's edges present to clients. */
@@ -104,7 +104,7 @@ export interface StatusView {
   /** The state of each archive destination. */
   readonly archives?: readonly ArchiveView[];
   /** The plans that are running, if any. */
-  readonly runs?: readonly RunBrief[];
+  readonly runs?: readonly RunSummary[];
   /** The live drill that is running, if any. */
   readonly drill?: Pick<FaultOrder, "id" | "fault" | "region" | "by" | "why" | "at">;
   /** When the agent produced this status, by its wall clock. */
@@ -240,7 +240,7 @@ export function copiesOf({ members, walCopy }: DataStoreView): readonly MemberVi
 export const failbackWaitText = "gets its role back when nothing has been degraded";
 
 /** The text of `stalled` for a primary with a full disk. */
-export function isFullText(member: MemberName): string {
+export function diskFullText(member: MemberName): string {
   return `the disk of ${member} is full`;
 }
 
@@ -303,7 +303,7 @@ export interface MemberView extends DiagnosticFields, Placed {
   /** WAL that is received but not replayed yet. */
   readonly replayLagBytes?: number;
   /** The progress of active-active replication. */
-  readonly shared?: SharedReport;
+  readonly shared?: ActiveActiveReport;
   /** The age of the last replayed transaction, capped at how long unreplayed WAL has been waiting. */
   readonly replayLagMs?: SpanMs;
 }
@@ -417,15 +417,15 @@ export interface PlacementView {
  */
 export function healthProblemOf({ down = [] }: ServiceView, region: RegionName): string | undefined {
   const known = down.filter(({ problem }) => problem !== undefined);
-  return (known.find((place) => place.region === region) ?? known[0])?.problem;
+  return (known.find((outage) => outage.region === region) ?? known[0])?.problem;
 }
 
 /** Other regions that can take the requests that a service gets in `region`. */
-export function answeringElsewhere(
+export function otherHealthyRegions(
   { targets, down = [] }: Pick<ServiceView, "targets" | "down">,
   region: RegionName,
 ): readonly RegionName[] {
-  return targets.filter((other) => other !== region && !down.some((place) => place.region === other));
+  return targets.filter((other) => other !== region && !down.some((outage) => outage.region === other));
 }
 
 /** An operator's request. The agent adds the ID, time and outcome. */

@@ -30,7 +30,7 @@ export function standbyRole(
 }
 
 /** Whether a region has copies of the data store on several hosts. */
-export function hasNeighbours(dataStore: DataStore): boolean {
+export function hasMultiHostRegion(dataStore: DataStore): boolean {
   const copies = copiesIn(dataStore);
   return copies.some((a) => a.hostName !== undefined && copies.some((b) => a !== b && a.region === b.region));
 }

@@ -6,7 +6,7 @@ import type { PostgresConfig } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { Notifier } from "./notification.ts";
-import type { DataCheck, WrittenPlan } from "./plan.ts";
+import type { DataCheck, UserPlan } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
@@ -56,7 +56,7 @@ export interface Topology {
   readonly dnsZones?: readonly DnsZone[];
   readonly notifiers?: readonly Notifier[];
   readonly guardrails?: readonly Guardrail[];
-  readonly plans?: readonly WrittenPlan[];
+  readonly plans?: readonly UserPlan[];
 }
 
 export type ControlStore =
@@ -282,7 +282,8 @@ export function hasSameLocalPath(
     to.kind === "folder" &&
     (to.hostName ?? to.region) !== host &&
     (archive?.places ?? []).some(
-      ({ to: own }) => own.kind === "folder" && (own.hostName ?? own.region) === host && own.path === to.path,
+      ({ to: local }) =>
+        local.kind === "folder" && (local.hostName ?? local.region) === host && local.path === to.path,
     )
   );
 }

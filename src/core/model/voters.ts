@@ -51,23 +51,25 @@ export function votersOf(topology: Regions): readonly HostName[] {
  * A voter as the lease record names it: `REGION/HOST`, or `REGION` for the host with the region's name. Versions before 0.4.0 take the
  * first form for a region that never votes, so they need more votes and never fewer.
  */
-type Seat = string;
+type VoterId = string;
 
-function seatOf({ name, region }: Host): Seat {
+function voterIdOf({ name, region }: Host): VoterId {
   return name === region ? name : `${region}/${name}`;
 }
 
-const hostAt = (seat: Seat): HostName => seat.slice(seat.indexOf("/") + 1);
+const hostOfVoter = (voterId: VoterId): HostName => voterId.slice(voterId.indexOf("/") + 1);
 
 /** The voting hosts, grouped by region. */
 export type Electorate = readonly (readonly HostName[])[];
 
-function electorateFrom(seats: readonly Seat[]): Electorate {
-  return [...groupBy(seats, (seat) => seat.split("/")[0] ?? seat).values()].map((group) => group.map(hostAt));
+function electorateFrom(voterIds: readonly VoterId[]): Electorate {
+  return [...groupBy(voterIds, (voterId) => voterId.split("/")[0] ?? voterId).values()].map((group) =>
+    group.map(hostOfVoter),
+  );
 }
 
 export function electorateOf(topology: Regions): Electorate {
-  return electorateFrom(hostsOf(topology).map(seatOf));
+  return electorateFrom(hostsOf(topology).map(voterIdOf));
 }
 
 /** VOTER-2. A lease written by 0.1.0 lists no voters, so all regions of this agent's topology vote. */
@@ -96,29 +98,30 @@ export function loneVoterOf(
   { holder, durable }: Pick<LeaseRecord, "holder" | "durable">,
 ): HostName | null {
   if (!shared) return null;
-  const isHeir = (name: string) => name !== holder && durable.standbys.some(({ member }) => member === name);
-  const heir = members.find(({ name, promotable }) => promotable && isHeir(name));
-  const voter = heir ?? members.find(({ name }) => name === holder) ?? members[0];
+  const isPublishedStandby = (name: string) =>
+    name !== holder && durable.standbys.some(({ member }) => member === name);
+  const successor = members.find(({ name, promotable }) => promotable && isPublishedStandby(name));
+  const voter = successor ?? members.find(({ name }) => name === holder) ?? members[0];
   return voter ? hostOf(voter) : null;
 }
 
-/** The voters for the next lease write (VOTER-3). `standing` is the lease that it replaces. */
+/** The voters for the next lease write (VOTER-3). `currentLease` is the lease that it replaces. */
 export function votersNext(
-  standing: Pick<LeaseRecord, "voters"> | undefined,
+  currentLease: Pick<LeaseRecord, "voters"> | undefined,
   topology: Regions,
-  isHeard: (host: HostName) => boolean,
-): readonly Seat[] {
-  const all = hostsOf(topology).map(seatOf);
-  const named = standing?.voters;
-  if (named === undefined || named.join() === all.join()) return all;
-  if (!isVoteQuorum(electorateFrom(named), (host) => hostNamed(topology, host) !== undefined)) return all;
-  return all.filter((seat) => named.includes(seat) || isHeard(hostAt(seat)));
+  isAlive: (host: HostName) => boolean,
+): readonly VoterId[] {
+  const all = hostsOf(topology).map(voterIdOf);
+  const listed = currentLease?.voters;
+  if (listed === undefined || listed.join() === all.join()) return all;
+  if (!isVoteQuorum(electorateFrom(listed), (host) => hostNamed(topology, host) !== undefined)) return all;
+  return all.filter((voterId) => listed.includes(voterId) || isAlive(hostOfVoter(voterId)));
 }
 
 /** The edges to which this host's agent sends tables: its own, and those of regions without an agent. */
 export function edgesManagedBy({ regions, edges }: Topology, host: HostName): readonly Edge[] {
-  const alone = new Set(regions.filter((one) => !hasAgent(one)).map(({ name }) => name));
-  return edges.filter((edge) => hostOf(edge) === host || alone.has(edge.region));
+  const agentless = new Set(regions.filter((one) => !hasAgent(one)).map(({ name }) => name));
+  return edges.filter((edge) => hostOf(edge) === host || agentless.has(edge.region));
 }
 
 /** More than half. */

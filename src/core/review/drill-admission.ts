@@ -10,7 +10,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import { lostByChange } from "../model/planned-change.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { CrashFault, FaultBody, RequestFault } from "../model/review/fault.ts";
-import { answeringElsewhere, copiesOf, hostViews, type StatusView } from "../model/status.ts";
+import { copiesOf, hostViews, otherHealthyRegions, type StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Objectives, Topology } from "../model/topology.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
@@ -104,7 +104,7 @@ export function missingRedundancy({ fault, region }: Target, { topology, view }:
   const weak = stores.flatMap((name) => missingReplica(name, view) ?? [])[0];
   if (weak !== undefined || fault.kind === "primary-crash") return weak ?? null;
   const service = view.services.find(({ name }) => name === fault.service);
-  if (!service || answeringElsewhere(service, region).length === 0)
+  if (!service || otherHealthyRegions(service, region).length === 0)
     return `no region besides ${region} serves ${fault.service}`;
   const failing = view.traffic?.failing.find((one) => one.service === fault.service && one.region !== region);
   return failing ? `requests to ${fault.service} fail in ${failing.region}` : null;

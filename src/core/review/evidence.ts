@@ -5,7 +5,7 @@
  */
 
 import type { AuditDraft, AuditEntry } from "../model/access/audit.ts";
-import type { ArchiveProof } from "../model/archive.ts";
+import type { RestoreTestResult } from "../model/archive.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import { type RequestRecord, splitKey } from "../model/record.ts";
@@ -68,7 +68,7 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
       return kind === "restore" && (status === "succeeded" || status === "failed") ? keep(key, value) : null;
     }
     case "archive": {
-      const proof = read<{ readonly proof?: ArchiveProof }>(value)?.proof;
+      const proof = read<{ readonly proof?: RestoreTestResult }>(value)?.proof;
       return proof ? keep(`${key}/${proof.at}`, JSON.stringify(proof)) : null;
     }
     default:
@@ -131,7 +131,7 @@ export function evidenceOf(
     ...alone.flatMap((one) => review(one.record.id, [], [one])),
     ...of<DrillRecord>("drill").map(drilled),
     ...runs.map(ran),
-    ...of<ArchiveProof>("archive").map(restored),
+    ...of<RestoreTestResult>("archive").map(restored),
     ...of<RequestRecord>("request").map(restoredInPlace),
   ]
     .filter(({ at }) => from <= at && at < until)
@@ -252,7 +252,7 @@ function ran(kept: Kept<Run>): EvidenceItem {
   };
 }
 
-function restored(kept: Kept<ArchiveProof>): EvidenceItem {
+function restored(kept: Kept<RestoreTestResult>): EvidenceItem {
   const { at, to, problem, tables, rows } = kept.record;
   const [, dataStore = "", place = ""] = kept.key.split("/");
   return {

@@ -5,7 +5,7 @@ import type { RegionName, StoreName } from "../model/id.ts";
 import { describeDaysAgo, describeNames } from "../model/primitives/describe.ts";
 import { type DrillRecord, isSimulated } from "../model/review/drill.ts";
 import type { Forecast } from "../model/review/readiness.ts";
-import { hasNeighbours } from "../model/survival.ts";
+import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
@@ -94,7 +94,7 @@ export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly
   if (!isOld(facts, at)) return { at, lacks: [] };
   // Left to themselves, agents may choose a neighbour, or a region that fails together with this one.
   const far = store?.members.find(({ promotable, region }) => promotable && !lost.includes(region));
-  const to = store && far && (lost.length > 1 || hasNeighbours(store)) ? ` --to ${far.region}` : "";
+  const to = store && far && (lost.length > 1 || hasMultiHostRegion(store)) ? ` --to ${far.region}` : "";
   const lack = diagnostic(
     "move",
     name,

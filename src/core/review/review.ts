@@ -6,12 +6,12 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
 import {
   type EvidenceRecord,
+  missingEvidenceText,
   type RequestCounts,
   type ReviewBody,
   type ReviewRecord,
   type ReviewRole,
   type ReviewView,
-  unfiledText,
 } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -325,7 +325,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
       ),
       "No region has recorded any events.",
     ),
-    ...(silent.length > 0 ? [unfiledText(silent.map(escaped)), ""] : []),
+    ...(silent.length > 0 ? [missingEvidenceText(silent.map(escaped)), ""] : []),
     ...section("Cause", [], "What was the root cause? Holdfast records only what happened."),
     ...section(
       "Notes",

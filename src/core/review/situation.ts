@@ -10,7 +10,7 @@
 import { alertJson } from "../model/diagnostic-json.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
-import { livenessOf, livingOf, reportingRegions } from "../model/liveness.ts";
+import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
 import { hasError, lacksGateText } from "../model/member-diagnostic.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
@@ -18,9 +18,9 @@ import type { SituationView, Todo } from "../model/situation.ts";
 import {
   copiesOf,
   type DataStoreView,
+  diskFullText,
   failbackWaitText,
   hostViews,
-  isFullText,
   lacksPrimary,
   type MemberView,
   type StatusView,
@@ -124,7 +124,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
 function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
   return dataStores.filter(
     ({ primary, takeover, durable, members, stalled }) =>
-      [isFullText, lacksGateText].some((text) => stalled === text(primary?.member ?? "")) &&
+      [diskFullText, lacksGateText].some((text) => stalled === text(primary?.member ?? "")) &&
       takeover?.needs === "nothing" &&
       durable.acknowledgements > 0 &&
       members
@@ -135,7 +135,7 @@ function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
 
 /** Whether writes can be expected back without anybody. */
 function isOnItsWay({ unledMs = 0, members }: DataStoreView, view: StatusView): boolean {
-  const heard = livingOf(hostViews(view));
+  const heard = liveRegions(hostViews(view));
   const hasCopy = members.length === 0 || members.some((member) => heard.includes(hostOf(member)));
   // The time without a majority says nothing about how long a takeover takes.
   const isBegun = !reachesMajority({
@@ -196,7 +196,7 @@ function decision(
 
 /** The host of a region whose agent is heard is there already. */
 function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
-  const heard = livingOf(hostViews({ regions }));
+  const heard = liveRegions(hostViews({ regions }));
   if (!awaits.some((name) => heard.includes(name)))
     return awaits.length === 1 ? "its host" : "one of their hosts";
   return awaits
@@ -267,7 +267,7 @@ function returningOf({ members, primary, epoch }: DataStoreView, view: StatusVie
 /** Conditions that are nobody's work, because all that the data store lacks is on its way, as after each switchover. */
 function mendingKeys(store: DataStoreView, view: StatusView): readonly string[] {
   const returning = returningOf(store, view);
-  const heard = livingOf(hostViews(view));
+  const heard = liveRegions(hostViews(view));
   const isAll = copiesOf(store).every(
     (copy) => heard.includes(hostOf(copy)) && (isWhole(copy, store) || returning.includes(copy)),
   );
@@ -281,7 +281,7 @@ function isLeftBehind(member: MemberView, epoch: Epoch, { mode }: StatusView): b
 
 /** The worst that the loss of one more region would bring. */
 function oneMore({ regions }: StatusView, outlooks: readonly RegionOutlook[]): string {
-  const living = livingOf(regions);
+  const living = liveRegions(regions);
   const left = outlooks.filter(({ region }) => living.includes(region));
   const worst =
     left.find(({ severity }) => severity === "down") ?? left.find(({ severity }) => severity === "worse");

@@ -7,7 +7,7 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import type { DrillRecord } from "../model/review/drill.ts";
 import type { EvidenceRecord } from "../model/review/review.ts";
-import type { Spread, TrendMonth, TrendsView } from "../model/review/trends.ts";
+import type { DurationStats, TrendMonth, TrendsView } from "../model/review/trends.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { acknowledgementsOf, beginningOf, timesOf } from "./alert.ts";
 import { type IncidentRecord, measured } from "./incident.ts";
@@ -174,7 +174,7 @@ function most(values: readonly (SpanMs | null)[]): SpanMs | null {
   return known.length === 0 ? null : Math.max(...known);
 }
 
-function spreadOf(values: readonly (SpanMs | null)[]): Spread | null {
+function spreadOf(values: readonly (SpanMs | null)[]): DurationStats | null {
   const sorted = values.filter((value) => value !== null).sort(ascending);
   const medianMs = percentile(sorted, 0.5);
   if (medianMs === null) return null;
@@ -201,7 +201,7 @@ function monthsUntil(
 }
 
 /** "1.6 s", "1.6 s and 4 s", "1.6 s, at worst 4 s of 7": as much as so few values can say. */
-export function describeSpread(spread: Spread | null): string {
+export function describeSpread(spread: DurationStats | null): string {
   if (spread === null) return "";
   const { of, medianMs, worstMs } = spread;
   const median = describeSpan(Math.round(medianMs));

@@ -4,7 +4,12 @@
  */
 
 import { urlOf } from "../../core/model/address.ts";
-import { type PastTime, type PlanPlace, type PlansView, pageOf } from "../../core/model/plan.ts";
+import {
+  type PastDuration,
+  type PlansView,
+  type RegionAddresses,
+  runbookFileName,
+} from "../../core/model/plan.ts";
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -50,7 +55,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
   const names = planNames(topology);
   const voters = votingRegions(topology).map(({ name }) => name);
   const places = topology.regions.map(({ name }) => placeOf(topology, name));
-  let past: Readonly<Record<string, PastTime>> = {};
+  let past: Readonly<Record<string, PastDuration>> = {};
   let pastReadAt = Number.NEGATIVE_INFINITY;
   let led = { epochs: "", since: Number.NEGATIVE_INFINITY };
   let kept = { text: "", at: Number.NEGATIVE_INFINITY };
@@ -100,7 +105,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
     const iso = (at: number) => `${new Date(at).toISOString().slice(0, 16).replace("T", " ")} UTC`;
     await keep(
       now,
-      Object.fromEntries(now.plans.map((plan) => [pageOf(plan), planMarkdown(now, plan, iso)])),
+      Object.fromEntries(now.plans.map((plan) => [runbookFileName(plan), planMarkdown(now, plan, iso)])),
     );
     kept = { text, at: clock.now() };
   });
@@ -112,7 +117,7 @@ export function startCatalog({ clock, every }: Runtime, options: PlansOptions): 
 }
 
 /** Until customers were served again, not until the last step. */
-export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastTime>> {
+export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record<string, PastDuration>> {
   const spans: Record<string, SpanMs[]> = {};
   for (const { kind, dataStore, chronicle } of incidents) {
     const { recoveryMs } = chronicle ? measured(chronicle) : { recoveryMs: null };
@@ -124,7 +129,7 @@ export function pastTimes(incidents: readonly IncidentRecord[]): Readonly<Record
 }
 
 /** Of steps that were done, by whoever. */
-export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastTime>> {
+export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastDuration>> {
   const spans: Record<string, SpanMs[]> = {};
   for (const { steps, progress } of runs)
     for (const { id, act } of steps) {
@@ -138,12 +143,12 @@ export function stepTimes(runs: readonly Run[]): Readonly<Record<string, PastTim
   return Object.fromEntries(Object.entries(spans).map(([name, all]) => [name, pastTimeOf(all)]));
 }
 
-function pastTimeOf(spans: readonly SpanMs[]): PastTime {
+function pastTimeOf(spans: readonly SpanMs[]): PastDuration {
   const sorted = spans.toSorted((a, b) => a - b);
   return { medianMs: percentile(sorted, 0.5) ?? 0, of: sorted.length };
 }
 
-function placeOf({ regions, dataStores, edges }: Topology, region: string): PlanPlace {
+function placeOf({ regions, dataStores, edges }: Topology, region: string): RegionAddresses {
   const agent = regions.find(({ name }) => name === region)?.agent;
   const at = ({ host, port }: { readonly host: string; readonly port: number }) =>
     urlOf({ host, port }).replace("http://", "");

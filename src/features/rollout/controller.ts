@@ -5,12 +5,12 @@ import type { Seen } from "../../core/model/decision.ts";
 import type { RegionName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type {
-  HostLacks,
-  InForceView,
+  ActiveTopologyView,
   RolloutRecord,
   RolloutView,
   TopologyBody,
   TopologyView,
+  UnmetRequirements,
 } from "../../core/model/rollout.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -52,7 +52,7 @@ export interface RolloutOptions {
   readonly runningSteps?: () => string;
   readonly healthProblems?: () => ReadonlyMap<string, string>;
   /** What this host lacks for the members that `next` gives it. */
-  readonly lacks: (next: Topology) => Promise<HostLacks>;
+  readonly lacks: (next: Topology) => Promise<UnmetRequirements>;
   /** A topology is in force in all regions. Called at least once for the last one. */
   readonly settled: (before: Topology, now: Topology) => void;
 }
@@ -62,7 +62,7 @@ export type TopologyOutcome = { readonly kind: "answered"; readonly view: Topolo
 export interface Rollout {
   hear(record: StoredRecord): void;
   view(): TopologyView;
-  inForce(): InForceView;
+  inForce(): ActiveTopologyView;
   change(body: TopologyBody, signal: AbortSignal): Promise<TopologyOutcome>;
 }
 
@@ -206,7 +206,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     };
   };
 
-  const inForce = (): InForceView => {
+  const inForce = (): ActiveTopologyView => {
     const { topology, number } = options.inForce();
     const { agents, timing } = options.state();
     const others = votersOf(topology).filter((name) => {
@@ -224,7 +224,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
   };
 
   /** Without what this host lacks already: the status names that, and it must not prevent another change. */
-  const lacksFor = async (next: Topology): Promise<HostLacks> => {
+  const lacksFor = async (next: Topology): Promise<UnmetRequirements> => {
     const { refused, missing } = await options.lacks(next);
     if (refused.length + missing.length === 0) return { refused, missing };
     const now = await options.lacks(options.inForce().topology);

@@ -22,7 +22,7 @@ import {
   type SecretsContents,
   type SecretsRecord,
   type StagedName,
-  secondOf,
+  secondLoginOf,
   stagedNames,
 } from "../../core/model/secrets.ts";
 import type { WallMs } from "../../core/model/time.ts";
@@ -144,7 +144,7 @@ function rotateRole(
   };
 }
 
-const otherRoleLogin = (role: string, login: string): string => (login === role ? secondOf(role) : role);
+const otherRoleLogin = (role: string, login: string): string => (login === role ? secondLoginOf(role) : role);
 
 /** ROTATE-3 */
 function rotateStaged(contents: SecretsContents, name: StagedName, make: SecretGenerators): SecretsContents {
@@ -208,7 +208,8 @@ export function rolesIn({ dataStores }: Topology): readonly string[] {
   const all = dataStores.flatMap(({ roles = [] }) => roles);
   const names = new Set(all.map(({ name }) => name));
   const able = all.filter(
-    ({ name, login }) => login && name !== defaultRole && !names.has(secondOf(name)) && name.length <= 61,
+    ({ name, login }) =>
+      login && name !== defaultRole && !names.has(secondLoginOf(name)) && name.length <= 61,
   );
   return [...new Set(able.map(({ name }) => name))];
 }

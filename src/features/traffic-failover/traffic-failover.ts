@@ -3,7 +3,7 @@
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
 import { httpEndpointOf } from "../../core/model/journey.ts";
-import { livingOf } from "../../core/model/liveness.ts";
+import { liveRegions } from "../../core/model/liveness.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -247,8 +247,8 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     }
     const { journeys = [], dependencies: last = [], regions } = view;
     const sees = hostViews(view).find(({ name }) => name === host)?.sees ?? {};
-    const living = livingOf(regions);
-    const livingHosts = livingOf(hostViews(view));
+    const living = liveRegions(regions);
+    const livingHosts = liveRegions(hostViews(view));
     const probed = {
       journeys,
       dependencies: last,

@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadOrMakeSecrets } from "../../adapters/adapters.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
-import { defaultRole, ownRoles } from "../../core/model/database/postgres.ts";
+import { defaultRole, reservedRoles } from "../../core/model/database/postgres.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { programFile } from "../../host/program-file.ts";
 import { compileLayout } from "../layout.ts";
@@ -43,7 +43,7 @@ export async function prepare(
   const role = wished?.owner ?? names.role ?? defaultRole;
   const database = wished?.name ?? names.database ?? defaultRole;
   const client = {
-    role: ownRoles.includes(role) || role.startsWith("pg_") ? defaultRole : role,
+    role: reservedRoles.includes(role) || role.startsWith("pg_") ? defaultRole : role,
     database: ["postgres", "template0", "template1"].includes(database) ? defaultRole : database,
   };
   const places = await planLayout({

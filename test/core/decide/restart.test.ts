@@ -6,7 +6,7 @@ import {
   decideRestart,
   describeSkipped,
   type RestartFacts,
-  withTurn,
+  withMemberRestart,
 } from "../../../src/core/decide/restart.ts";
 import type { PendingSetting } from "../../../src/core/model/database/postgres.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
@@ -166,9 +166,9 @@ test("a standby restarts again if another member has since asked for a higher va
   assert.ok(decision.kind === "turn" && before.progress);
   const { turn } = decision;
   const after = { members: [...names, "pg-east"], done: ["pg-central"], turn };
-  assert.deepEqual(withTurn(before.progress, turn), after);
+  assert.deepEqual(withMemberRestart(before.progress, turn), after);
   // A restart that is cancelled and assigned again counts once.
-  assert.deepEqual(withTurn({ ...after, turn: null }, turn), after);
+  assert.deepEqual(withMemberRestart({ ...after, turn: null }, turn), after);
 });
 
 test("an unreachable member is skipped, unless it was lost during its own restart (RESTART-4)", () => {

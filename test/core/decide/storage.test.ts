@@ -27,7 +27,7 @@ function standbys(central: Partial<MemberReport>, east = central): Pick<StorageF
   };
 }
 
-function decide(own: StorageReport, more: Partial<StorageFacts>): string | undefined {
+function decide(primaryStorage: StorageReport, more: Partial<StorageFacts>): string | undefined {
   const decision = decideStorage({
     ...{
       policy,
@@ -35,7 +35,7 @@ function decide(own: StorageReport, more: Partial<StorageFacts>): string | undef
       lease: committedLease,
       dataStore,
       regions,
-      own,
+      primaryStorage,
       position: 100,
       ...standbys({}),
     },

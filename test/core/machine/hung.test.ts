@@ -1,7 +1,7 @@
 /** Hung members are restarted or reported, but only after a grace period. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ownReport } from "../../../src/core/machine/reports.ts";
+import { localReport } from "../../../src/core/machine/reports.ts";
 import type { DataStoreState } from "../../../src/core/machine/state.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
@@ -29,7 +29,7 @@ test("without a primary, a hung standby is killed after the grace period for CPU
 
 test("a primary that misses inspections is reported as hung only after 2 s", () => {
   const agent = startAgent("west");
-  const reported = () => ownReport({ ...(agent.state.dataStores[storeName] as DataStoreState) })?.state;
+  const reported = () => localReport({ ...(agent.state.dataStores[storeName] as DataStoreState) })?.state;
   agent.look("pg-west", leadingInspection());
   const from = agent.at;
   while (reported() === "primary" && agent.at < from + 10_000)

@@ -1,13 +1,13 @@
 /** RIVAL-1 to RIVAL-3: of two agents with the same identity, the one that started later exits. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createRivalWatch, type Rival } from "../../../src/core/machine/observers/rival.ts";
+import { createDuplicateAgentWatch, type DuplicateAgent } from "../../../src/core/machine/observers/rival.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { agentRecord } from "../parts/member.ts";
 
 /** What an agent finds in the records of `region` that `boots` have written, one after the other. */
-function foundBy(boot: string, boots: readonly string[], region = "west"): readonly Rival[] {
-  const watch = createRivalWatch("west", boot);
+function foundBy(boot: string, boots: readonly string[], region = "west"): readonly DuplicateAgent[] {
+  const watch = createDuplicateAgentWatch("west", boot);
   return boots.map((writer, index) => watch(recordOf(region, writer, index), boots.length));
 }
 
@@ -31,14 +31,14 @@ test("a restarted agent does not mistake its predecessor's late writes for a dup
 });
 
 test("an agent resumed from a memory snapshot detects its own later writes", () => {
-  const watch = createRivalWatch("west", "original");
+  const watch = createDuplicateAgentWatch("west", "original");
   assert.equal(watch(recordOf("west", "original", 40), 40), null);
   assert.equal(watch(recordOf("west", "original", 39), 40), null, "late word of an earlier record");
   assert.equal(watch(recordOf("west", "original", 41), 40), "resumed");
 });
 
 test("an old record from a restored control store is not mistaken for a duplicate agent", () => {
-  const watch = createRivalWatch("west", "second");
+  const watch = createDuplicateAgentWatch("west", "second");
   assert.equal(watch(recordOf("west", "second", 40), 40), null);
   assert.equal(watch(recordOf("west", "first", 9), 40), null);
 });

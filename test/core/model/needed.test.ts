@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  needsFor,
   notReadyReason,
   quorumStandbysIn,
+  shutdownBlockers,
   whyNoSwitchoverTarget,
 } from "../../../src/core/model/needed.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
@@ -29,7 +29,8 @@ function viewOf(regions: readonly string[], inMaintenance: readonly string[]): S
   } as unknown as StatusView;
 }
 
-const because = (view: StatusView, region: string) => needsFor(view, region).map((need) => need.because);
+const because = (view: StatusView, region: string) =>
+  shutdownBlockers(view, region).map((need) => need.because);
 
 test("hosts of another region in maintenance count as switched off", () => {
   const three = ["a", "b", "c"];

@@ -5,7 +5,7 @@ import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { wasSeenAlive } from "../../../src/agent/status/served-by.ts";
-import type { ArchiveRecord, Shipped } from "../../../src/core/model/archive.ts";
+import type { ArchiveRecord, WalShipResult } from "../../../src/core/model/archive.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import { startArchiving } from "../../../src/features/archive/controller.ts";
@@ -46,7 +46,7 @@ function agentAt(
     agents: { east: { record, seenAt: startedAt }, west: { record, seenAt: startedAt } },
   };
   const wal = {
-    ship: async ({ end, upTo }: ShipRequest): Promise<Shipped> => {
+    ship: async ({ end, upTo }: ShipRequest): Promise<WalShipResult> => {
       meanwhile();
       const begins = upTo ? null : 0;
       return { upTo: { timeline: "7-00000001-i", position: end }, isComplete: true, gap: null, begins };

@@ -1,5 +1,5 @@
 /** What an operator does in each crash scenario, and what must be true during and after it. */
-import type { WrittenAct } from "../../../src/core/model/plan.ts";
+import type { UserAction } from "../../../src/core/model/plan.ts";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
 import type { Run } from "../../../src/core/model/run.ts";
@@ -84,7 +84,7 @@ export function restoreInPlace(stage: Stage): Scenario {
 
 /** RUN-2: the command that must not be repeated runs exactly once, before the other, and the run finishes. */
 export function planRun(stage: Stage): Scenario {
-  const acts: Readonly<Record<string, WrittenAct>> = {
+  const acts: Readonly<Record<string, UserAction>> = {
     once: { kind: "command", run: "once", region: null, repeatable: false },
     drain: { kind: "drain", region: "west", service: null, percent: 100, toVersion: null },
     move: { kind: "switchover", dataStore: storeName, to: "central" },

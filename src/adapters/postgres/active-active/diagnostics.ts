@@ -1,6 +1,6 @@
 /** What status and alerts say about active-active replication in one region. A table whose rows do not travel is urgent: its regions diverge. */
 
-import { noRowsKey } from "../../../core/model/database/active-active.ts";
+import { stalledReplicationKey } from "../../../core/model/database/active-active.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { Urgency } from "../../../core/model/notification.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
@@ -88,7 +88,7 @@ function ofStream({
     ),
     ...when(
       because !== "" && stalledMs < behindMs,
-      noRowsKey(region),
+      stalledReplicationKey(region),
       "page",
       `no rows have come from ${region} for ${describeSpan(behindMs)}: ${because}`,
     ),

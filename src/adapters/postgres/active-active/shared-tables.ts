@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import {
+  type ActiveActiveReport,
   databaseOf,
   membersOfPart,
-  type SharedReport,
   writersOf,
 } from "../../../core/model/database/active-active.ts";
 import { sharingRole } from "../../../core/model/database/postgres.ts";
@@ -62,7 +62,7 @@ export class SharedTables {
   }
 
   /** What people should know, and figures. */
-  get told(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: SharedReport } {
+  get told(): { readonly remarks: readonly MemberDiagnostic[]; readonly shared?: ActiveActiveReport } {
     if (this.#view === null) return { remarks: [] };
     const { tables, from } = this.#view;
     return {

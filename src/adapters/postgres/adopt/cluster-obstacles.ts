@@ -4,7 +4,7 @@ import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Client } from "pg";
-import { ownRoles } from "../../../core/model/database/postgres.ts";
+import { reservedRoles } from "../../../core/model/database/postgres.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { commandLineOf, namesIn } from "../../../host/files/best-effort.ts";
@@ -44,7 +44,7 @@ export function findObstacles(
       command: `${place.psql} -c 'alter system set fsync = on' -c 'select pg_reload_conf()' && sync`,
     });
   // Patroni calls its own role replicator too. Nobody needs that role when the old primary has ended.
-  const taken = isElsewhere ? [] : ownRoles;
+  const taken = isElsewhere ? [] : reservedRoles;
   for (const role of taken.filter((one) => roles.some((found) => found.name === one)))
     found.push({
       what: `it has a role ${role}, but Holdfast needs its own role of that name`,

@@ -2,7 +2,7 @@
  * The objects that Holdfast adds to an adopted cluster, and removes at its release: its roles, a schema in the database
  * `postgres`, and what takes the changes of tables that every region writes.
  */
-import { ownRoles } from "../../../core/model/database/postgres.ts";
+import { reservedRoles } from "../../../core/model/database/postgres.ts";
 import { schema } from "../active-active/shared-table.ts";
 import { canarySchema } from "../server/canary.ts";
 import { disableLoginTriggersSql, publicSearchPathSql } from "../server/initialize.ts";
@@ -65,7 +65,7 @@ export async function removeOwnRoles(former: FormerCluster, account: OsUser): Pr
          select distinct datname::text from pg_shdepend join pg_database as d on d.oid = dbid
          where refclassid = 'pg_authid'::regclass and refobjid = r.oid and datallowconn) as databases
        from pg_roles as r where rolname = any ($1)`,
-      [ownRoles],
+      [reservedRoles],
     );
     const heir = quoteIdentifier(former.superuser);
     for (const { role, databases } of rows) {

@@ -6,7 +6,7 @@ import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { defaultDatabase, defaultRole } from "../../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { secondOf } from "../../../core/model/secrets.ts";
+import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { findOsUser } from "../server/os-user.ts";
@@ -69,7 +69,9 @@ export async function bootstrapFromRestored(
   const brings = readAdoptedSettings(restored) ?? {
     ...{ schema: 1, database: defaultDatabase, appRole: defaultRole, superuser: "holdfast" },
     settings: {},
-    hba: [`host "${defaultDatabase}" "${defaultRole}","${secondOf(defaultRole)}" samehost scram-sha-256`],
+    hba: [
+      `host "${defaultDatabase}" "${defaultRole}","${secondLoginOf(defaultRole)}" samehost scram-sha-256`,
+    ],
     ident: [],
   };
   const former: FormerCluster = {

@@ -22,7 +22,7 @@ import {
   timelineOf,
   walName,
 } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
@@ -70,7 +70,7 @@ export class WalShipper {
     this.#wall = wall;
   }
 
-  async ship(request: ShipRequest, signal: AbortSignal): Promise<Shipped> {
+  async ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult> {
     try {
       return await this.#ship(request, signal);
     } catch (error) {
@@ -80,7 +80,7 @@ export class WalShipper {
     }
   }
 
-  async #ship(request: ShipRequest, signal: AbortSignal): Promise<Shipped> {
+  async #ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult> {
     const { dataDir } = this.#server;
     const { place, end, timeline, writer } = request;
     const segmentBytes = segmentSize(join(dataDir, "pg_wal"));
@@ -213,7 +213,7 @@ export class WalShipper {
     { timeline, segmentBytes }: { readonly timeline: number; readonly segmentBytes: number },
     isLast: boolean,
     signal: AbortSignal,
-  ): Promise<Shipped> {
+  ): Promise<WalShipResult> {
     const goal = Math.min(end, upTo.position + bytesPerCall);
     let at = upTo.position;
     while (at < goal) {

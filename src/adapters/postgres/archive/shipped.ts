@@ -8,7 +8,7 @@ import {
   timelineOf,
   withoutGap,
 } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type {} from "../../../ports/member-wal.ts";
@@ -30,7 +30,7 @@ export async function abandonTimeline(
   history: readonly TimelineRange[],
   segmentBytes: number,
   signal: AbortSignal,
-): Promise<Shipped> {
+): Promise<WalShipResult> {
   for (let at = upTo; ; ) {
     const { begin = at.position, parent } = await originOf(place, at, signal);
     if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) break;

@@ -7,7 +7,7 @@
 
 import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core/model/database/postgres.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
-import { secondOf } from "../../../core/model/secrets.ts";
+import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { hasPassword, mirrorRoleSql, verifierOf } from "./passwords.ts";
 import { quoteIdentifier, quoteText } from "./quote.ts";
@@ -167,7 +167,7 @@ async function createRoles(
     };
     const password = passwordOf(name);
     if (password !== undefined) await setPassword(name, password);
-    const secondLogin = secondOf(name);
+    const secondLogin = secondLoginOf(name);
     const secondPassword = roles.some((role) => role.name === secondLogin)
       ? undefined
       : passwordOf(secondLogin);

@@ -11,7 +11,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { sharingRole } from "../../../core/model/database/postgres.ts";
-import { type MemberLogins, secondOf } from "../../../core/model/secrets.ts";
+import { type MemberLogins, secondLoginOf } from "../../../core/model/secrets.ts";
 import type { RoleKeys } from "../../../core/model/session.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "./quote.ts";
 import type { Server } from "./server.ts";
@@ -180,7 +180,7 @@ export async function inspectLogins(
   }>(sessionsQuery, timeoutMs);
   const isPrimary = row?.standby === false;
   const sessionsOf = (role: string) => row?.sessions?.[role] ?? 0;
-  const declared = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondOf(name)]);
+  const declared = (conf.store.roles ?? []).flatMap(({ name }) => [name, secondLoginOf(name)]);
   const withLogin = declared.filter((role) => row?.able?.includes(role));
   const roles = { roleSessions: Object.fromEntries(withLogin.map((role) => [role, sessionsOf(role)])) };
   if (appRole === null) return { isPrimary, isInForce, sessions: null, ...roles };

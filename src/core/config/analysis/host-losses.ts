@@ -4,7 +4,7 @@ import type { Diagnostic } from "../../model/diagnostic.ts";
 import { failureScopes, hostOf } from "../../model/hosts.ts";
 import type { HostName, MemberName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
-import { costText, hasNeighbours, standbyRole } from "../../model/survival.ts";
+import { costText, hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
 import type { DataStore, Member, Placed, Topology } from "../../model/topology.ts";
 import { copiesIn } from "../../model/topology.ts";
 import { electorateOf, isVoteQuorum } from "../../model/voters.ts";
@@ -16,7 +16,7 @@ export function hostLossFindings(
   store: DataStore,
   assumptions: Assumptions,
 ): readonly Diagnostic[] {
-  if (!hasNeighbours(store) || store.shared) return [];
+  if (!hasMultiHostRegion(store) || store.shared) return [];
   const subject = `DataStore/${store.name}`;
   const { recoverMs } = recoveryFrom("silence", topology, assumptions);
   const primaries = store.members.filter(({ promotable }) => promotable);

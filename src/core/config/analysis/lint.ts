@@ -5,7 +5,7 @@ import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnost
 import { hostOf, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { inspectEveryMs, leaseProfiles, type ProfileName } from "../../model/profile.ts";
-import { hasNeighbours, standbyRole } from "../../model/survival.ts";
+import { hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
 import { copiesIn, type DataStore, type Service, type Topology } from "../../model/topology.ts";
 import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
@@ -167,7 +167,7 @@ function redundancy(topology: Topology, store: DataStore): readonly Diagnostic[]
     .slice(1)
     .filter(
       ({ name }) =>
-        !hasNeighbours(store) ||
+        !hasMultiHostRegion(store) ||
         standbyRole(topology, store, store.members[0]?.name ?? null, name) === "counts",
     ).length;
   const { acknowledgements, replication, strict } = store;

@@ -1,5 +1,5 @@
 /** Plans that people write: the fields, and what they compile to. */
-import type { OutsideAct, WrittenAct, WrittenCondition, WrittenPlan, WrittenStep } from "../../model/plan.ts";
+import type { ExternalAction, UserAction, UserCondition, UserPlan, UserStep } from "../../model/plan.ts";
 import {
   byDefault,
   choice,
@@ -216,17 +216,17 @@ export function assemblePlan(
   name: string,
   { about, afterFailover, steps }: PlanSpec,
   baseDir: string,
-): WrittenPlan {
+): UserPlan {
   return {
     name,
     about,
     ...(afterFailover && { afterFailover }),
     steps: steps.map(
-      ({ name: step, only, together, within, do: act, until, undo, otherwise }): WrittenStep => ({
+      ({ name: step, only, together, within, do: act, until, undo, otherwise }): UserStep => ({
         ...{ name: step, together, do: withPaths(act, baseDir) },
         ...(only !== null && { only }),
         ...(within !== null && { withinMs: within }),
-        ...(until !== null && { until: until satisfies WrittenCondition }),
+        ...(until !== null && { until: until satisfies UserCondition }),
         ...(undo !== null && { undo: withPaths(undo, baseDir) }),
         ...(otherwise === "undo" && { otherwise }),
       }),
@@ -234,7 +234,7 @@ export function assemblePlan(
   };
 }
 
-function withPaths<A extends WrittenAct | OutsideAct>(act: A, baseDir: string): A {
+function withPaths<A extends UserAction | ExternalAction>(act: A, baseDir: string): A {
   if (act.kind !== "request" || act.tokenFile === null) return act;
   return { ...act, tokenFile: absolutePath(baseDir, act.tokenFile) };
 }

@@ -2,7 +2,7 @@
 import {
   defaultRole,
   managedSettingReason,
-  ownRoles,
+  reservedRoles,
   whyNoHbaRule,
   whyUnwritable,
 } from "../../model/database/postgres.ts";
@@ -52,7 +52,7 @@ function names(draft: Draft<"DataStore">, room: "databases" | "roles"): readonly
     if (seen.has(name)) tell(`${quote(name)} is listed twice`, "keep one of the two");
     else if (room === "databases" && ofPostgres.includes(name))
       tell(`${quote(name)} is reserved by PostgreSQL`, "give the database another name");
-    else if (room === "roles" && ownRoles.includes(name))
+    else if (room === "roles" && reservedRoles.includes(name))
       tell(`${quote(name)} is a role reserved by Holdfast`, "give your role another name");
     else if (room === "roles" && name.startsWith("pg_"))
       tell(

@@ -61,8 +61,8 @@ export function encodeEntry(entry: RecordingEntry): string {
   const { state, ...head } = entry;
   const { routing, dataStores, ...rest } = state;
   // Recordings name the data stores `keepers` since version 0.1.0.
-  const written = textOfFields({ ...rest, keepers: dataStores }, { routing: textOfFields(routing) });
-  return textOfFields(head, { state: written });
+  const encoded = textOfFields({ ...rest, keepers: dataStores }, { routing: textOfFields(routing) });
+  return textOfFields(head, { state: encoded });
 }
 
 /**
@@ -71,13 +71,13 @@ export function encodeEntry(entry: RecordingEntry): string {
  */
 const plainFields: ReadonlySet<string> = new Set(["topology", "signed", "levels", "drains", "sees"]);
 
-/** `written` holds fields that are already encoded; they come last. */
-function textOfFields(fields: object, written: Readonly<Record<string, string>> = {}): string {
+/** `encoded` holds fields that are already encoded; they come last. */
+function textOfFields(fields: object, encoded: Readonly<Record<string, string>> = {}): string {
   const texts = Object.entries(fields).flatMap(([key, value]: [string, unknown]) => {
     if (value === undefined) return [];
     return [[key, plainFields.has(key) ? JSON.stringify(value) : textOf(value)] as const];
   });
-  const all = [...texts, ...Object.entries(written)];
+  const all = [...texts, ...Object.entries(encoded)];
   return `{${all.map(([key, text]) => `${JSON.stringify(key)}:${text}`).join(",")}}`;
 }
 

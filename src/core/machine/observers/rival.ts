@@ -16,26 +16,26 @@ import type { AgentEventBody } from "../event.ts";
  * `earlier` and `later` say when the duplicate agent started, relative to this one. `resumed` means that this agent runs from
  * a memory snapshot. This agent must exit on `earlier` and `resumed`.
  */
-export type Rival = "earlier" | "later" | "resumed" | null;
+export type DuplicateAgent = "earlier" | "later" | "resumed" | null;
 
 /** `beat`: number of the last record that this agent has written. */
-export type RivalWatch = (event: AgentEventBody, beat: number) => Rival;
+export type DuplicateAgentWatch = (event: AgentEventBody, beat: number) => DuplicateAgent;
 
-export function createRivalWatch(region: RegionName, boot: string): RivalWatch {
-  let former = "";
-  let isWritten = false;
-  let newest = 0;
+export function createDuplicateAgentWatch(region: RegionName, boot: string): DuplicateAgentWatch {
+  let previousBoot = "";
+  let hasWritten = false;
+  let newestRevision = 0;
   return (event, beat) => {
     if (event.kind !== "record-changed" || event.key !== recordKeys.agent(region) || !event.record)
       return null;
     // An older record comes from a control store that was restored from a backup.
-    if (event.revision < newest) return null;
-    newest = event.revision;
-    const { boot: writer, beat: written } = event.record as AgentRecord;
-    if (writer === boot && beat < written) return "resumed";
-    if (writer === boot) isWritten = true;
-    else if (isWritten) return writer === former ? "earlier" : "later";
-    else former = writer;
+    if (event.revision < newestRevision) return null;
+    newestRevision = event.revision;
+    const { boot: writerBoot, beat: storedBeat } = event.record as AgentRecord;
+    if (writerBoot === boot && beat < storedBeat) return "resumed";
+    if (writerBoot === boot) hasWritten = true;
+    else if (hasWritten) return writerBoot === previousBoot ? "earlier" : "later";
+    else previousBoot = writerBoot;
     return null;
   };
 }

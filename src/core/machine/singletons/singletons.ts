@@ -10,6 +10,7 @@ import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
 import { isPreparing } from "../guards.ts";
 import type { DataStoreState } from "../state.ts";
+import { isGivingUp } from "../turn.ts";
 
 type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
 
@@ -19,13 +20,14 @@ export type SingletonOrder =
   | { readonly kind: "keep" }
   | { readonly kind: "stop" };
 
-export function singletonOrder({ lease, tenure, local }: Facts): SingletonOrder {
+export function singletonOrder({ lease, tenure: holderState, local }: Facts): SingletonOrder {
+  const inspection = local.sight;
   if (lease === null) return { kind: "keep" };
-  if (!tenure || tenure.over || lease.record.phase !== "committed") return { kind: "stop" };
+  if (!holderState || isGivingUp(holderState) || lease.record.phase !== "committed") return { kind: "stop" };
   // The preparation stops them itself, after its checkpoints.
-  if (tenure.change) return { kind: isPreparing(tenure.change) ? "keep" : "stop" };
-  if (local.sight?.state !== "primary" || tenure.frozen === "lease") return { kind: "keep" };
-  return { kind: "run", epoch: tenure.epoch };
+  if (holderState.change) return { kind: isPreparing(holderState.change) ? "keep" : "stop" };
+  if (inspection?.state !== "primary" || holderState.frozen === "lease") return { kind: "keep" };
+  return { kind: "run", epoch: holderState.epoch };
 }
 
 export interface HookRole {
@@ -37,7 +39,8 @@ export interface HookRole {
 }
 
 /** Returns the role to report to hooks, or null if no role is known, as during a failover between two other members. */
-export function hookRole({ dataStore, member, lease, tenure, local }: Facts): HookRole | null {
+export function hookRole({ dataStore, member, lease, tenure: holderState, local }: Facts): HookRole | null {
+  const inspection = local.sight;
   if (lease === null) return null;
   const { phase, holder, epoch } = lease.record;
   const demoted = { role: "demoted", epoch: lease.record.primary?.epoch ?? epoch, primary: null } as const;
@@ -46,7 +49,7 @@ export function hookRole({ dataStore, member, lease, tenure, local }: Facts): Ho
   const primary = dataStore.members.find(({ name }) => name === holder);
   if (phase !== "committed" || !primary) return null;
   if (holder !== member) return { role: "standby", epoch, primary };
-  if (tenure?.over) return demoted;
+  if (isGivingUp(holderState)) return demoted;
   // After a reboot the record may still name this member.
-  return tenure && local.sight?.state === "primary" ? { role: "primary", epoch, primary } : null;
+  return holderState && inspection?.state === "primary" ? { role: "primary", epoch, primary } : null;
 }

@@ -152,7 +152,7 @@ export interface BreakGlassAccess {
 }
 
 /** The sender of a request, as the agent sees them. */
-export interface Me extends Grant {
+export interface CurrentUser extends Grant {
   readonly name: string;
   readonly how: Actor["how"];
   /** When this token or session expires, or null if it never does. */

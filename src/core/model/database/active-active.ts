@@ -22,7 +22,7 @@ export interface TableRule {
 export type ColumnRule = "counter" | "set" | "larger";
 
 /** A region's progress in applying the other regions' writes. */
-export interface SharedReport {
+export interface ActiveActiveReport {
   /** Replication lag by source region; 0 if all its writes are applied. */
   readonly behindMs: Readonly<Record<RegionName, SpanMs>>;
   /** The number of stored losing row versions, by table. */
@@ -30,7 +30,7 @@ export interface SharedReport {
 }
 
 /** The key of the member diagnostic that reports stalled replication from a region. */
-export const noRowsKey = (region: RegionName) => `from ${region}`;
+export const stalledReplicationKey = (region: RegionName) => `from ${region}`;
 
 /** A stored row version that lost a conflict with another region's. */
 export interface LostVersion {
@@ -56,17 +56,17 @@ export interface LostVersion {
 export const databaseOf = ({ databases }: Pick<PostgresConfig, "databases">): string =>
   databases?.[0]?.name ?? defaultDatabase;
 
-interface Paired {
+interface PartMember {
   readonly name: MemberName;
   readonly standbyOf?: MemberName;
 }
 
 /** The members that accept writes. Each forms a *part*: a data store of its own, named after its region. */
-export const writersOf = <M extends Paired>(all: readonly M[]): readonly M[] =>
+export const writersOf = <M extends PartMember>(all: readonly M[]): readonly M[] =>
   all.filter(({ standbyOf }) => standbyOf === undefined);
 
 /** `writer`, then its standby. */
-export const membersOfPart = <M extends Paired>(writer: M, all: readonly M[]): readonly M[] => [
+export const membersOfPart = <M extends PartMember>(writer: M, all: readonly M[]): readonly M[] => [
   writer,
   ...all.filter(({ standbyOf }) => standbyOf === writer.name),
 ];

@@ -35,11 +35,11 @@ export interface LossView extends Partial<DivergedWrites> {
 }
 
 export function howToSettle(loss: Pick<LossView, "id" | "member" | "folder" | "rows">): string {
-  const { id, member, folder, rows = [] } = loss;
-  const order = `holdfast incident settle ${id} --reason ...`;
-  if (folder === undefined) return `bring back ${member}; if it is lost for good: ${order}`;
-  const [first] = rows;
-  return `${first === undefined ? "" : `${reapplyCommand(first)} inserts their rows again; `}when you have dealt with the lost writes: ${order}`;
+  const { id, member, folder: directory, rows: sqlFiles = [] } = loss;
+  const command = `holdfast incident settle ${id} --reason ...`;
+  if (directory === undefined) return `bring back ${member}; if it is lost for good: ${command}`;
+  const [first] = sqlFiles;
+  return `${first === undefined ? "" : `${reapplyCommand(first)} inserts their rows again; `}when you have dealt with the lost writes: ${command}`;
 }
 
 /** The command that reapplies saved rows. It needs a role that may write their tables. */

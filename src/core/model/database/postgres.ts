@@ -60,7 +60,7 @@ export const readerRole = "holdfast_reader";
 export const sharingRole = "holdfast_shared";
 
 /** Roles that are Holdfast's own. */
-export const ownRoles: readonly string[] = ["holdfast", "replicator", readerRole, sharingRole];
+export const reservedRoles: readonly string[] = ["holdfast", "replicator", readerRole, sharingRole];
 
 /**
  * The *coupled* settings, which must be at least as high on a standby as on its primary. Otherwise its replay pauses, and it
@@ -91,7 +91,7 @@ export interface PendingSetting {
 }
 
 /** Settings that users may not change, each with the reason: safety depends on them, or the topology determines them. */
-const owned: Readonly<Record<string, string>> = {
+const managedSettings: Readonly<Record<string, string>> = {
   listen_addresses: "the value is derived from the member's address in the topology",
   port: "the value is derived from the member's address in the topology",
   unix_socket_directories: "the agent expects it at that location",
@@ -114,8 +114,8 @@ const owned: Readonly<Record<string, string>> = {
   primary_slot_name: "a standby's upstream changes with the primary",
   wal_retrieve_retry_interval: "a change of primary waits for it",
   ...Object.fromEntries(
-    ["", "_inclusive", "_lsn", "_name", "_time", "_timeline", "_xid", "_action"].map((end) => [
-      `recovery_target${end}`,
+    ["", "_inclusive", "_lsn", "_name", "_time", "_timeline", "_xid", "_action"].map((suffix) => [
+      `recovery_target${suffix}`,
       "a standby would stop replicating at that target",
     ]),
   ),
@@ -123,9 +123,9 @@ const owned: Readonly<Record<string, string>> = {
 
 /** Returns why a user may not choose this setting, or an empty string. Names are case-insensitive. */
 export function managedSettingReason(name: string, value = ""): string {
-  const plain = name.toLowerCase();
-  if (Object.hasOwn(owned, plain)) return `Holdfast sets it: ${owned[plain]}`;
-  return plain === "wal_level" && value.toLowerCase() === "minimal"
+  const lowerName = name.toLowerCase();
+  if (Object.hasOwn(managedSettings, lowerName)) return `Holdfast sets it: ${managedSettings[lowerName]}`;
+  return lowerName === "wal_level" && value.toLowerCase() === "minimal"
     ? "no standby could replicate: use replica or logical"
     : "";
 }
@@ -134,8 +134,8 @@ export function managedSettingReason(name: string, value = ""): string {
 export function whyUnwritable(name: string, value: string): string {
   if (/\p{Cc}/u.test(value)) return "its value contains a control character, such as a line feed";
   if (/^[a-z_][\w$]*(\.[a-z_][\w$]*)*$/i.test(name)) return "";
-  const written = name.replaceAll("-", "_");
-  return written === name ? "this is not a valid setting name" : `write it as ${written}`;
+  const corrected = name.replaceAll("-", "_");
+  return corrected === name ? "this is not a valid setting name" : `write it as ${corrected}`;
 }
 
 const hbaTypes = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"];

@@ -4,6 +4,6 @@ export class InvariantViolation extends Error {
   override readonly name = "InvariantViolation";
 }
 
-export function invariant(holds: boolean, otherwise: string): asserts holds {
-  if (!holds) throw new InvariantViolation(otherwise);
+export function invariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new InvariantViolation(message);
 }

@@ -36,14 +36,14 @@ export class Random {
     return Math.floor(this.fraction() * end);
   }
 
-  /** A whole number, `least` <= x <= `most`. */
-  between(least: number, most: number): number {
-    return least + this.below(most - least + 1);
+  /** A whole number, `min` <= x <= `max`. */
+  between(min: number, max: number): number {
+    return min + this.below(max - min + 1);
   }
 
   /** A log-uniform value between the bounds, which suits delays and fault durations. */
-  skewed(least: number, most: number): number {
-    return Math.floor(least * (most / least) ** this.fraction());
+  skewed(min: number, max: number): number {
+    return Math.floor(min * (max / min) ** this.fraction());
   }
 
   chance(probability: number): boolean {
@@ -58,9 +58,9 @@ export class Random {
     const result = [...list];
     for (let index = result.length - 1; index > 0; index--) {
       const other = this.below(index + 1);
-      const kept = result[index] as T;
+      const swapped = result[index] as T;
       result[index] = result[other] as T;
-      result[other] = kept;
+      result[other] = swapped;
     }
     return result;
   }

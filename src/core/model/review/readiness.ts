@@ -16,8 +16,8 @@ const gradeTexts: Readonly<Record<Grade, string>> = {
 
 /** Summarizes the grade. Findings under `outlook/` and `names/` concern a hypothetical loss, not a current failure. */
 export function gradeText({ grade, findings }: Pick<ReadinessView, "grade" | "findings">): string {
-  const isNow = findings.some((one) => one.grade === "down" && !/^(outlook|names)\//.test(one.key));
-  return isNow ? "Not ready: something that customers need fails now." : gradeTexts[grade];
+  const isFailingNow = findings.some((one) => one.grade === "down" && !/^(outlook|names)\//.test(one.key));
+  return isFailingNow ? "Not ready: something that customers need fails now." : gradeTexts[grade];
 }
 
 export interface ReadinessView {

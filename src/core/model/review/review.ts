@@ -87,6 +87,6 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
 }
 
 /** Explains missing evidence from a review's `silent` regions. Failover steps that they recorded are still included. */
-export function unfiledText(regions: readonly string[]): string {
+export function missingEvidenceText(regions: readonly string[]): string {
   return `No report on this alert was filed by ${regions.join(", ")}: their observations are missing.`;
 }

@@ -13,7 +13,7 @@ export interface TrendMonth {
   readonly month: string;
   readonly incidents: TrendFigures & {
     /** The time to acknowledge. */
-    readonly acknowledged: Spread | null;
+    readonly acknowledged: DurationStats | null;
     readonly failedRequests: number;
     /** The total time for which clients were affected. */
     readonly hurtMs: SpanMs;
@@ -25,12 +25,12 @@ export interface TrendMonth {
 
 export interface TrendFigures {
   readonly count: number;
-  readonly detected: Spread | null;
-  readonly recovered: Spread | null;
+  readonly detected: DurationStats | null;
+  readonly recovered: DurationStats | null;
 }
 
 /** Statistics of measured durations, with the sample size in `of`. */
-export interface Spread {
+export interface DurationStats {
   readonly of: number;
   readonly medianMs: SpanMs;
   readonly worstMs: SpanMs;

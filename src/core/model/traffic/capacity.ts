@@ -26,12 +26,16 @@ export function shortage(
   );
   const placed = demands.map(() => new Map<RegionName, number>());
   for (const index of demands.keys()) {
-    let rest = demands[index]!.rps;
+    let unplacedRps = demands[index]!.rps;
     // With shortest paths first, this ends after at most vertices times edges rounds (Edmonds and Karp, 1972).
-    for (let rounds = (demands.length + free.size) * demands.length * free.size; rest > 1e-9; rounds--) {
+    for (
+      let rounds = (demands.length + free.size) * demands.length * free.size;
+      unplacedRps > 1e-9;
+      rounds--
+    ) {
       const path = rounds > 0 ? augment(index, demands, free, placed) : null;
       if (path === null) return cut(index, demands, capacity, placed);
-      rest -= push(path, rest, free, placed);
+      unplacedRps -= push(path, unplacedRps, free, placed);
     }
   }
   return null;
@@ -64,12 +68,12 @@ function augment(
 
 function push(
   path: Hops,
-  rest: number,
+  unplacedRps: number,
   free: Map<RegionName, number>,
   placed: Map<RegionName, number>[],
 ): number {
   const last = path.at(-1)!;
-  let amount = Math.min(rest, free.get(last.region)!);
+  let amount = Math.min(unplacedRps, free.get(last.region)!);
   for (let hop = 1; hop < path.length; hop++) {
     amount = Math.min(amount, placed[path[hop]!.service]!.get(path[hop - 1]!.region)!);
   }

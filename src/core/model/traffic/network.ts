@@ -13,19 +13,19 @@ export function parseNetwork(cidr: string): Network | null {
   const words = parseIp(address);
   if (words === null || more.length > 0) return null;
   const isIpv4 = !address.includes(":");
-  const most = isIpv4 ? 32 : 128;
+  const maxBits = isIpv4 ? 32 : 128;
   if (length !== undefined && !/^\d{1,3}$/.test(length)) return null;
-  const bits = length === undefined ? most : Number(length);
-  return bits <= most ? { words, bits: isIpv4 ? bits + 96 : bits } : null;
+  const bits = length === undefined ? maxBits : Number(length);
+  return bits <= maxBits ? { words, bits: isIpv4 ? bits + 96 : bits } : null;
 }
 
 export function inNetwork(network: Network, address: string): boolean {
   const words = parseIp(address);
   if (words === null) return false;
-  let left = network.bits;
-  for (let at = 0; at < 8 && left > 0; at++, left -= 16) {
-    const mask = left < 16 ? (0xffff << (16 - left)) & 0xffff : 0xffff;
-    if (((words[at] as number) & mask) !== ((network.words[at] as number) & mask)) return false;
+  let remainingBits = network.bits;
+  for (let index = 0; index < 8 && remainingBits > 0; index++, remainingBits -= 16) {
+    const mask = remainingBits < 16 ? (0xffff << (16 - remainingBits)) & 0xffff : 0xffff;
+    if (((words[index] as number) & mask) !== ((network.words[index] as number) & mask)) return false;
   }
   return true;
 }
@@ -37,13 +37,13 @@ export function parseIp(text: string): readonly number[] | null {
     const tail = parseDotted(address);
     return tail && [0, 0, 0, 0, 0, 0xffff, ...tail];
   }
-  const [before = "", behind, ...more] = address.split("::");
+  const [before = "", after, ...more] = address.split("::");
   if (more.length > 0) return null;
   const head = wordsOf(before);
-  const tail = behind === undefined ? [] : wordsOf(behind);
+  const tail = after === undefined ? [] : wordsOf(after);
   if (head === null || tail === null) return null;
   const missing = 8 - head.length - tail.length;
-  if (behind === undefined ? missing !== 0 : missing < 1) return null;
+  if (after === undefined ? missing !== 0 : missing < 1) return null;
   return [...head, ...Array.from({ length: missing }, () => 0), ...tail];
 }
 
@@ -51,8 +51,8 @@ function wordsOf(text: string): readonly number[] | null {
   if (text === "") return [];
   const words: number[] = [];
   const parts = text.split(":");
-  for (const [at, part] of parts.entries()) {
-    const dotted = at === parts.length - 1 ? parseDotted(part) : null;
+  for (const [index, part] of parts.entries()) {
+    const dotted = index === parts.length - 1 ? parseDotted(part) : null;
     if (dotted !== null) words.push(...dotted);
     else if (/^[0-9a-f]{1,4}$/i.test(part)) words.push(Number.parseInt(part, 16));
     else return null;

@@ -1,6 +1,6 @@
 /** What is wrong with data stores, their members and their archives. */
 
-import { noRowsKey } from "../../model/database/active-active.ts";
+import { stalledReplicationKey } from "../../model/database/active-active.ts";
 import { howToSettle } from "../../model/database/loss.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
@@ -156,7 +156,7 @@ export function memberConditions(
   const { name, region } = member;
   // A region in maintenance sends no rows, and needs no operator.
   const severityOn = ({ code, severity }: Diagnostic) => {
-    const source = view.regions.find((one) => code === noRowsKey(one.name));
+    const source = view.regions.find((one) => code === stalledReplicationKey(one.name));
     return source ? unlessPlanned(view, source.name, severity) : severity;
   };
   const found = memberDiagnostics(member)

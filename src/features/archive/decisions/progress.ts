@@ -1,6 +1,6 @@
 /** What shipped WAL changes in the record of a destination, which task is due there, and which WAL a member keeps for it. */
 import { timelineOf } from "../../../core/archive/layout.ts";
-import type { ArchiveRecord, KeyHistory, Shipped } from "../../../core/model/archive.ts";
+import type { ArchiveRecord, KeyHistory, WalShipResult } from "../../../core/model/archive.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
@@ -13,7 +13,7 @@ import {
   restorableFrom,
 } from "./schedule.ts";
 
-export interface Shipment extends Shipped {
+export interface Shipment extends WalShipResult {
   readonly startedAt: WallMs;
   readonly keys: KeyHistory | undefined;
   /** The current epoch began with a restore in place. */

@@ -1,7 +1,7 @@
 /** When an archive needs its next base backup, and its next trial restore. */
 
 import { defaultRates, restoreMs } from "../../../core/archive/estimate.ts";
-import type { ArchiveMark, ArchiveRecord, RestoreRange } from "../../../core/model/archive.ts";
+import type { ArchiveRecord, MarkerTransaction, RestoreRange } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
@@ -79,7 +79,10 @@ const marksMax = 48;
 /** Until there are two of them. */
 const markSoonMs: SpanMs = 20_000;
 
-export function withMark(marks: readonly ArchiveMark[] = [], next: ArchiveMark): readonly ArchiveMark[] {
+export function withMark(
+  marks: readonly MarkerTransaction[] = [],
+  next: MarkerTransaction,
+): readonly MarkerTransaction[] {
   return [...marks, next].slice(-marksMax);
 }
 

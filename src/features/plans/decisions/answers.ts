@@ -1,5 +1,5 @@
 /** What a person may say to a run, and the run afterwards (RUN-3). */
-import type { GivenAnswer, Run, RunAnswer, StepProgress } from "../../../core/model/run.ts";
+import type { OperatorResponse, Run, RunAnswer, StepProgress } from "../../../core/model/run.ts";
 import { rolledBack, withProgress } from "./run.ts";
 
 /** No agent is doing it, and it asks nothing. A person may skip it before its time is over: what it measures may be lost with a region. */
@@ -21,7 +21,7 @@ export function answersTo(run: Run, id: string): readonly RunAnswer[] {
 }
 
 /** The run after the answer of a person; a sentence: why it is not taken. */
-export function answered(run: Run, given: GivenAnswer): Run | string {
+export function answered(run: Run, given: OperatorResponse): Run | string {
   const { step: id, answer, by, why, at } = given;
   if (run.ended !== null) return `the run has finished: ${run.ended.because}`;
   const told = { ...run, answers: [...run.answers, given].slice(-answersMax) };

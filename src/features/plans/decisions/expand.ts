@@ -9,9 +9,9 @@ import type {
   PlanCase,
   PlanStep,
   StepAct,
-  WrittenAct,
-  WrittenCondition,
-  WrittenPlan,
+  UserAction,
+  UserCondition,
+  UserPlan,
 } from "../../../core/model/plan.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
@@ -138,7 +138,7 @@ function leftOf(steps: readonly PlanStep[], now: PlanCase, ids: readonly string[
   return [...new Set(left)];
 }
 
-function writtenPlan({ plans = [] }: Topology, name: string): WrittenPlan | undefined {
+function writtenPlan({ plans = [] }: Topology, name: string): UserPlan | undefined {
   return plans.find((plan) => plan.name === name);
 }
 
@@ -159,8 +159,8 @@ function writtenIn(topology: Topology, name: string): readonly string[] {
 }
 
 /** Whether a step leaves out a region that it needs. Validation has refused circles. */
-function takesRegion(topology: Topology, { steps }: WrittenPlan): boolean {
-  const isBare = (condition?: WrittenCondition) =>
+function takesRegion(topology: Topology, { steps }: UserPlan): boolean {
+  const isBare = (condition?: UserCondition) =>
     condition !== undefined && "region" in condition && condition.region === null;
   return steps.some(({ do: act, until }) => {
     if (isBare(until)) return true;
@@ -185,7 +185,7 @@ function takesRegion(topology: Topology, { steps }: WrittenPlan): boolean {
 /** `ends`: the steps that are over when the plan is. */
 function open(
   facts: PlanFacts,
-  plan: WrittenPlan,
+  plan: UserPlan,
   region: string | null,
   prefix: string,
   before: readonly string[],
@@ -212,12 +212,12 @@ function open(
   return { steps: all, ends };
 }
 
-type BareAct = Exclude<WrittenAct, { readonly kind: "leave" | "return" | "plan" }>;
+type BareAct = Exclude<UserAction, { readonly kind: "leave" | "return" | "plan" }>;
 
 /** null: it is a step of its own. */
 function innerOf(
   facts: PlanFacts,
-  act: WrittenAct,
+  act: UserAction,
   region: string | null,
   prefix: string,
   begins: readonly string[],
@@ -281,7 +281,7 @@ function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | nul
   }
 }
 
-function conditionOf(condition: WrittenCondition, region: string | null): Condition {
+function conditionOf(condition: UserCondition, region: string | null): Condition {
   switch (condition.kind) {
     case "back":
       return { kind: "back", region: condition.region ?? region ?? "" };
@@ -296,7 +296,7 @@ function conditionOf(condition: WrittenCondition, region: string | null): Condit
   }
 }
 
-function effectsOf(facts: PlanFacts, { steps }: WrittenPlan, region: string | null): readonly string[] {
+function effectsOf(facts: PlanFacts, { steps }: UserPlan, region: string | null): readonly string[] {
   return steps.flatMap(({ do: act }) => {
     if (act.kind === "leave") return leaveEffects(facts, act.region ?? region ?? "");
     if (act.kind === "return") return returnEffects(facts, act.region ?? region ?? "");

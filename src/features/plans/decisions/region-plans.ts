@@ -1,10 +1,10 @@
 /** The plans that need no author: how to leave a region and how to return to it, from the topology and what is seen now. */
 
 import { isAlive } from "../../../core/model/needed.ts";
-import type { PastTime, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import type { PastDuration, PlanStep, StepAct } from "../../../core/model/plan.ts";
 import { lostByChange } from "../../../core/model/planned-change.ts";
 import { describeNames } from "../../../core/model/primitives/describe.ts";
-import { answeringElsewhere, type StatusView } from "../../../core/model/status.ts";
+import { otherHealthyRegions, type StatusView } from "../../../core/model/status.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { DataStore, Topology } from "../../../core/model/topology.ts";
 
@@ -12,7 +12,7 @@ export interface PlanFacts {
   readonly topology: Topology;
   readonly view: StatusView;
   /** `switchover/orders-db` -> how long it took before. */
-  readonly past: Readonly<Record<string, PastTime>>;
+  readonly past: Readonly<Record<string, PastDuration>>;
   /** Why a region cannot be drained now; empty: it can. */
   readonly whyNoDrain: (region: string) => string;
   /** What degrades because the other regions cannot carry everything; null: nothing. Absent: nobody knows. */
@@ -175,9 +175,9 @@ function byImportance({ dataStores, services }: Topology): readonly DataStore[] 
 
 function requestEffects({ services }: StatusView, region: string): readonly string[] {
   const here = services.filter(({ targets }) => targets.includes(region));
-  const moving = here.filter((service) => answeringElsewhere(service, region).length > 0);
+  const moving = here.filter((service) => otherHealthyRegions(service, region).length > 0);
   const staying = here.filter((service) => !moving.includes(service)).map(({ name }) => name);
-  const to = new Set(moving.flatMap((service) => answeringElsewhere(service, region)));
+  const to = new Set(moving.flatMap((service) => otherHealthyRegions(service, region)));
   return [
     ...(moving.length > 0
       ? [`requests to ${describeNames(moving.map(({ name }) => name))} go to ${describeNames([...to])}`]

@@ -1,6 +1,6 @@
 /** A run as people see it: in the console, in a terminal, and as a line of the status. */
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
-import type { Run, RunBrief, RunStepView, RunView } from "../../../core/model/run.ts";
+import type { Run, RunStepView, RunSummary, RunView } from "../../../core/model/run.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import { answersTo } from "./answers.ts";
 import { describeStep } from "./step-description.ts";
@@ -27,7 +27,7 @@ export function viewRun(run: Run): RunView {
   };
 }
 
-export function briefOf(run: Run): RunBrief {
+export function briefOf(run: Run): RunSummary {
   const { id, plan, by, at, now, steps } = viewRun(run);
   const asks = steps.flatMap((step) => (step.state === "asks" ? [askedText(step)] : []));
   return { id, plan, by, at, now, asks };

@@ -12,7 +12,7 @@
  * RUN-7. While the trial of a version is paused (TRIAL-1), its bake neither passes nor runs out, and the version gets no larger share. The
  *     bake begins again afterwards.
  */
-import type { Condition, OutsideAct, PlanStep, StepAct } from "../../../core/model/plan.ts";
+import type { Condition, ExternalAction, PlanStep, StepAct } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
 import { regionOfScope } from "../../../core/model/scope.ts";
 import type { StatusView } from "../../../core/model/status.ts";
@@ -299,7 +299,10 @@ export function rolledBack(run: Run, said: string, wall: WallMs): Run {
 }
 
 /** null: there is nothing to take back, or nobody knows how. */
-export function undoOf(step: PlanStep, run: Pick<Run, "steps" | "progress">): StepAct | OutsideAct | null {
+export function undoOf(
+  step: PlanStep,
+  run: Pick<Run, "steps" | "progress">,
+): StepAct | ExternalAction | null {
   const { act, undo } = step;
   if (undo) return undo;
   switch (act.kind) {

@@ -3,7 +3,7 @@
 import { type Action, rules } from "../../../core/auth/rules.ts";
 import type { Role } from "../../../core/model/access/users.ts";
 import { withoutLogin } from "../../../core/model/address.ts";
-import type { Condition, OutsideAct, PlanStep, PlanStepView, StepAct } from "../../../core/model/plan.ts";
+import type { Condition, ExternalAction, PlanStep, PlanStepView, StepAct } from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 
 export type StepDescription = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
@@ -141,7 +141,7 @@ function ledText(dataStore: string, to: string | null, from: string | null): str
   return `${to ?? (from === null ? "a region" : `another region than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
 }
 
-function outsideText(act: OutsideAct): string {
+function outsideText(act: ExternalAction): string {
   if (act.kind === "person") return act.text;
   if (act.kind === "command")
     return `Run the command ${act.run} on ${act.region === null ? "a host" : `the host of ${act.region}`}`;
@@ -149,7 +149,7 @@ function outsideText(act: OutsideAct): string {
 }
 
 /** Empty: there is none. */
-function outsideCommand(act: OutsideAct): string {
+function outsideCommand(act: ExternalAction): string {
   if (act.kind === "person") return "";
   if (act.kind === "command") return `grep -A 3 '^${act.run}:' /etc/holdfast/commands.yaml`;
   const { url, method, headers, body, tokenFile } = act;

@@ -48,7 +48,7 @@ const mutants: readonly (readonly [string, string])[] = [
   ["if (stalled)", "if (false)"],
   ["if (behind)", "if (false)"],
   ['takeover?.needs !== "nothing"', "false"],
-  ["answeringElsewhere(service, region).length === 0", "false"],
+  ["otherHealthyRegions(service, region).length === 0", "false"],
   [" && one.region !== region", ""],
   ["return change ?", "return false ?"],
   ["allowedMs < evacuationMinMs", "false"],

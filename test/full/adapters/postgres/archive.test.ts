@@ -14,7 +14,7 @@ import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/re
 import { testArchiveRestore } from "../../../../src/adapters/postgres/archive/restore-test.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
 import { plainName, readWalName, withoutGap } from "../../../../src/core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo, Shipped } from "../../../../src/core/model/archive.ts";
+import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../../src/core/model/inspection.ts";
 import type { Database } from "../../../../src/ports/database.ts";
 import type {} from "../../../../src/ports/member-wal.ts";
@@ -46,7 +46,7 @@ async function ship(
       await sleep(50);
       continue;
     }
-    const shipped: Shipped = await wal.ship({ place, upTo: at, end, timeline, writer }, within(20_000));
+    const shipped: WalShipResult = await wal.ship({ place, upTo: at, end, timeline, writer }, within(20_000));
     assert.equal(shipped.gap, null);
     at = shipped.upTo;
     if (shipped.isComplete) return shipped.upTo;

@@ -10,7 +10,7 @@ import { after, test } from "node:test";
 import { systemClock } from "../../../../src/adapters/adapters.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
 import { openHostCommands } from "../../../../src/adapters/system/host-commands.ts";
-import type { Condition, WrittenAct } from "../../../../src/core/model/plan.ts";
+import type { Condition, UserAction } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import { checkPlans } from "../../../../src/features/plans/checks.ts";
 import { expandPlan } from "../../../../src/features/plans/decisions/expand.ts";
@@ -27,7 +27,7 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const view = () => seen({});
 const commandsOf = (region: string) => join(root, `${region}.yaml`);
 
-function withSteps(acts: Readonly<Record<string, WrittenAct>>): Topology {
+function withSteps(acts: Readonly<Record<string, UserAction>>): Topology {
   const steps = Object.entries(acts).map(([name, act]) => ({ name, together: false, do: act }));
   return { ...plain, plans: [{ name: "own", about: "", steps }] };
 }
@@ -90,7 +90,7 @@ test("a real Prometheus is asked: a number beyond its bounds is waited for, and 
 test("each day every agent learns of a command that no host allows, or not the one that has to run it", async (t) => {
   const store = await openSharedStore(root);
   t.after(() => store.close());
-  const command = (run: string, region: string | null): WrittenAct => ({
+  const command = (run: string, region: string | null): UserAction => ({
     ...{ kind: "command", run, region, repeatable: false },
   });
   const topology = withSteps({ anywhere: command("scale", null), there: command("stop", "east") });

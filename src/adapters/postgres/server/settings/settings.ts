@@ -3,13 +3,13 @@ import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import {
   defaultRole,
-  ownRoles,
   type PostgresConfig,
   readerRole,
+  reservedRoles,
   sharingRole,
 } from "../../../../core/model/database/postgres.ts";
 import type { Epoch, MemberName } from "../../../../core/model/id.ts";
-import { secondOf } from "../../../../core/model/secrets.ts";
+import { secondLoginOf } from "../../../../core/model/secrets.ts";
 import type { Address, DataStore, Member } from "../../../../core/model/topology.ts";
 import { localHost } from "../../../../host/network/nat.ts";
 import type { Upstream } from "../../../../ports/database.ts";
@@ -273,18 +273,20 @@ function rulesForDeclared({ databases, roles }: PostgresConfig): readonly string
     ...(databaseList === "" ? [] : [`host ${databaseList} +${defaultRole} samehost scram-sha-256`]),
     ...(roles ?? [])
       .filter(({ name, login }) => login && name !== defaultRole)
-      .map(({ name }) => `host all ${quoteName(name)},${quoteName(secondOf(name))} samehost scram-sha-256`),
+      .map(
+        ({ name }) => `host all ${quoteName(name)},${quoteName(secondLoginOf(name))} samehost scram-sha-256`,
+      ),
   ];
 }
 
 /** PostgreSQL uses the first rule that matches. So no later rule can admit a client as an agent or a member. */
 function userRules(rules: readonly string[]): readonly string[] {
   if (rules.length === 0) return [];
-  return [`host all,replication ${ownRoles.join(",")} all reject`, ...rules];
+  return [`host all,replication ${reservedRoles.join(",")} all reject`, ...rules];
 }
 
 /** The application's second login role, for the time in which services move to a new password (`passwords.ts`). */
-export const secondLogin = secondOf;
+export const secondLogin = secondLoginOf;
 
 const agentMap = "holdfast_agent";
 

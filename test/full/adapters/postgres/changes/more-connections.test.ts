@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { minimumSettingsFor } from "../../../../../src/core/decide/coupled.ts";
 import { decideRestart } from "../../../../../src/core/decide/restart.ts";
-import type { LeaseRecord, MemberReport, RestartTurn } from "../../../../../src/core/model/record.ts";
+import type { LeaseRecord, MemberReport, MemberRestart } from "../../../../../src/core/model/record.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
@@ -51,7 +51,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   const lease = { epoch: 1, holder: "pg-a", durable: { standbys: [] } } as unknown as LeaseRecord;
   const done: Name[] = [];
   const nextTurn = () =>
-    until<RestartTurn>(
+    until<MemberRestart>(
       async () => {
         const progress = { members: names, done, turn: null };
         const facts = {
