@@ -20,9 +20,8 @@ export interface FencerConfig {
   /** Persists the deadline across restarts of the fencer. */
   readonly stateFile: string;
   /**
-   * How long the member may live without a keepalive after the fencer started with an unreadable state file.
-   * A longer grace gives the agent more time to reconnect; a shorter one kills a primary without a lease sooner. The default
-   * and the upper limit are one lease.
+   * How long the member may run without a keepalive after the fencer started with an unreadable state file. A longer grace gives the
+   * agent more time to reconnect; a shorter one kills a primary without a lease sooner. The default and the upper limit are one lease.
    */
   readonly graceMs: SpanMs;
   /** Furthest allowed deadline. Default: 15 s, the lease of the longest profile. */
@@ -36,7 +35,7 @@ export interface FencerFile {
   readonly watchdog: string | null;
 }
 
-/** A file describes one member at its top, or several in `members`. */
+/** Reads a file with one member's fields at the top level, or with a list in `members`. */
 export function readFencerFile(path: string): FencerFile {
   let given: Record<string, unknown>;
   try {

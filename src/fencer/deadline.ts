@@ -1,12 +1,13 @@
 /**
- * The deadline of one member: until when it may live, which requests move that instant, and in which epochs the fencer fired.
+ * The deadline of one member: until when it may run, which requests extend that, and in which epochs the fencer fired (killed the
+ * member).
  *
- * - FENCER-1. The fencer fires when it is armed and the deadline has passed. A keepalive that is read later is too late, even if
- *       it was sent in time: a process that was frozen finds old keepalives in its socket.
- * - FENCER-2. Epochs never go down.
- * - FENCER-3. Within an epoch the deadline never goes back.
- * - FENCER-4. After it fired in epoch E, the fencer accepts no keepalive for E or lower. Otherwise an agent that was frozen while
- *       its member was killed would wake up and renew the lease of a dead member for ever.
+ * - FENCER-1. The fencer fires when it is armed and the deadline has passed. A keepalive that is read later is too late, even if it was
+ *   sent in time: a process that was frozen finds old keepalives in its socket.
+ * - FENCER-2. Epochs never decrease.
+ * - FENCER-3. Within an epoch the deadline never moves earlier.
+ * - FENCER-4. After it fired in epoch E, the fencer accepts no keepalive for E or lower. Otherwise an agent that was frozen while its
+ *   member was killed would wake up and renew the lease of a dead member for ever.
  * - FENCER-5. After it fired, the fencer cannot be armed until all processes of the member are gone.
  */
 import type { Epoch } from "../core/model/id.ts";
@@ -38,12 +39,12 @@ export type DeadlineOutcome =
   | { readonly kind: "taken"; readonly state: DeadlineState }
   | { readonly kind: "refused"; readonly because: string };
 
-/** FENCER-1. At the deadline itself the member may still live. */
+/** FENCER-1. At the deadline itself the member may still run. */
 export function isExpired(state: DeadlineState, now: InstantMs): boolean {
   return state.kind === "armed" && state.deadline < now;
 }
 
-/** Moves the deadline. The caller has called `fire` before if the state was expired. `aheadMaxMs`: length of the longest lease. */
+/** Extends the deadline. If it has expired, the caller must call `fire` first. `aheadMaxMs`: length of the longest lease. */
 export function keepAlive(
   state: DeadlineState,
   request: { readonly epoch: Epoch; readonly deadline: InstantMs },

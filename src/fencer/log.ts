@@ -8,7 +8,7 @@ import type { FencerConfig } from "./config.ts";
 
 export type LogSubject = Pick<FencerConfig, "member" | "region" | "topology" | "dataStore">;
 
-/** Creates the log of one member. A fencer whose reader (a frozen agent) stops reading must still fire. */
+/** Creates the log of one member. Lines may be dropped, because the fencer must keep working if a frozen agent stops reading them. */
 export function createLog(subject: LogSubject): (text: string, change?: Epoch) => void {
   const { member, region, topology, dataStore } = subject;
   const resource = logResource("fencer", version, region);

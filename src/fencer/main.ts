@@ -1,11 +1,11 @@
 /**
- * The fencer: a small process beside the PostgreSQL members of a region. It kills a member with all its processes and singletons if the
- * agent's keepalives stop, and works while the agent is stopped, frozen or dead.
+ * The fencer: a small process beside the PostgreSQL members of a region. It kills a member with all its processes and singletons (user
+ * processes that run only beside the primary) if the agent's keepalives stop, and works while the agent is stopped, frozen or dead.
  *
  *     node src/fencer/main.ts --config FILE.json
  *
- * Each member has its own socket, state file and deadline, even if one process guards several.
- * At SIGTERM the fencer kills members that are armed before it exits, so that no primary is left unguarded.
+ * Each member has its own socket, state file and deadline, even if one process guards several. At SIGTERM the fencer kills members that
+ * are armed before it exits, so that no primary is left unguarded.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";

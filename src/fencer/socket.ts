@@ -137,6 +137,7 @@ async function respond(line: string, socket: Socket, guard: Guard): Promise<void
   // Disconnects a client that does not read its responses.
   if (waitingBytesMax < socket.writableLength) socket.destroy();
   if (socket.destroyed) return;
+  // `burntEpoch` is the released wire name of `firedEpoch`.
   const { firedEpoch: burntEpoch, ...rest } = guard.fencer.state();
   const reply: FencerReply = {
     id: request.id,
@@ -158,6 +159,7 @@ async function handleRequest(
       return fencer.keepAlive(request);
     case "disarm":
       return fencer.disarm(request);
+    // Checks that the fencer is armed and can see the named singleton process, so that it could kill it.
     case "guards": {
       const isSeen = seesSingleton(request.name);
       const { armed, epoch } = fencer.state();

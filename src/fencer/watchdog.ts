@@ -4,9 +4,9 @@ import type { SpanMs } from "../core/model/time.ts";
 import type { MemberFencer } from "./member-fencer.ts";
 
 /**
- * Linux, Documentation/watchdog/watchdog-api.rst: every write keeps the host up for the driver's timeout; a "V" before
- * closing switches it off, closing without it (the fencer was killed) does not. Node has no ioctl: the timeout is set
- * where the driver is loaded (`softdog soft_margin=2`), and must be shorter than a lease minus the profile's stop.
+ * Linux, Documentation/watchdog/watchdog-api.rst: every write keeps the host up for the driver's timeout; a "V" before closing switches
+ * it off, closing without it (the fencer was killed) does not. Node has no ioctl: the timeout is set where the driver is loaded
+ * (`softdog soft_margin=2`), and must be shorter than `leaseMs - stopMs` of the lease profile.
  */
 export function startWatchdog(
   device: string,

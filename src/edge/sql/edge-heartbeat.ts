@@ -17,7 +17,7 @@ import { reset } from "../clients/reset.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 
 const beatEveryMs: SpanMs = 1000;
-/** After three lost beats a region counts as silent, and an edge connects again. */
+/** After three missed heartbeats a region counts as silent, and an edge connects again. */
 const silentMs: SpanMs = 3000;
 const longestPauseMs: SpanMs = 30_000;
 const greeting = "HOLDFAST-EDGE";
@@ -111,7 +111,7 @@ export class EdgeLiveness {
   }
 
   recordHeartbeat(region: RegionName): void {
-    // Every new session counts as a beat, and there can be thousands in a second.
+    // Every new session counts as a heartbeat, and there can be thousands in a second.
     if (monotonicNow() < (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + beatEveryMs / 10)
       return;
     this.recordLocally(region);

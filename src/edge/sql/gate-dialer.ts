@@ -1,12 +1,12 @@
 /**
- * Connections of an edge to gates: over TLS to those on other hosts, as soon as every process speaks it, and in memory to
- * those of the same process. While the link to a gate's region is bad, they pass through the edge of a third region.
+ * Connections of an edge to gates: over TLS to those on other hosts, as soon as every process supports it, and in memory to those of
+ * the same process. While the link to a gate's region is bad, they pass through the edge of a third region.
  *
- * - Nothing of a client is sent before the gate has shown the certificate of an edge in the writer's region.
+ * - No client data is sent before the gate has presented the certificate of an edge in the expected region.
  * - A greeting goes before the handshake, so that a gate can distinguish edges from clients that speak TLS themselves.
  * - GATETLS-3. Sessions that were opened before every process supported TLS move to a TLS connection when they are idle.
- * - GATETLS-4. Sessions whose connection uses a certificate of a retired CA move to a new connection as soon as they are idle.
- *   The remaining connections are closed a minute later.
+ * - GATETLS-4. Sessions whose connection uses a certificate of a retired CA move to a new connection as soon as they are idle. The
+ *   remaining connections are closed a minute later.
  */
 
 import { connect as connectPlain, type Socket } from "node:net";
@@ -29,7 +29,7 @@ import { overTunnel } from "./tunnel-socket.ts";
 /** GATETLS-4. How long connections of a retired CA stay open. Thousands of sessions need this long to move. */
 export const retiredForMs: SpanMs = 60_000;
 
-/** A tunnel takes three round trips to its relay, and one from there. */
+/** The additional connect timeout for a tunnel, which takes three round trips to its relay, and one from there. */
 const tunnelMs: SpanMs = 1500;
 
 const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;

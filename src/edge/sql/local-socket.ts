@@ -1,9 +1,10 @@
 /**
  * A connection between an edge and a gate in the same process. It behaves like a TCP connection, and needs no system call.
  *
- * - LOCAL-1. Nothing arrives during the call that sends it: both sides update their state after they write. It arrives before the
- *   event loop goes on, and in order.
- * - LOCAL-2. A side that does not read buffers up to its high-water mark and one more write. Then writes wait, and a reset discards them.
+ * - LOCAL-1. Data is never delivered during the call that sends it, because both sides update their state after they write. It is
+ *   delivered before the event loop continues, and in order.
+ * - LOCAL-2. A side that does not read buffers up to its high-water mark and one more write. Then writes wait, and a reset discards
+ *   them.
  */
 import { Socket } from "node:net";
 import type { OnBytes } from "../clients/slab.ts";

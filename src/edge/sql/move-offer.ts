@@ -19,7 +19,7 @@ export interface MoveOffer {
    */
   readonly isPlanned: boolean;
   readonly passedBytes: number;
-  /** The settings and prepared statements to restore in the new session. */
+  /** The settings and prepared statements to restore in the new session. Released versions read this field name. */
   readonly remake: RestorableState;
   /** The target of a coming switchover, for an early login (EARLY-1). It is absent if there is none. */
   readonly next?: NextPrimary;

@@ -4,8 +4,8 @@ import { copyIfShared, type Piece, writeToKernel } from "../clients/slab.ts";
 import { LocalSocket } from "./local-socket.ts";
 
 /**
- * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is from the slab.
- * `onTaken` may be left out if the write completes at once.
+ * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is part of the shared
+ * read buffer (`slab.ts`). `onTaken` might not be called if the write completes at once.
  */
 export function send(socket: Socket, piece: Piece, onTaken?: () => void): boolean {
   const sent = socket.writableLength === 0 && socket.writable ? sendAtOnce(socket, piece) : 0;

@@ -41,7 +41,10 @@ const stateless = [
 /** A condition on `pg_extension`. */
 export const unknownExtension = `extname not in (${stateless.map((name) => `'${name}'`).join(", ")})`;
 
-/** The name of a trigger's table if an extension owns that, and else null. Only writes that name such a table reach it. */
+/**
+ * SQL for the name of a trigger's table if that table belongs to an extension, and otherwise null. Only writes that name such a table
+ * reach it.
+ */
 export const extensionTableOfTrigger = (oid: string): string => `
   (select c.relname::text from pg_trigger t join pg_class c on c.oid = t.tgrelid
     join pg_depend m on m.classid = 'pg_class'::regclass and m.objid = c.oid and m.deptype = 'e' where t.oid = ${oid})`;
@@ -98,9 +101,8 @@ union all (select 'temporary', typname, null, null from pg_catalog.pg_type
   where typnamespace = pg_my_temp_schema() and typrelid = 0 limit 1)`;
 
 /**
- * Whether a standby has replayed `holdfast.after`, or null if that is no valid position. If the last record ends with its
- * page, the primary's
- * insert position is already past the header of the next page: 24 bytes, or 40 in a new segment.
+ * Queries whether a standby has replayed `holdfast.after`, or null if that is no valid position. If the last record ends with its page,
+ * the primary's insert position is already past the header of the next page: 24 bytes, or 40 in a new segment.
  */
 const ofReplay = `
 select 'replayed', '', case
@@ -118,8 +120,8 @@ const column = (name: string): string =>
   `coalesce(encode(convert_to(${name}, current_setting('client_encoding')), 'hex'), '-')`;
 
 /**
- * `query` returns the four columns of a `StateItem`. It runs with `pg_catalog` alone on the search path, so that no function, operator or type
- * of a user can take part, not even behind IN or CASE, which cannot be qualified. The session's own path is `caller.search_path`.
+ * `query` returns the four columns of a `StateItem`. It runs with `pg_catalog` alone on the search path, so that no function, operator
+ * or type of a user can be invoked, not even by IN or CASE, which cannot be qualified. The session's own path is `caller.search_path`.
  * The path and `settings` last until the end of the call, which is a transaction of its own.
  */
 export function rowsQuery(query: string, settings: Readonly<Record<string, string>> = {}): Buffer {

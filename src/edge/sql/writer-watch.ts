@@ -12,7 +12,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 
-/** Probes run only during a failure. Held requests wait half of this longer on average. */
+/** The interval between probes during a failure. On average, held requests resume half an interval after the recovery. */
 const probeEveryMs = 20;
 /**
  * A gate that has just responded is not probed again for so long: its primary is slow, not down. Each probe costs PostgreSQL a process,

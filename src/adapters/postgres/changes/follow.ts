@@ -126,6 +126,7 @@ export async function followPromoted(
   return attach(server, file, upstream, goal, signal, warmConnection, row);
 }
 
+/** Where and how a standby can start to follow a newly promoted primary. */
 export interface Promoted {
   readonly promotedAt: Lsn;
   readonly fork: TimelineFork | undefined;
@@ -229,7 +230,8 @@ async function awaitStreaming(
       if (!streams && polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);
       return undefined;
     },
-    // The primary counts the standby as soon as it streams. Only the report waits for this check, which is costly.
+    // The primary counts the standby as soon as it streams. This polling interval delays only the agent's report, and each poll is
+    // costly.
     10,
     signal,
   );

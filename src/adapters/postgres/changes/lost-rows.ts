@@ -14,7 +14,7 @@ import type { Session } from "../server/session.ts";
 
 export interface ChangedTable {
   readonly id: number;
-  /** Quoted, with its schema. */
+  /** The quoted, schema-qualified table name. */
   readonly path: string;
   /** The pages that the lost transactions modified. */
   readonly pages: ReadonlySet<number>;
@@ -40,7 +40,10 @@ const columnsQuery = `
 
 const foreignKeysQuery = `select conrelid::int8::float8 as "from", confrelid::int8::float8 as "to" from pg_constraint where contype = 'f' and conrelid = any($1::oid[])`;
 
-/** The planner evaluates constant parts of index and statistics expressions, with the rights of the session (SQL-3). */
+/**
+ * Finds functions of non-superusers in a table's indexes and statistics. The planner evaluates constant parts of index and statistics
+ * expressions, with the rights of the session (SQL-3).
+ */
 const userCodeQuery = `
   select from pg_depend as d
     left join pg_operator as o on d.refclassid = 'pg_operator'::regclass and o.oid = d.refobjid

@@ -18,11 +18,14 @@ import { rowsFileOf, saveLostRows } from "./lost-rows.ts";
 
 interface Table {
   readonly id: number;
+  /** The quoted, schema-qualified table name. */
   readonly path: string;
   readonly name: string;
+  /** Whether the table is in Holdfast's own schema. */
   readonly isOwn: boolean;
   /** False for a materialized view, which can be refreshed instead. */
   readonly isTable: boolean;
+  /** The table's relfilenode. */
   readonly file: number;
 }
 

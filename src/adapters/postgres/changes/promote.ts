@@ -78,8 +78,8 @@ export async function promoteMember(
     // The target of a switchover was never sealed.
     const isFailover = state.sealedBasis !== 0;
     try {
-      // The floor and the quorum are written before the promotion. No standby has these names yet, because standbys follow a
-      // primary only after its lease is committed.
+      // The epoch floor (the lowest epoch that the member accepts) and the quorum are written before the promotion. No standby uses
+      // this epoch's `synchronous_standby_names` yet, because standbys follow a primary only after its lease is committed.
       await Promise.all([
         file.update({
           floor: epoch,

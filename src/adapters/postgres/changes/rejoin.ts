@@ -38,7 +38,7 @@ export interface RejoinDeps {
 /** A source of WAL that the upstream has removed. */
 export interface MissingWal {
   isAvailable(upstream: Upstream, signal: AbortSignal): Promise<boolean>;
-  /** Whether it has all WAL between the member's and the upstream's. */
+  /** Whether the source has all WAL from the end of the member's WAL to the start of the upstream's. */
   continues(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean>;
   /** Supplies such WAL to the member while `follow` runs. */
   supply(upstream: Upstream, onProgress: (text: string) => void, follow: () => Promise<void>): Promise<void>;
@@ -57,7 +57,7 @@ export interface SeedingArchive {
 
 export interface RejoinRequest {
   readonly upstream: Upstream;
-  /** A nearer standby of the upstream. A new copy is taken from the upstream only if this one fails. */
+  /** A nearer standby of the upstream. A base backup is taken from the upstream only if this one fails. */
   readonly neighbour?: Upstream | undefined;
   /** Copies the upstream even if the existing data could be used. */
   readonly replace: boolean;
@@ -97,9 +97,9 @@ export async function followChecked(
 }
 
 /**
- * Rejoins a member in the cheapest way that its data allows. To find the end of its WAL, it starts PostgreSQL as a standby
- * without an upstream. That also recovers it from a crash, as pg_rewind requires. The server knows best which record is the
- * last valid one; our own reader only lists the transactions beyond a point.
+ * Rejoins a member in the cheapest way that its data allows. To find the end of its WAL, it starts PostgreSQL as a standby without an
+ * upstream. That also recovers it from a crash, as pg_rewind requires. PostgreSQL determines the last valid record; Holdfast's WAL
+ * reader only lists the diverged transactions.
  */
 export async function rejoinMember(
   deps: RejoinDeps,
@@ -164,7 +164,7 @@ function warnOfVersionMismatch(
     );
 }
 
-/** Runs before the copy: without programs of the upstream's major version, the copy could not start. */
+/** Runs before the base backup, which could not start without binaries of the upstream's major version. */
 async function requirePrograms(server: Server, upstream: Upstream, upstreamVersion: string): Promise<void> {
   await server.files.resolveBinaries(Number.parseInt(upstreamVersion, 10)).catch((cause: Error) => {
     const because = `${upstream.member} runs PostgreSQL ${upstreamVersion}, and its standby ${server.context.conf.member.name} needs the same: ${cause.message}`;
@@ -196,7 +196,7 @@ async function startForInspection(
     return { kind: "started", end: await startSealedStandby(server, file, 0, signal) };
   } catch (error) {
     signal.throwIfAborted();
-    // After an I/O error the data may still be whole, and a new copy on the same disk would be no safer.
+    // After an I/O error the data may still be intact, and a new copy on the same disk would be no safer.
     if (!(error instanceof DatabaseError) || error.code !== "HOLDFAST_PG_START" || isIoError(error))
       throw error;
     if (error instanceof RecoveryStuck || indicatesCorruption(error.message))
@@ -333,7 +333,7 @@ async function divergedDirectory(deps: RejoinDeps, epoch: Epoch): Promise<string
   return join(parent, `${epoch}-${at}`);
 }
 
-/** Moves data that PostgreSQL cannot read aside as a whole. Renaming costs nothing. */
+/** Renames a data directory that PostgreSQL cannot use, and keeps it for an operator. */
 async function moveDataAside(deps: RejoinDeps, epoch: Epoch): Promise<Divergence> {
   const { server, file } = deps;
   const directory = await divergedDirectory(deps, epoch);

@@ -10,7 +10,7 @@ import { BackgroundTask } from "../background-task.ts";
 import { retainedName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
 
 const everyMs = 10_000;
-/** More would fill the agent's record. The oldest are shown once newer ones are gone. */
+/** The limit on reported divergences, which bounds the agent's status record. Older ones appear once newer ones are removed. */
 const shownMax = 5;
 
 export class RetainedData {
@@ -24,6 +24,7 @@ export class RetainedData {
   unreadableDataMessage = "";
   /** The diagnostic for data that a restore has set aside; null if there is none. */
   beforeRestore: MemberDiagnostic | null = null;
+  /** The diagnostic for data that a major upgrade has set aside; null if there is none. */
   otherVersion: MemberDiagnostic | null = null;
 
   /** Old data stays on its own filesystem, so `dataDir` is searched too. */

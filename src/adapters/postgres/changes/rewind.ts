@@ -38,9 +38,9 @@ export function rewindSource(
   });
 }
 
-/** Enough for a source with many changes to write. */
+/** The timeout for the source's checkpoint, which may have many dirty buffers to write. */
 const checkpointWithinMs = 600_000;
-/** After that time a new copy is faster. */
+/** The timeout for pg_rewind. Beyond it, a new base backup is faster. */
 const rewindWithinMs = 3_600_000;
 
 /** For a tablespace that the member lacks, pg_rewind would link and fill the source's path, which is not this member's. */

@@ -1,4 +1,8 @@
-/** Seals a standby: guarantees that it receives no more WAL, and records its position. Also starts a standby sealed. */
+/**
+ * Seals a standby: guarantees that it receives no more WAL, and records its position. It can also start a member in that state.
+ *
+ * `basis` is the control store revision that a seal refers to, or 0 if the seal is not part of a failover.
+ */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -129,8 +133,8 @@ export async function startSealedStandby(
 }
 
 /**
- * Starts a sealed member while there is no primary; it may be the last primary and the only copy. After a crash among many
- * savepoints, it may refuse connections as a standby. Then it first recovers as a primary, and its checkpoint records that no
+ * Starts a sealed member while there is no primary; it may be the last primary and the only member with the data. After a crash among
+ * many savepoints, it may refuse connections as a standby. Then it first recovers as a primary, and its checkpoint records that no
  * transaction is open. Only the last primary may write such a checkpoint.
  */
 export async function startSealedMember(

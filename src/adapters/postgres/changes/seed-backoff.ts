@@ -8,8 +8,8 @@ import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 
 /**
- * Pause after the first failure, doubled with each further one. A pause is at least as long as the failed copy took, so disks
- * and links rest half of the time.
+ * Pause after the first failure, doubled with each further one. A pause is at least as long as the failed copy took, so disks and links
+ * are idle half of the time.
  */
 const pauseFirstMs: SpanMs = 5000;
 /** Bounds the wait after an operator has fixed the cause. A manual reseed does not wait. */

@@ -51,7 +51,7 @@ export async function seedMember(
     readonly onProgress: (text: string) => void;
     /** If omitted, the base backup is taken from the upstream. */
     readonly archived?: ArchivedCopy;
-    /** The copy gets its WAL when it starts, and stays unfinished until then. */
+    /** Omits WAL from the base backup. The member fetches it when it starts, and is marked unfinished until then. */
     readonly withoutWal?: boolean;
   },
   signal: AbortSignal,

@@ -62,9 +62,10 @@ interface QuiescedWal {
 interface QuiescenceRow {
   readonly timeline: number;
   readonly position: string;
-  /** This column is null if no standby is connected. */
+  /** Whether every connected standby has flushed all WAL; null if none is connected. */
   readonly is_at_rest: boolean | null;
   readonly is_flushed: boolean;
+  /** Whether WAL archiving or a replication slot requires a normal shutdown. */
   readonly is_waited_for: boolean;
 }
 
@@ -84,7 +85,7 @@ const quiescenceQuery: Prepared = {
 };
 
 /**
- * An empty commit that flushes WAL. Records of read-only or aborted transactions (hints, their end) are otherwise flushed
+ * An empty commit that flushes WAL. Records of read-only or aborted transactions (hint bits, abort records) are otherwise flushed
  * within 0.2 s, and are not sent before.
  */
 const flush: Prepared = { name: "flush", text: "select pg_logical_emit_message(true, 'holdfast', 'end')" };

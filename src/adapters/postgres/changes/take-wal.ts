@@ -1,11 +1,11 @@
 /**
- * Gives a sealed standby the WAL tail that it lacks, from the WAL copy or from another sealed standby. A running standby
- * replays the files that it finds in pg_wal (PostgreSQL documentation, "Standby Server Operation").
+ * Gives a sealed standby the WAL tail that it lacks, from the WAL copy (a WAL receiver without a database) or from another sealed
+ * standby. A running standby replays the files that it finds in pg_wal (PostgreSQL documentation, "Standby Server Operation").
  *
- * TAKEWAL-1. WAL is transferred only if one side's WAL is a prefix of the other's. The timeline histories and the last common
- *   bytes are compared.
- * TAKEWAL-2. The member records where its own WAL ended, so that later seals still reveal that its data was reverted to an
- *   older state (PROOF-8).
+ * TAKEWAL-1. WAL is transferred only if one side's WAL is a prefix of the other's. The timeline histories and the last common bytes are
+ *   compared.
+ * TAKEWAL-2. The member records where its own WAL ended, so that later seals still reveal that its data was reverted to an older state
+ *   (PROOF-8).
  */
 
 import { type FileHandle, open, readFile, rename } from "node:fs/promises";

@@ -21,7 +21,7 @@ export interface WalTail {
 }
 
 export type HistoryRelation =
-  /** The member can continue from where it is. */
+  /** The member can stream from the end of its WAL. */
   | { readonly kind: "joins"; readonly goal: CatchUpTarget }
   /** The member could continue, but the upstream has removed the WAL in between. */
   | {

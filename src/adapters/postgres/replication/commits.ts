@@ -7,13 +7,16 @@ import { frozenNames, quorumNames, standbyName } from "../server/settings/settin
 import type { MemberFile, Quorum } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
-/** Opening a session takes 20 ms of a core on a busy machine, and after a failover all clients open theirs. */
+/**
+ * The delay before the probe session is opened. That takes 20 ms of CPU on a busy host, and after a failover all clients reconnect
+ * first.
+ */
 const warmUpAfterMs = 5000;
 
-/** A standby reconnects after some 100 ms. */
+/** How long a restarted primary tries to observe a waiting probe commit. A standby reconnects after about 100 ms. */
 const confirmTimeoutMs = 300;
 
-/** A server reads a changed file within 25 ms, and later on a busy machine. */
+/** How long a reload may take before an ALTER SYSTEM override is suspected. A reload normally takes under 25 ms. */
 const reloadTimeoutMs = 100;
 
 const syncStandbysQuery: Prepared = {
@@ -246,8 +249,8 @@ export class Commits {
 
   /** COMMIT-4 */
   async #awaitClientsBlocked(signal: AbortSignal): Promise<void> {
-    // Several times as long as a released commit takes on a busy machine, and a fraction of the time that a lease leaves for a
-    // freeze.
+    // The polls before backends are terminated last several times as long as a released commit takes on a busy machine, and a fraction
+    // of the time that a lease leaves for a freeze.
     let roundsLeft = 40;
     let suspects: ReadonlySet<number> | null = null;
     await until(

@@ -1,4 +1,4 @@
-/** Reads a member's own timeline history and WAL from its files. */
+/** Reads a member's own timeline history and WAL from its files, and finds where the histories of two members diverge. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
@@ -148,7 +148,6 @@ export function readWalRange(walDir: string, history: readonly TimelineRange[], 
   return openWalSource(walDir, truncateHistory(history, end).slice(-1)).read(from, end - from);
 }
 
-/** Timeline histories: which timeline wrote which part of a member's WAL, and where the histories of two members diverge. */
 
 /** A part of the WAL, from `begin` up to but not including `end`, and the timeline that wrote it. */
 export interface TimelineRange {

@@ -40,7 +40,7 @@ const columns = `slot_name as name, database, confirmed_flush_lsn::text as confi
   coalesce(wal_status, '') <> 'lost' and coalesce(to_jsonb(s) ->> 'conflicting', 'false') = 'false' as "isUsable"`;
 
 const queryTimeoutMs = 5000;
-/** An advance decodes the WAL since the last one. */
+/** The timeout for `pg_replication_slot_advance`, which decodes all WAL since the previous call. */
 const advanceWithinMs = 60_000;
 
 export class LogicalSlotSync {

@@ -10,7 +10,7 @@ import { ReplicationConnection } from "./replication.ts";
 
 const connectTimeoutMs = 3000;
 
-/** The replication client: a member's server, or a WAL copy. */
+/** The replication client: a member's server, or a WAL receiver without a database. */
 export interface Follower {
   readonly context: {
     readonly conf: { readonly database: string };
@@ -82,7 +82,7 @@ async function openDatabase(
   }
 }
 
-/** Requires the canary row of the epoch, which a primary writes before standbys may follow it. */
+/** Requires the epoch's row in `holdfast.epoch` (the canary row), which a primary writes before standbys may follow it. */
 async function requirePrimary(connection: ReplicationConnection, upstream: Upstream): Promise<void> {
   let missing: unknown;
   const canary = await connection

@@ -21,7 +21,7 @@ export interface PublishedSlots {
   readonly database: string;
 }
 
-/** Reads the newest list. If its epoch is below `minEpoch`, the database with the canary's copy is checked too. */
+/** Reads the newest list. If its epoch is below `minEpoch`, the application's database is checked too. */
 export async function readPublishedSlots(
   server: Server,
   minEpoch = Number.POSITIVE_INFINITY,
@@ -59,7 +59,7 @@ export async function publishSlots(server: Server, slots: Omit<PublishedSlots, "
   await Promise.all([server.query(text), tryInAppDatabase(server, (query) => query(text))]);
 }
 
-/** The primary of `epoch` according to the local canary row; null if the row has another epoch. */
+/** The primary of `epoch` according to the local row of `holdfast.epoch` (the canary); null if the row has another epoch. */
 export async function primaryOfEpoch(server: Server, epoch: Epoch): Promise<MemberName | null> {
   const canary = await readCanary(server, epoch);
   return canary?.epoch === epoch ? canary.member : null;

@@ -27,11 +27,13 @@ interface BlockingSession {
 interface BlockerRow {
   readonly standby: boolean;
   readonly startup: number | null;
+  /** The startup process's `wait_event`. */
   readonly waits: string | null;
   readonly pause: string | null;
   readonly delay: string;
   /** Whether `restore_command` is set. The startup process notices its removal only after the running command returns. */
   readonly restores: boolean;
+  /** The settings that must be at least as high as on the primary, such as `max_connections`. */
   readonly coupled: CoupledSettings;
   readonly readers: readonly BlockingSession[] | null;
 }
@@ -200,17 +202,17 @@ export async function settingsToRaise(server: Server, timeoutMs: number): Promis
     .join(", ");
 }
 
-/** Tracks a standby's replay lag and its cause. */
 
 /** How long replay may lag before the cause is queried, and the interval between such queries. */
 const blockerCheckEveryMs: SpanMs = 900;
 
+/** Tracks a standby's replay lag and its cause. */
 export class ReplayWatch {
   readonly #server: Server;
   /** When to query the cause of the lag next; null if the standby has replayed everything. */
   #nextCheckAt: number | null = null;
   #blocker: ReplayBlocker = { heldBy: "" };
-  /** When it was last seen to have replayed all that it had received. */
+  /** When the standby was last seen to have replayed all that it had received. */
   #caughtUpAt = Number.NEGATIVE_INFINITY;
 
   constructor(server: Server) {

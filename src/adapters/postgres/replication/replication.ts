@@ -30,7 +30,7 @@ export interface ReplicationTarget {
 export interface Identity {
   readonly systemId: string;
   readonly timeline: number;
-  /** Flushed by a primary, or received by a standby. */
+  /** The WAL position flushed by a primary, or received by a standby. */
   readonly position: Lsn;
 }
 
@@ -43,7 +43,7 @@ export interface CopySink {
 /** How many bytes may wait for the disk before the stream pauses. */
 const backlogMaxBytes = 4 * 1024 * 1024;
 
-/** A client that is not connected yet. `database` also accepts SQL. `name`: the application_name that the member sees. */
+/** Creates an unconnected client. The kind `database` also accepts SQL. `name`: the application_name that the member sees. */
 export function replicationClient(
   { address, user = "replicator", password, database, timeoutMs, tls, ssl }: ReplicationTarget,
   kind: "database" | "physical",
@@ -121,7 +121,7 @@ export class ReplicationConnection {
     };
   }
 
-  /** Such as `15.18`, without a distribution's suffix. */
+  /** Returns a version such as `15.18`, without a distribution's suffix. */
   async serverVersion(): Promise<string> {
     const text = String((await this.sql("SHOW server_version"))[0]?.server_version);
     return text.split(" ")[0] as string;

@@ -46,6 +46,7 @@ import { UserPhysicalSlots, userPhysicalSlots } from "./user-physical-slots.ts";
 interface Row {
   readonly version: number;
   readonly standby: boolean;
+  /** Whether the WAL receiver is streaming. */
   readonly follows: boolean;
   readonly isLogical: boolean;
   readonly slots: readonly Slot[] | null;
@@ -125,7 +126,7 @@ export class Slots {
   /** Slot -> when this standby last restarted to copy it. */
   readonly #copiedAt = new Map<string, InstantMs>();
   #lastError: string | undefined;
-  /** The names as last found; none while the server is not running. */
+  /** The names of the local logical slots at the last poll. */
   #localNames: readonly string[] = [];
   /** On a standby: the slot names that the primary last published. A local slot with such a name is a copy. */
   #publishedNames: readonly string[] = [];
@@ -168,7 +169,7 @@ export class Slots {
       this.#state = initialState(epoch, now);
       this.wanted = this.toCopy = null;
       this.#userSlots.reset();
-      // A sealed standby may be the next primary, and one that is being promoted has not settled its copies yet.
+      // A sealed standby may be the next primary, and one that is being promoted has not finalized its slot copies yet.
       if (epoch !== 0 && role !== "primary") this.#logicalSync.reset();
     }
     const state = this.#state;
@@ -227,7 +228,8 @@ export class Slots {
     state.idle = idle;
     await changeSlots(this.#server, changes);
     if (nativeSyncVersion <= version) this.#awaitStandbys(state, awaited);
-    // A copy is complete when its slot has passed such a record, which PostgreSQL writes every 15 s, and not while it is idle.
+    // A copy is complete when its slot has passed a running-transactions record, which PostgreSQL writes every 15 s, and not while it
+    // is idle.
     if (now - primarySlots.since < snapshotsForMs && standbyDecodingVersion <= version)
       await this.#server.query("select pg_log_standby_snapshot()");
   }

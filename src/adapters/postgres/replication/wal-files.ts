@@ -66,14 +66,14 @@ export function lastRecordEnd(walDir: string, inserted: Lsn): Lsn {
   return offset === (isFirstPage ? longHeaderBytes : shortHeaderBytes) ? inserted - offset : inserted;
 }
 
-/**
- * Ends of whole records in the WAL of a primary. A flush may end in the middle of a record, but after a restart the server has only
- * whole records. A position published in the middle of one would then exist on no member.
- */
 
 /** Half a minute, at one inspection every 100 ms. Nothing is published about a replica that is further behind. */
 const endsMax = 300;
 
+/**
+ * Recent record boundaries in a primary's WAL. A flush may end in the middle of a record, but a restarted server keeps only complete
+ * records. A published position inside a record would then exist on no member.
+ */
 export class RecordEnds {
   /** Oldest first. */
   #ends: readonly Lsn[] = [];

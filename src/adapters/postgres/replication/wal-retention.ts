@@ -15,7 +15,7 @@ import { autoConfFile } from "../server/settings/configuration.ts";
 import { userSettingsOf } from "../server/settings/settings.ts";
 import { measureWal, slotLimitMb } from "../server/settings/wal-budget.ts";
 
-/** Far below the default `wal_keep_size`, so that the setting is raised in time. */
+/** The lag from which a standby counts as behind. It is far below the default `wal_keep_size`, so that the setting is raised in time. */
 const behindMinBytes = 32 * 2 ** 20;
 const measureEveryMs: SpanMs = 10_000;
 /** The WAL is released when all standbys have been current for this long. */

@@ -1,15 +1,13 @@
 /**
- * A warm replication connection from a standby to a member that may be promoted. It is connected and authenticated in
- * advance. When that member claims the lease, the connection prefetches the new timeline into memory ("runs ahead").
+ * A warm replication connection from a standby to a member that may be promoted. It is connected and authenticated in advance. When
+ * that member claims the lease, the connection prefetches the new timeline into memory.
  *
  * Between distant regions, reconnecting is the slowest part of a failover. A WAL receiver connects, authenticates, sends
- * IDENTIFY_SYSTEM, requests WAL, and receives a segment from its beginning: at least six sequential round trips, while every
- * commit waits. With a warm connection, the responses are already on its own host.
+ * IDENTIFY_SYSTEM, requests WAL, and receives a segment from its beginning: at least six sequential round trips, while every commit
+ * waits. With a warm connection, the responses are already on its own host.
  *
- * WARM-1. The standby receives nothing before it is ordered to follow. Until then, no primary of the epoch has committed
- *   (FOLLOWER-2).
- * - The agent acknowledges no WAL itself. The upstream only receives the flush positions that the standby's own receiver
- *   sends.
+ * WARM-1. The standby receives nothing before it is ordered to follow. Until then, no primary of the epoch has committed (FOLLOWER-2).
+ * - The agent acknowledges no WAL itself. The upstream only receives the flush positions that the standby's own receiver sends.
  * - Any mismatch closes the connection. The receiver then connects directly.
  */
 import { once } from "node:events";
@@ -40,7 +38,7 @@ import { WalReceiverSession } from "./wal-receiver-session.ts";
 const pollEveryMs = 20;
 /** The maximum number of outstanding requests. */
 const pendingRequestsMax = 32;
-/** How long a connection that runs ahead waits for a promotion before it closes. */
+/** How long a prefetching connection waits for a promotion before it closes. */
 const prefetchMaxMs = 10_000;
 /** The limit for buffered WAL. Above it, the socket is paused. */
 const bufferedMaxBytes = 32 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /**
- * SQL session continuity for one client (ADR 0055): stands between the client and its sessions, and continues in a new session when
- * one is lost. Without sockets or timers: bytes come in as arguments, and the caller takes what is to be sent.
+ * SQL session continuity for one client (ADR 0055): tracks the client's messages and, when its PostgreSQL session is lost, resumes them
+ * in a new session. The class has no sockets or timers: the caller passes in received bytes, and fetches the bytes to send.
  */
 
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -22,12 +22,15 @@ import { stringAt, uint32At, wire } from "./wire.ts";
 export interface ContinuityOwner {
   readonly budget: JournalBudget;
   readonly sequenceUse: SequenceUse;
-  /** Whether the session could continue at another primary. If not, no tickets are taken. */
+  /** Whether the session could continue at another primary. If not, the edge queries no commit tickets (`ticket.ts`). */
   isProtected(): boolean;
   now(): InstantMs;
 }
 
-/** A report costs PostgreSQL some milliseconds. The pause doubles while the gate finds state that cannot be restored. */
+/**
+ * The interval between requests for the gate's session state report, which costs PostgreSQL some milliseconds. The interval doubles
+ * while the gate finds state that cannot be restored.
+ */
 const reportEveryMs: SpanMs = 1000;
 const reportAtLeastEveryMs: SpanMs = 60_000;
 const queuedMaxBytes = 64 * 1024;
@@ -85,13 +88,16 @@ export class Continuity {
     return this.#tracker.guarded?.hasExpired === true;
   }
 
-  /** CONTINUITY-14. What PostgreSQL's last messages show. A gate cannot report a backend's exit in the middle of a message. */
+  /**
+   * CONTINUITY-14. How the session was lost. A truncated message counts as a backend exit, because the gate cannot append its exit
+   * notice to one.
+   */
   get loss(): SessionLoss {
     if (this.#isWarned) return "warned";
     return this.#wasCutShort ? "exited" : "other";
   }
 
-  /** PostgreSQL has not been sent all that the client has sent. */
+  /** Whether a client request or the edge's COMMIT is held until PostgreSQL responds. */
   get isWaiting(): boolean {
     return this.#tracker.isWaiting;
   }
@@ -106,7 +112,10 @@ export class Continuity {
     return this.#lost === null && this.#tracker.queue.hasPartial;
   }
 
-  /** The rest may never come: PostgreSQL executes messages without a Sync or Flush too, and a client may wait for their error. */
+  /**
+   * Sends the held messages of an incomplete request. The rest may never come: PostgreSQL executes messages without a Sync or Flush
+   * too, and a client may wait for their error.
+   */
   sendPartial(): void {
     if (!this.hasPartial) return;
     this.#tracker.queue.endPartial();
@@ -191,13 +200,16 @@ export class Continuity {
     this.#reportPauseMs = reportEveryMs;
   }
 
-  /** The client cancels its statement. One that the cancellation does not reach in time must not run again. */
+  /** Records a cancel request, so that the statement is not replayed if the session is lost before the cancellation takes effect. */
   cancels(): void {
     this.#trackRead();
     if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
   }
 
-  /** The client cancels a statement that no PostgreSQL has. A write behind a BEGIN is sent, so that the BEGIN is not refused alone. */
+  /**
+   * Prepares the cancellation of a request that waits at the edge: releases a write that is queued behind a BEGIN, so that the BEGIN is
+   * not cancelled alone.
+   */
   completeRequest(): void {
     this.#tracker.sendBehindBegin();
   }
@@ -214,7 +226,7 @@ export class Continuity {
     return true;
   }
 
-  /** The session is lost. Returns what a new one needs; after an `Obstacle` nothing has changed. */
+  /** Handles the loss of the session. Returns the state to restore in a new session, or an `Obstacle` if recovery is impossible. */
   interrupt(): Restore | Obstacle {
     this.#trackRead();
     if (this.#lost === null) {
@@ -279,7 +291,10 @@ export class Continuity {
     return new Tracker(new Execution(state, this.#owner.budget, this.#owner.sequenceUse), output);
   }
 
-  /** The client has already received the notices of a replay. */
+  /**
+   * Forwards an asynchronous message. A recovery forwards only ParameterStatus, because the client has already received the notices of
+   * replayed statements.
+   */
   #outOfBand(text: string): void {
     this.#isWarned ||= text[0] === "N" && text.includes(crashWarning);
     const isParameter = text[0] === "S" && uint32At(text, 1) === text.length - 1;

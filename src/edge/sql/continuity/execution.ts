@@ -1,4 +1,7 @@
-/** Applies the messages that PostgreSQL has completed to the session's state and its transaction, and predicts what others will execute. */
+/**
+ * Applies the messages that PostgreSQL has completed to the session's state and its transaction, and predicts which statements later
+ * messages will execute.
+ */
 import { boundStatement, type ClientMessage, nameAt } from "./request.ts";
 import type { SequenceUse } from "./sequence-values.ts";
 import type { SessionState } from "./session-state.ts";
@@ -6,7 +9,7 @@ import { isValueQuery, opaque, type Statement } from "./statement.ts";
 import { type JournalBudget, Transaction } from "./transaction.ts";
 import { bind, execute, parse, wire } from "./wire.ts";
 
-/** Stands for the triggers and defaults that a write can run (`recovery-check.ts`). */
+/** A placeholder among a statement's words for the triggers and defaults that a write can run (`recovery-check.ts`). */
 export const anyWrite = "+";
 
 interface Portal {
@@ -17,7 +20,7 @@ interface Portal {
 const portalsMax = 1000;
 const settingsMax = 100;
 
-/** Most names are empty, and a `Map` for each request costs more than all that is done with it. */
+/** A map from statement or portal names. It allocates lazily, because most requests use only the unnamed statement and portal. */
 class ByName<T> {
   #unnamed: T | undefined;
   #named: Map<string, T | undefined> | undefined;

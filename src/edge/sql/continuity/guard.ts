@@ -1,12 +1,15 @@
 /**
- * One exchange in which the edge probes a transaction for its commit ticket and its sequence values. No other request is sent meanwhile.
+ * One exchange in which the edge queries ("probes") a transaction for its commit ticket (`ticket.ts`) and its sequence values. No other
+ * request is sent meanwhile.
  *
- * - CONTINUITY-1. An autocommit write runs in a block of the edge. It commits only after its ticket has reached the edge, and the client
- *   receives the response after the commit.
- * - CONTINUITY-2. In the client's own block the probe follows the first write. If that gave no lasting ticket, one precedes the COMMIT.
- * - CONTINUITY-12. The probe runs in a savepoint. If it fails, as for a revoked function, it is undone and the transaction goes on.
- * - CONTINUITY-13. PostgreSQL itself ends the edge's block if the commit does not arrive in time, so a stalled edge keeps no locks. The edge
- *   then recovers the session as after a failover.
+ * - CONTINUITY-1. The edge wraps an autocommit write in a transaction block. It commits only after the ticket has arrived, and the
+ *   client receives the response after the commit.
+ * - CONTINUITY-2. In a client's transaction block, the probe follows the first write. If that returns no ticket that stays valid until
+ *   the commit, another probe precedes the COMMIT.
+ * - CONTINUITY-12. The probe runs in a savepoint. If it fails, as for a revoked function, it is rolled back and the transaction
+ *   continues.
+ * - CONTINUITY-13. PostgreSQL terminates the session if the edge's COMMIT does not arrive in time, so a stalled edge keeps no locks.
+ *   The edge then recovers the session as after a failover.
  */
 import type { Execution } from "./execution.ts";
 import { type Batch, endings, firstProbes, laterProbes } from "./guard-queries.ts";
@@ -17,7 +20,7 @@ import { type Ticket, ticketIn } from "./ticket.ts";
 
 export type GuardMode = "autocommit" | "in-block" | "before-commit";
 
-/** A longer response is passed on before the commit, all but its end. */
+/** The limit for a withheld response. A longer one is forwarded before the commit, except for its CommandComplete and ReadyForQuery. */
 const heldMaxBytes = 64 * 1024;
 
 export class Guard {
@@ -58,7 +61,7 @@ export class Guard {
     return this.#textOf(probes[values][this.mode]);
   }
 
-  /** Takes a part of the client's response. Returns what the client receives now. */
+  /** Buffers a part of the response, and returns the bytes to forward now. `isTag` is true for a CommandComplete. */
   hold(text: string, isTag: boolean): string {
     if (isTag && this.mode !== "autocommit" && !this.isSimple) return text;
     this.held += isTag ? this.tag : this.tag + text;
@@ -80,7 +83,7 @@ export class Guard {
     return this.#textOf(endings.undoAndCommit);
   }
 
-  /** Takes a message of the response to the probe. */
+  /** Handles a message of the response to the probe. */
   probed(type: string, text: string): void {
     if (type === "D") this.#ticket = ticketIn(text, this.#execution.timeline);
     if (type !== "C") return;

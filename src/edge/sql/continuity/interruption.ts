@@ -1,8 +1,9 @@
 /**
  * What a session was doing when it lost its primary, and whether the outcome can be proven.
  *
- * - CONTINUITY-4. Work runs again only if it provably did not commit: nothing that commits was sent, the ticket says so, or the next
- *   primary's catalog shows that it could not write. In any other case the connection is closed.
+ * - CONTINUITY-4. Work runs again only if it provably did not commit: nothing that commits was sent, the commit ticket (`ticket.ts`)
+ *   shows that it did not commit, or the next primary's catalog shows that it could not write. In any other case the connection is
+ *   closed.
  */
 import { anyWrite } from "./execution.ts";
 import type { Request } from "./request.ts";
@@ -16,7 +17,7 @@ export type CommitInFlight =
   | { readonly kind: "none" }
   /** `response` is the response to an autocommit write without its ReadyForQuery, or null if the pending request is a COMMIT. */
   | { readonly kind: "ticket"; readonly ticket: Ticket; readonly response: string | null }
-  /** The commit has no ticket, and the texts of its statements, which have these words, show no write. */
+  /** The commit has no ticket, and its SQL shows no write. `words` are the keywords and identifiers of that SQL. */
   | { readonly kind: "reads"; readonly words: readonly string[] };
 
 export interface Interruption {
@@ -33,7 +34,7 @@ export interface Interruption {
   /** What the edge has withheld of the response to an autocommit write, without its last CommandComplete. */
   readonly withheld: string;
   readonly commit: CommitInFlight;
-  /** The words of all statements of the transaction. */
+  /** The keywords and identifiers of all statements of the transaction. */
   readonly words: readonly string[];
   /** Whether a transaction or request was in progress. */
   readonly hasWork: boolean;
@@ -51,7 +52,7 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   const { state, transaction } = tracker.execution;
   const pending = [...tracker.pending];
   const steps = tracker.steps.all;
-  // A block that is to fail has been through a failover, and fails again.
+  // A transaction block that an earlier failover has aborted can be recovered again, and stays aborted.
   const mayFailAgain = !tracker.isAborting || (transaction.isInBlock && transaction.isRetry);
   if (
     !tracker.isResumable ||

@@ -1,8 +1,8 @@
 /**
- * A shortcut for the most common request: one read, outside a transaction block, with nothing else in flight.
+ * A fast path for the most common request: one read, outside a transaction block, with nothing else in flight.
  *
- * - CONTINUITY-9. The tracker would change no byte of such a read or of its rows, so both are passed on and only kept. If anything but its
- *   successful end follows, the tracker first gets what was kept, and is then in the same state as without the shortcut.
+ * - CONTINUITY-9. `Tracker` would not change such a read or its rows, so both are forwarded directly and buffered. Unless the read
+ *   completes normally, the buffered bytes are fed to the tracker, which is then in the same state as without the fast path.
  */
 import { lengthAt } from "../../../host/postgres-messages.ts";
 import { type ClientMessage, clientMessage, nameAt } from "./request.ts";
@@ -18,7 +18,7 @@ const isOfResult = Uint8Array.from({ length: 256 }, (_, type) =>
   Number("12TDC".includes(String.fromCharCode(type))),
 );
 const [ready, idle] = Buffer.from("ZI");
-/** An incomplete message is copied again with each chunk. */
+/** The size limit for a request, and for an incomplete response message, which is copied again with each chunk. */
 const restMaxBytes = 64 * 1024;
 
 export class PlainRead {
@@ -95,7 +95,7 @@ export class PlainRead {
     return whole;
   }
 
-  /** Ends the shortcut, and returns the response so far. The client has all its whole messages. */
+  /** Leaves the fast path, and returns the response so far. The client has already received its complete messages. */
   abandon(): string {
     this.#budget.freeBytes += this.#bufferedBytes;
     return Buffer.concat([...(this.#passed ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");

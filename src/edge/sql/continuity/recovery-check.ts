@@ -1,11 +1,12 @@
 /**
  * The query that a recovering session runs on the next primary to find the possible effects of its statements and its commit's outcome.
  *
- * It starts from the words of the statements and follows the functions, views, rules, policies and triggers that these can reach. A word
- * matches every object of that name, so the query finds too much rather than too little. It runs once in a failover, and costs nothing before.
+ * It starts from the words (keywords and identifiers) of the statements and follows the functions, views, rules, policies and triggers
+ * that these can reach. A word matches every object of that name, so the query finds too much rather than too little. It runs once in a
+ * failover, and costs nothing before.
  *
- * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no later
- *   failover can reverse the verdict.
+ * - CONTINUITY-5. The verdict on a commit is read in a transaction that writes to the WAL. Its own commit waits for the standbys, so no
+ *   later failover can reverse the verdict.
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, unknownExtension } from "../state-query.ts";
@@ -13,7 +14,10 @@ import { anyWrite } from "./execution.ts";
 import { type Interruption, wordsOf } from "./interruption.ts";
 import { timelineOf } from "./ticket.ts";
 
-/** Stands for the operators, casts, policies and constraints that any statement can use, and for names that are no plain words. */
+/**
+ * A placeholder word for the operators, casts, policies and constraints that any statement can use, and for names with special
+ * characters.
+ */
 const anyStatement = "*";
 const plainWord = /^[a-z0-9_]+$/;
 
@@ -30,7 +34,7 @@ const locks = String.raw`\m(?:(?:update|delete|truncate)\M(?!')|(?:merge|lock|sh
 const readsTable = String.raw`\mselect\M.*\mfrom\M|\mtable\M`;
 /** Functions of `pg_trgm` and `isn`, which otherwise keep no session state. */
 const extensionSetters = "'set_limit', 'isn_weak'";
-/** Volatile functions of PostgreSQL and its common extensions that a second call does no harm to. */
+/** Volatile functions of PostgreSQL and its common extensions that are safe to call twice. */
 const harmless =
   "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
   "uuid_generate_v1 uuid_generate_v1mc gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
@@ -43,11 +47,15 @@ const source = `lower(case c.kind
   when 'policy' then (select concat(pg_get_expr(polqual, polrelid), ' ', pg_get_expr(polwithcheck, polrelid)) from pg_policy where oid = c.id)
   end) collate "C"`;
 
-/** Any write may run any trigger or rule. But the `seen` statements can only insert, so only those for an INSERT into their tables count. */
+/**
+ * Joins an object to a word that reaches it. Any write may run any trigger or rule. But a replay requires that the statements whose
+ * results the client has received (the roots `seen` and `seen-write`) only insert, so for them only the INSERT triggers and rules of
+ * their tables count.
+ */
 const isNamed =
   "c.name = r.word and case c.is_by_table when true then r.root = 'seen-write' when false then r.root !~ '^seen' else true end";
 
-/** Objects from 16384 on are not PostgreSQL's own. Languages 12 and 13 are `internal` and `c`. */
+/** OIDs from 16384 on are user-defined objects. Languages 12 and 13 are `internal` and `c`. */
 const reach = (roots: string): string => `
 with recursive named (name, kind, id) as (
   select proname::text, 'function', oid from pg_proc where oid >= 16384
@@ -104,7 +112,7 @@ union all select case root when 'reads' then 'write' else 'lock' end, word, null
     and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
     and 'internal'::regtype <> all(proargtypes)`;
 
-/** CONTINUITY-5. PostgreSQL checks the privileges for all functions in a query, so the one that writes is chosen as a text. */
+/** CONTINUITY-5. PostgreSQL checks the privileges for all functions in a query, so the one that writes is called through dynamic SQL. */
 const verdict = (xid: string): string => `
 union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then pg_xact_status('${xid}'::xid8) else 'future' end,
   pg_walfile_name('0/1'), null
@@ -130,7 +138,7 @@ export function recoveryCheck({ state, words, seen, commit }: Interruption): Buf
 export interface Findings {
   /** An object that may have changed the session, or null if there is none. */
   readonly state: string | null;
-  /** A foreign or unlogged table that the transaction used: the WAL does not decide what became of that. */
+  /** A foreign or unlogged table that the transaction used: WAL does not record the changes to such a table. */
   readonly external: string | null;
   /** An advisory lock that the client has seen granted: equal results do not show that no other session held it in between. */
   readonly advisoryLock: string | null;
@@ -139,7 +147,7 @@ export interface Findings {
   /** A function, rule or trigger that may have copied rows or opened a cursor for such a statement. */
   readonly snapshot: string | null;
   readonly defaultIsolation: string | null;
-  /** The commit of a transaction without a ticket can have had this effect. */
+  /** A function or command through which a transaction without a ticket may have written or notified. */
   readonly effect: string | null;
   /** The transaction used a view whose command tags can count rows that left no WAL record (`ticket.ts`). */
   readonly hasInsteadTrigger: boolean;

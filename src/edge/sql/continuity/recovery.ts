@@ -1,9 +1,11 @@
 /**
- * Brings a new session, which has the state from before the interrupted transaction, to where the client believes its session to be.
+ * Confirms, replays or rolls back an interrupted transaction in a new session, which starts with the state from before that
+ * transaction.
  *
  * - CONTINUITY-6. A transaction is replayed one request at a time, and each response must equal what the client has received. Requests
- *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE 40001.
- * - A recovery commits nothing of the client's and sends the client nothing, so it can begin again at another primary.
+ *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE
+ *   40001.
+ * - A recovery commits no client write and sends no response until it is complete, so it can restart at another primary.
  */
 import { serializationFailure } from "../session-end.ts";
 import { StateResponse } from "../state-query.ts";
@@ -185,7 +187,7 @@ export class Recovery {
   *#prepareAgain(alsoNames: readonly string[]): Waiting<boolean> {
     const { state } = this.#lost;
     const names = new Set([...state.changedNames, ...alsoNames]);
-    // Drivers parse the unnamed statement for each use, so its loss does not cost the session.
+    // Drivers parse the unnamed statement for each use, so its loss is no reason to close the session.
     if (names.delete("")) yield* this.#exchange(state.requestToPrepare(""));
     return (yield* this.#exchange([...names].map((name) => state.requestToPrepare(name)).join(""))) !== null;
   }
@@ -193,7 +195,7 @@ export class Recovery {
   /** Sends the requests and returns their response, or null if it contains an ErrorResponse. */
   *#exchange(requests: string): Waiting<string | null> {
     let response: string | null = "";
-    // The rest of a differing response may be long.
+    // Discard the rest of a response that differed, which may be long.
     this.#onResponse = () => undefined;
     while (this.#tracker.pending.size > 0) yield;
     this.#onResponse = (text) => {

@@ -48,7 +48,7 @@ export function replayRefusal(
   { replayAfterLocks, crash }: Failover,
 ): RollbackCause | null {
   const { transaction, coming, seen } = lost;
-  // A BEGIN alone has crashed no server, and may run any number of times.
+  // A BEGIN alone cannot crash a server, so it may be replayed any number of times.
   const isOnlyBegin =
     transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
   if (transaction.isRetry && !isOnlyBegin)

@@ -79,12 +79,12 @@ export class RequestQueue {
     return this.#framer.isInMessage;
   }
 
-  /** All that was received and not taken. */
+  /** All bytes that are still queued, including incomplete requests and messages. */
   get unsent(): string {
     return this.#ready.map(({ text }) => text).join("") + this.#text + this.#framer.rest;
   }
 
-  /** Whole messages wait for the Sync or Flush that ends their request. */
+  /** Whether complete messages wait for the Sync or Flush that ends their request. */
   get hasPartial(): boolean {
     return this.#text !== "";
   }

@@ -1,7 +1,7 @@
 /** Remembers a response in bounded memory, to compare it with the response to a replay. */
 import { createHash, type Hash } from "node:crypto";
 
-/** Most responses are shorter, and keeping them is cheaper than a hash. */
+/** Responses up to this size are stored verbatim, which is cheaper than hashing them. */
 export const bufferedMaxBytes = 512;
 
 export class ResponseDigest {

@@ -14,13 +14,13 @@ import type { SequenceValues, SessionState } from "./session-state.ts";
 import { isValueQuery, type Statement } from "./statement.ts";
 import { closeStatement, stringAt, wire } from "./wire.ts";
 
-/** What an edge has learned about the clients of one role and database. */
+/** Which sequence functions the clients of one role and database have called through this edge. */
 export interface SequenceUse {
   /** The sequence function that these clients call, or null if they call neither. `currval` implies that `lastval` is recorded too. */
   asks: "lastval" | "currval" | null;
 }
 
-/** Both functions fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
+/** `lastval` and `currval` fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
 const raiseValue = (oid: string, call: string): string =>
   `begin raise info 'holdfast sequence % %', ${oid}, pg_catalog.${call}; exception when others then null; end;`;
 /** `nextval` locks a sequence until the end of the transaction. */
@@ -78,8 +78,8 @@ interface Substitution {
 }
 
 /**
- * Rewrites each message of a request that `keepsValues`. A Bind gets a statement of the edge, so the client's prepared
- * statement stays as it is.
+ * Rewrites each message of a request that `keepsValues`. A Bind gets a separate statement that the edge prepares, so the client's
+ * prepared statement stays as it is.
  */
 export function substitute(
   messages: readonly ClientMessage[],

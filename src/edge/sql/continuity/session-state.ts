@@ -24,7 +24,7 @@ export interface SequenceValues {
 const entriesMax = 1200;
 const bytesMax = 1024 * 1024;
 const wordsMax = 5000;
-/** These decide how the texts of earlier statements were read. */
+/** Settings that affect how PostgreSQL has parsed earlier statements. */
 const lexicalSettings = ["client_encoding", "names", "standard_conforming_strings", "all"];
 
 export class SessionState {
@@ -44,7 +44,7 @@ export class SessionState {
   /** CONTINUITY-7. The sequence values at the start of the open transaction, or null if they are unknown. */
   sequences: SequenceValues | null = null;
 
-  /** The gate has queried the session between two transactions. */
+  /** Replaces the state with a snapshot that the gate has queried between two transactions. */
   report(snapshot: RestorableState): void {
     // No view lists custom settings, and a gate before 0.5.0 overlooks some spellings of their names.
     const reported = new Set(snapshot.settings.map(([name]) => name));
@@ -86,13 +86,13 @@ export class SessionState {
     this.prepare(name);
   }
 
-  /** An empty name removes all. Statements of SQL's PREPARE are known only by their text. */
+  /** Applies DEALLOCATE. An empty name means ALL. Statements of SQL's PREPARE are known only by their text. */
   deallocate(name: string): void {
     if (this.#report.statements.length > 0) this.isKnown = false;
     for (const one of name === "" ? [...this.#prepared.keys()] : [name]) if (one !== "") this.prepare(one);
   }
 
-  /** Only a report can have channels, as LISTEN statements that are known only by their text. */
+  /** Applies UNLISTEN. The last report may contain LISTEN statements, which would then be outdated. */
   unlisten(): void {
     if (this.#report.statements.length > 0) this.isKnown = false;
   }
@@ -145,7 +145,7 @@ export class SessionState {
     return [...this.#replaced.keys()];
   }
 
-  /** Gives another session the same statement under this name, or none. */
+  /** Returns the messages that make the prepared statement `name` in another session match this one, by recreating or closing it. */
   requestToPrepare(name: string): string {
     return closeStatement(name) + (this.#prepared.get(name)?.text ?? "") + sync;
   }

@@ -11,17 +11,17 @@ import { parseValueQuery } from "../text/value-query.ts";
 
 export type StatementKind =
   | "read"
-  /** A read that calls a function which may be the application's own, and may write. */
+  /** A read that calls a function which may be user-defined, and may write. */
   | "call"
   /** INSERT, UPDATE, DELETE, MERGE: behaves the same if another statement follows in its transaction. */
   | "write"
-  /** COPY, TRUNCATE, NOTIFY: has effects at commit, and is never combined with a statement of the edge. */
+  /** COPY, TRUNCATE, NOTIFY: has effects at commit, and the edge never appends its own statements to it. */
   | "utility"
   | "begin"
   | "commit"
   | "rollback"
   | "rollback-to"
-  /** Changes nothing that a new session is given: SET LOCAL, SAVEPOINT, LOCK, DISCARD TEMP. */
+  /** Changes nothing that must be restored in a new session: SET LOCAL, SAVEPOINT, LOCK, DISCARD TEMP. */
   | "local"
   /** Sets `name` for the session, to a value that does not depend on data. Commas separate several names. */
   | "setting"
@@ -71,7 +71,7 @@ const transactionModes = [
   "not deferrable",
   "deferrable",
 ].map((mode) => mode.split(" "));
-/** Common words before a parenthesis. A word that is missing here costs a round trip before COMMIT, and no correctness. */
+/** Keywords and built-in functions that often precede a parenthesis. An omission only costs a round trip before COMMIT. */
 const notOwnFunctions = new Set(
   `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
    count sum min max avg coalesce nullif greatest least lower upper length now extract date_trunc unnest array_agg string_agg json_agg

@@ -8,9 +8,9 @@ export type Role =
   /** The statements of a `Guard`: its probe, and the commit or rollback after it. */
   | "probe"
   | "ending"
-  /** Another message of the edge. */
+  /** Any other message that the edge itself sends. */
   | "own"
-  /** A message of the edge that fails. The client receives `error` instead of PostgreSQL's. */
+  /** A message that the edge sends to provoke an error. The client receives `error` instead of PostgreSQL's. */
   | { readonly error: string };
 
 export interface Step {

@@ -2,11 +2,12 @@
  * A commit ticket identifies a transaction that has written, so that the next primary can determine whether it committed.
  *
  * `pg_xact_status` alone is wrong after a failover: the next primary gives the IDs that it has never seen to other transactions. So the
- * ticket also has the WAL's insert position after a write. If the next primary has replayed the WAL up to there, it has seen the ID and never
- * reuses it. If it has not, it cannot have the commit record either, which comes later.
+ * ticket also has the WAL's insert position after a write. If the next primary has replayed the WAL up to there, it has seen the ID and
+ * never reuses it. If it has not, it cannot have the commit record either, which comes later.
  *
- * A transaction can have an ID and no WAL record yet. Its verdict is then arbitrary, which is harmless only if it writes nothing afterwards.
- * So a ticket outlasts the next statement only if a command tag has reported a changed row before (`transaction.ts`).
+ * A transaction can have an ID and no WAL record yet. Its verdict is then arbitrary, which is harmless only if it writes nothing
+ * afterwards. So a ticket stays valid after the next statement only if a command tag has reported a changed row before
+ * (`transaction.ts`).
  */
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";

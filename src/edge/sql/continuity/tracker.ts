@@ -1,13 +1,15 @@
 /**
- * Tracks one session between a client and PostgreSQL, and takes a commit ticket before each commit of a write. It does no I/O.
+ * Tracks one session between a client and PostgreSQL, and queries a commit ticket (`ticket.ts`) before each commit of a write. It does
+ * no I/O.
  *
  * - CONTINUITY-3. A request is changed only while no other request is in flight, since only then is the transaction's state certain.
- *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN failed,
- *   the write would commit.
+ *   Reads are never changed, except by CONTINUITY-7. A write that is sent right behind a BEGIN waits for its response: if the BEGIN
+ *   failed, the write would commit.
  * - CONTINUITY-8. PostgreSQL ignores a Sync during a COPY, but responds to one that it reads after the COPY has failed. So after such a
- *   failure a message of the edge precedes the next request, and each surplus ReadyForQuery before its response is passed on.
- * - CONTINUITY-10. A lost transaction block fails every statement until the client rolls it back as a whole, and its COMMIT fails: a driver
- *   may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
+ *   failure the edge sends a Close and a Sync as a barrier before the next request, and forwards each surplus ReadyForQuery that
+ *   precedes the barrier's response.
+ * - CONTINUITY-10. A lost transaction block fails every statement until the client rolls it back as a whole, and its COMMIT fails: a
+ *   driver may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
 
 import { ownName } from "../protocol/message-cutter.ts";
@@ -23,7 +25,7 @@ export interface TrackerOutput {
   toServer(text: string): void;
   /** A part of the response to a request. */
   toClient(text: string): void;
-  /** Notices, notifications, changed parameters and fatal errors: no part of a result. */
+  /** Notices, notifications, changed parameters and fatal errors, which are not part of a result. */
   outOfBand(text: string): void;
   /** Whether commit tickets are taken. */
   takesTickets(): boolean;
@@ -31,14 +33,14 @@ export interface TrackerOutput {
 
 /** Each probe interrupts a pipeline. After this many without a ticket that stays valid, the next probe is deferred until the COMMIT. */
 const probesInBlockMax = 3;
-/** With more in flight, the rest of a pipeline waits. This exceeds what the buffers of a direct connection hold. */
+/** The limit on request bytes in flight, above which a pipeline waits. It exceeds the socket buffers of a direct connection. */
 const pendingMaxBytes = 8 * 1024 * 1024;
 /** The gate reports the session's state after it has seen this text. An older gate ignores it. */
 export const reportRequest = "holdfast: report the session";
 
 const toMessages = (texts: readonly string[]) => texts.map((text) => clientMessage(text));
 const syncMessage = clientMessage(sync);
-/** In the extended protocol, so that PostgreSQL skips the client's query if one of them fails. */
+/** The edge's BEGIN uses the extended protocol, so that PostgreSQL skips the client's query if it fails. */
 const beginMessages = toMessages(ownStatement("begin"));
 const barrier = toMessages([closeStatement(ownName), sync]);
 const rollbackMessages = toMessages(ownStatement("rollback"));
@@ -66,7 +68,7 @@ export class Tracker {
   #guard: Guard | null = null;
   /** A write waits for the response to the BEGIN before it. */
   #awaitsBegin = false;
-  /** Where the rest of a long message goes. */
+  /** The handler for the remaining chunks of a long server message. */
   #tail: ((text: string) => void) | null = null;
   /** CONTINUITY-10. The error for the statements of a lost transaction, or null if the transaction is intact. */
   #abortError: string | null = null;
@@ -81,7 +83,7 @@ export class Tracker {
   #mayTakeTickets = true;
   #mayRecordValues = true;
   #pendingBytes = 0;
-  /** The beginning of a long message of the client was not sent, so its rest is not either. */
+  /** Whether to discard the remaining chunks of a long client message whose first chunk was not sent. */
   #dropsTail = false;
   /** The next request waits until less is in flight. */
   #isPipelineFull = false;
@@ -197,7 +199,7 @@ export class Tracker {
     if (this.#isInStep) this.#send(barrier, "own", null);
   }
 
-  /** CONTINUITY-3. pgjdbc sends both at once in its simple mode. */
+  /** CONTINUITY-3. pgjdbc sends the BEGIN and the write at once in its simple mode. */
   #isWriteBehindBegin(request: Request): boolean {
     if (this.pending.size !== 1 || !this.#isInStep || !this.#wantsTicket(request)) return false;
     const [before] = this.pending;
@@ -221,7 +223,7 @@ export class Tracker {
     return isComplete && isRepeatable && isUseful && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
-  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and waits for queries of the edge. */
+  /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's probe (`guard.ts`). */
   #checkBeforeCommit(statements: readonly Statement[], takesTicket: boolean): boolean {
     const { transaction } = this.execution;
     if (!transaction.isInBlock || statements.length !== 1 || statements[0]?.kind !== "commit") return false;

@@ -14,7 +14,7 @@ export const journalMaxBytes = 1024 * 1024;
 export const journalsMaxBytes = 64 * 1024 * 1024;
 /** Counted for each request: its objects and the digest of its response. */
 const requestOverheadBytes = 1024;
-/** Hashing takes about 1 ms for each megabyte. */
+/** The limit on response bytes that are hashed for comparison with a replay. Hashing takes about 1 ms per megabyte. */
 const comparedMaxBytes = 4 * 1024 * 1024;
 const statementsMax = 2000;
 const changingTags = ["INSERT ", "UPDATE ", "DELETE ", "MERGE "];
@@ -39,13 +39,15 @@ export class Transaction {
   isRetry = false;
   /** The client has sent a cancel request for a statement of this transaction. */
   isCancelled = false;
+  /** The transaction ID and WAL position by which the next primary can tell whether the commit happened (`ticket.ts`). */
   ticket: Ticket | null = null;
   /** How many writes of this transaction were followed by a ticket query. */
   probes = 0;
   /** The probe before its COMMIT was sent, and is not repeated if it fails. */
   isProbedForCommit = false;
-  /** The strongest kind of statement since the last ticket query, and the index in `statements` of the first one after that query. */
+  /** The highest of read < call < write among the statements since the last ticket query. */
   unchecked: "read" | "call" | "write" = "read";
+  /** The index in `statements` of the first statement after the last ticket query. */
   uncheckedFrom = 0;
   /** The statements that have run, or null if there were too many to record. */
   statements: Statement[] | null = [];

@@ -34,7 +34,10 @@ export const bind = (portal: string, name: string): string => wire("B", `${porta
 export const execute = (portal: string): string => wire("E", `${portal}\0\0\0\0\0`);
 export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
 
-/** Runs statements of the edge. The first messages remove what an earlier error has left. A portal outlasts its prepared statement. */
+/**
+ * Builds the messages that run the edge's internal statements. The first two close a statement and portal that an earlier error may
+ * have left. A portal remains usable after its statement is closed.
+ */
 export function ownStatement(...statements: readonly string[]): readonly string[] {
   const close = closeStatement(ownName);
   const closePortal = wire("C", `P${ownName}\0`);
@@ -52,7 +55,7 @@ export function ownStatement(...statements: readonly string[]): readonly string[
 export type Piece = "whole" | "head" | "tail";
 export type OnFrame = (type: string, text: string, piece: Piece) => void;
 
-/** Cuts one direction of a session into messages. Consecutive rows of a result or of a COPY come as one frame. */
+/** Splits one direction of a session into messages. Consecutive rows of a result or of a COPY come as one frame. */
 export class Framer {
   readonly #onFrame: OnFrame;
   readonly #isRow: (type: string) => boolean;

@@ -5,10 +5,14 @@ import { marker } from "../text/effects.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
 import type { InternalQuery } from "./internal-query.ts";
 
-/** Only changes that bypass the gate stay unnoticed for so long. */
+/** How long a state report may use the cached catalog. DDL that passes through the gate invalidates it at once. */
 const freshForMs: SpanMs = 3000;
+/** How long a commit proof (`commit-proof.ts`) may use the cached catalog. */
 const recentForMs: SpanMs = 10_000;
-/** A restore creates thousands of functions. Reading them again takes at most a third of its time. */
+/**
+ * The pause after a read, as a multiple of its duration. While a restore creates thousands of functions, reads then take at most a
+ * third of the time.
+ */
 const pausePerReadTime = 2;
 const never = Number.NEGATIVE_INFINITY;
 
@@ -23,7 +27,7 @@ export class CatalogCache {
   #expiredAt: InstantMs = never;
   /** When a read of the catalog last failed, by role. */
   readonly #failedAt = new Map<string, InstantMs>();
-  /** Until when each word may have reached a function that hides state. */
+  /** Keyword or identifier -> the last time at which it could invoke a function that sets session state which no query can list. */
   readonly #hidingStateUntil = new Map<string, InstantMs>();
 
   /** Makes the next state report read the catalog again, in case a change has bypassed the gate. */
@@ -56,7 +60,7 @@ export class CatalogCache {
     return isOutdated && (this.#failedAt.get(role) ?? never) + recentForMs <= now;
   }
 
-  /** The words that have reached hidden state at any time since `since`: the state outlasts a dropped function. */
+  /** The words that could invoke such a function at any time since `since`. Session state remains after its function is dropped. */
   hidingStateSince(since: InstantMs): readonly string[] {
     return [...this.#hidingStateUntil].filter(([, until]) => since <= until).map(([word]) => word);
   }

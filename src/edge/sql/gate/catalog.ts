@@ -1,6 +1,7 @@
 /**
- * Reads what the functions of a database can do to a session, and which words of a statement can reach them through other functions,
- * views, triggers and policies. A word matches every object of that name, so the result has too many words rather than too few.
+ * Reads what the functions of a database can do to a session, and which words (keywords and identifiers) of a statement can invoke them
+ * through other functions, views, triggers and policies. A word matches every object of that name, so the result has too many words
+ * rather than too few.
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { extensionTableOfTrigger, rowsQuery, stateItemsIn, unknownExtension } from "../state-query.ts";
@@ -23,7 +24,7 @@ export interface Catalog {
 
 /** The target size of the function bodies in one response. The gate serves no other session while it analyzes them. */
 const pageBytes = 128 * 1024;
-/** Stands for the statements that fire triggers and rules, and evaluate defaults and constraints. */
+/** A placeholder word for the statements that fire triggers and rules, and evaluate defaults and constraints. */
 const anyWrite = "(any write)";
 const anyDdl = "(any ddl)";
 const aliases = new Map([

@@ -4,9 +4,10 @@
  * If a commit's wait for standbys is cancelled, PostgreSQL reports success with a warning, and the gate closes the session
  * (`server-messages.ts`). `client_min_messages = error` suppresses that warning.
  *
- * - PROOFSQL-1. A response that may acknowledge a commit is forwarded only if the gate knows that the warning would have arrived, or after
- *   a later commit of its own has reached the standbys, which receive WAL in order. It knows that if it has recently read the level in this
- *   session, the statements reach nothing that changes it, and the client has sent no cancel request.
+ * - PROOFSQL-1. A response that may acknowledge a commit is forwarded only if the gate knows that the warning would have arrived, or
+ *   after a later commit by the gate (the "proof") has reached the standbys, which receive WAL in order. It knows that if it has
+ *   recently read `client_min_messages` in this session, the statements invoke nothing that changes it, and the client has sent no
+ *   cancel request.
  * - PROOFSQL-2. Without that knowledge a session has one request in flight at a time, so that the gate can query it after each.
  * - PROOFSQL-3. No proof is possible inside a transaction block, on a replication connection, or for a role that may call none of the
  *   proof's functions. Such a session is closed if its client has sent a cancel request and warnings may be hidden.
@@ -30,7 +31,10 @@ import type { StatementHistory } from "./statement-history.ts";
 const levelValidForMs: SpanMs = 1000;
 /** Another PostgreSQL process delivers a cancel request, so it may hit a later statement. */
 const cancelsWithinMs: SpanMs = 10_000;
-/** A client that cancels does not want to wait for the standbys to return. With a shorter limit, a busy host closes sessions needlessly. */
+/**
+ * The timeout of a proof after a cancel request, so that the client does not wait for absent standbys. With a shorter limit, a busy
+ * host closes sessions needlessly.
+ */
 const provesWithinMs: SpanMs = 3000;
 const catalogWaitMaxMs: SpanMs = 100;
 /** insufficient_privilege, undefined_function, read_only_sql_transaction. */
@@ -81,7 +85,7 @@ export class CommitProof {
   #levelQueries = levelQueries;
   #proofs = proofs;
   #isOpen = false;
-  /** A pipeline may never be idle unless the gate holds a request. */
+  /** Whether the gate must hold the next request in order to read the level, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
   constructor(session: ProvenSession, start: Pick<SessionStart, "user" | "isReplication">) {

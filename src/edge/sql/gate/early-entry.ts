@@ -10,9 +10,9 @@ import { reset } from "../../clients/reset.ts";
 import { earlyGreeting } from "../handover/early-login.ts";
 import { GateSide, type GateSideOptions } from "./gate-side.ts";
 
-/** An edge sends its greeting as soon as it has connected. */
+/** The timeout for an edge's greeting, which it sends as soon as it has connected. */
 const greetsWithinMs: SpanMs = 1000;
-/** A switchover that has not happened by then was cancelled. */
+/** An early login is closed after this time, on the assumption that its switchover was cancelled. */
 const waitsForMs: SpanMs = 60_000;
 const greetingMax = 1000;
 

@@ -1,4 +1,4 @@
-/** What the main process of an edge does with a gate, whether that runs in this process or in all workers. */
+/** The interface through which an edge's main process controls a gate, which runs in that process or in all workers. */
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -16,7 +16,7 @@ export interface GateConfig {
 export interface ReadersOrder {
   /** The highest epoch that the agent knows. The gate refuses an order below its own. */
   readonly epoch: Epoch;
-  /** The standby is current enough until then. If that is in the past, its sessions are closed at once. */
+  /** The deadline until which the standby may serve reads. If that is in the past, its sessions are closed at once. */
   readonly until: InstantMs;
   /** Each session moves to another member as soon as it is idle. Sessions that are to be closed get a moment to do so. */
   readonly leave: boolean;
@@ -51,7 +51,7 @@ export interface GateControl {
   close(): Promise<void>;
 }
 
-/** What one process of a gate has learned, and the others need. */
+/** An event that one process of a gate broadcasts to the others. `edge-heard` reports a heartbeat from an edge of `region`. */
 export type GateUpdate =
   | { readonly kind: "edge-heard"; readonly region: RegionName }
   | { readonly kind: "functions-changed"; readonly database: string };

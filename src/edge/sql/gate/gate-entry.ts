@@ -2,8 +2,8 @@
  * Admits sessions to PostgreSQL one at a time when a gate has just opened.
  *
  * Otherwise all waiting sessions would start in the same millisecond. Each takes a core for 5 to 20 ms, just when the standby needs one
- * to connect, and no commit completes before it has. In turns, the first write returns sooner and the last session hardly later. Clients
- * on the primary's host go first, because edges send the first writes there.
+ * to connect, and no commit completes before it has. With one login at a time (a "turn"), the first write returns sooner and the last
+ * session hardly later. Clients on the primary's host go first, because edges send the first writes there.
  */
 import type { InstantMs } from "../../../core/model/time.ts";
 

@@ -1,4 +1,4 @@
-/** The phases of a session at a gate, and the error that its client may get in each. Without sockets. */
+/** The phases of a session at a gate, and the error that its client may get in each. These functions do no I/O. */
 import type { SessionFollower } from "../protocol/postgres-wire.ts";
 import { noSession, notExecuted, rolledBack } from "../session-end.ts";
 

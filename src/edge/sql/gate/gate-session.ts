@@ -103,7 +103,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return !this.isOver && (this.#mayFinish || isOpen || waitsForCatalog || this.#isWritePending);
   }
 
-  /** Over TLS a write completes a moment later. If the session were cut before, the client would miss the response. */
+  /** Over TLS a write completes a moment later. If the session were closed before that, the client would miss the response. */
   get #isWritePending(): boolean {
     return this.#client.isBlocked && monotonicNow() < this.#awaitsClientUntil;
   }

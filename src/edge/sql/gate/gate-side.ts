@@ -35,7 +35,7 @@ import type { SessionOwner } from "./session-owner.ts";
 /** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
 const defaultSessionsMax = 5000;
 const reasonsMax = 20;
-/** Twice the time of a state report, a login and its first query, so that clients get CPU time too. */
+/** The pause between early logins: twice the time of a state report, a login and its first query, so that clients get CPU time too. */
 const loginTakesMs: SpanMs = 50;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
@@ -151,7 +151,7 @@ export class GateSide implements SessionOwner<GateSession> {
     this.#followState();
   }
 
-  /** Clients may log in from now on. */
+  /** Starts admitting waiting logins one at a time. */
   openEntry(): void {
     this.#entry.open(monotonicNow());
   }
@@ -332,7 +332,7 @@ export class GateSide implements SessionOwner<GateSession> {
       this.#cutAll();
       return;
     }
-    // setTimeout takes 2^31 ms at most; an instant that never comes needs no timer.
+    // setTimeout takes 2^31 ms at most; an infinite deadline needs no timer.
     const inMs = this.#state.cutAt - monotonicNow();
     if (inMs < 2 ** 31) this.#cutTimer = setTimeout(() => this.#followState(), Math.max(1, Math.ceil(inMs)));
     if (this.mayLogIn()) this.#abandoned.close();

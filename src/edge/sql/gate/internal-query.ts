@@ -1,4 +1,4 @@
-/** Runs the gate's own requests in a client's idle session, one at a time, and keeps their responses from the client. */
+/** Runs the gate's own requests in a client's idle session, one at a time, and hides their responses from the client. */
 import { errorIn, type Message, MessageReader } from "../../../host/postgres-messages.ts";
 import { isUnconfirmed } from "../protocol/server-messages.ts";
 
@@ -16,7 +16,10 @@ export interface InternalResponse {
 
 export const queryCancelled = "57014";
 const connectionFailure = "08006";
-/** A cancel request that arrives just after the client's statement has finished hits the gate's request instead. */
+/**
+ * How often a cancelled request is retried. A cancel request that arrives just after the client's statement has finished hits the
+ * gate's request instead.
+ */
 export const retriesMax = 3;
 
 interface Pending {

@@ -20,7 +20,7 @@ export interface RespondingSession {
   readonly hasMoved: boolean;
   /** Whether the session's login is complete, and its requests are the client's own. */
   readonly isActive: boolean;
-  /** Whether the gate could send a query of its own after so many more ReadyForQuery messages. */
+  /** Whether the gate could send a query of its own after `readyCount` more ReadyForQuery messages. */
   canQueryAfter(readyCount: number): boolean;
   catalogChanged(): void;
   /** Closes the connection to PostgreSQL. The client still gets the queued responses. */

@@ -1,4 +1,4 @@
-/** What a session needs from its gate. */
+/** The interface through which a `GateSession` checks its gate's deadlines and reports its progress. */
 import type { Socket } from "node:net";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs } from "../../../core/model/time.ts";

@@ -1,9 +1,11 @@
 /**
- * Queries the state of an idle session, and sends its edge an offer with what a new session needs (SESSION-8).
+ * Queries the state of an idle session, and sends its edge an offer (`move-offer.ts`) with the state to restore in a new session
+ * (SESSION-8).
  *
  * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
  * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
- *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves on.
+ *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves to
+ *   another member.
  * - STATEQUERY-3. An edge that accepts an offer sends all later client messages to the next session. So the gate forwards none of them
  *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
  */
@@ -27,10 +29,10 @@ import type { CatalogCache } from "./catalog-cache.ts";
 import type { InternalQuery } from "./internal-query.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
-/** A standby that streams replays within milliseconds. */
+/** The polling interval for the replay position. A streaming standby replays within milliseconds. */
 const replayEveryMs: SpanMs = 5;
 const replayWithinMs: SpanMs = 1000;
-/** An edge moves a session as soon as it has the offer. If it takes longer than this, it cannot move it. */
+/** How long an edge has to move a session that must leave. The gate then closes the session. */
 const leavesWithinMs: SpanMs = 3000;
 /**
  * How long an edge has to accept an offer in a switchover. After a cancelled switchover, sessions that did not move wait

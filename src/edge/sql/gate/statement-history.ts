@@ -2,7 +2,8 @@
  * What the gate records from the statements that it forwards, because PostgreSQL does not list it.
  *
  * No view shows custom settings (`SET app.tenant`), so their names are collected here and their values queried later. No view shows the
- * unnamed prepared statement either. The words of the statements show which functions the session can have called (`catalog.ts`).
+ * unnamed prepared statement either. The words (keywords and identifiers) of the statements show which functions the session can have
+ * called (`catalog.ts`).
  */
 import type { StateItem } from "../../../core/sql/move.ts";
 import { reportRequest } from "../continuity/tracker.ts";
@@ -34,6 +35,7 @@ const reportComment = `-- ${reportRequest}`;
 const namesMax = 50;
 /** This many words take about 300 KB. */
 const wordsMax = 5000;
+/** The round number of words that count as used in every round, such as those of a named prepared statement. */
 const always = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
 const settingFunctions = [1599, 2078];
@@ -186,7 +188,7 @@ export class StatementHistory implements MessageTap {
     } else if (last !== always) this.#words.set(word, round);
   }
 
-  /** If words that are still in use must go too, the session is treated as if they had every effect. */
+  /** Evicts words to bound memory. If words that are still in use are evicted too, the session is treated as if they had every effect. */
   #forgetOldWords(): void {
     const words = this.#words;
     const dropBefore = (round: number) => {
@@ -204,7 +206,10 @@ export class StatementHistory implements MessageTap {
   }
 }
 
-/** Ignores the case of letters. The first letter of the name occurs in it only once, so the search never has to go back. */
+/**
+ * Searches for `client_min_messages`, ignoring case. The first letter of the name occurs in it only once, so the search never has to go
+ * back.
+ */
 function mentionsWarnings(bytes: Buffer, from: number, to: number): boolean {
   let matched = 0;
   for (let at = from; at < to && matched < warningsName.length; at++) {

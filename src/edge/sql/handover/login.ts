@@ -5,7 +5,7 @@
  * XOR HMAC(StoredKey, AuthMessage), and H(ClientKey) = StoredKey. The password stays unknown.
  *
  * - LOGIN-1. The ClientKey is derived when it is needed, and never stored. Its inputs are only in memory.
- * - LOGIN-2. A SCRAM login that loses its PostgreSQL is completed at the next one. Before the challenge it restarts transparently. After
+ * - LOGIN-2. A SCRAM login that loses its server is completed at the next one. Before the challenge it restarts transparently. After
  *   it, the edge verifies the client's proof, logs in for it, and signs the outcome with the ServerKey. The client is accepted only
  *   after PostgreSQL has accepted the edge.
  * - Only trust and SCRAM-SHA-256 logins are repeated, and only while the password is unchanged.
@@ -28,7 +28,10 @@ export interface RecordedLogin {
   readonly settings: ReadonlyMap<string, string>;
 }
 
-/** LOGIN-2. How far a SCRAM login has come. `offered`: the client has the mechanisms. `challenged`: it owes its proof. */
+/**
+ * LOGIN-2. How far a SCRAM login has come. `offered`: the client has the mechanisms. `challenged`: it has the challenge, and has not
+ * sent its proof.
+ */
 export type LoginStage = "offered" | "challenged" | "proven";
 
 /** Reads both directions of a login, up to the first ReadyForQuery. */

@@ -6,7 +6,10 @@ import { isAscii, isDigit, tokenize } from "../text/tokens.ts";
 /** The part of a statement that a setting affects. */
 type Aspect = "dates" | "escapes" | "encoding" | "names" | "anything";
 
-/** PostgreSQL reports each change of these that outlasts a request. `time` and `names` are SET TIME ZONE and SET NAMES. */
+/**
+ * Settings for which PostgreSQL sends a ParameterStatus after each change that outlasts a request. `time` and `names` are SET TIME ZONE
+ * and SET NAMES.
+ */
 const reported = new Map<string, Aspect>([
   ["datestyle", "dates"],
   ["intervalstyle", "dates"],
@@ -33,11 +36,11 @@ export class ParseSettings {
   readonly customNames = new Set<string>();
   readonly #newNames = new Set<string>();
   readonly #changedIn = new Map<Aspect, number>();
-  /** The end of the transaction may undo these. */
+  /** Changes that the end of the transaction may revert. */
   readonly #changedInTransaction = new Set<Aspect>();
-  /** The loss of the transaction undoes these, without a ParameterStatus. */
+  /** Changes that a failover reverts, without a ParameterStatus. */
   readonly #reportedInTransaction = new Set<Aspect>();
-  /** RESET ALL undoes these. */
+  /** Changes that RESET ALL reverts. */
   readonly #assigned = new Set<Aspect>();
 
   /** A ParameterStatus has arrived. */

@@ -11,7 +11,7 @@ import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects
 import { nameMaxBytes, tokenize } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
 
-/** What a statement must be like in the next session. */
+/** The properties that a prepared statement must keep in the next session. */
 export interface Expectation {
   /** The type OIDs of the parameters, or null if PostgreSQL never described them. */
   readonly parameters: readonly number[] | null;
@@ -34,7 +34,7 @@ export interface Expectations {
 interface Prepared {
   /** The contents of the Parse message, or null if SQL's PREPARE created the statement or the contents are no longer needed. */
   source: PreparedStatement | null;
-  /** null if the statement affects neither settings nor other prepared statements. */
+  /** The statement's effects on settings and other prepared statements, or null if it has none. */
   readonly effects: TextEffects | null;
   settingsVersion: number;
   parameters: string | null;
@@ -95,13 +95,13 @@ export class PreparedStatements {
   /** This becomes false when a response does not match its request, or there are too many statements. */
   #isReliable = true;
 
-  /** No request is in flight. What is left are messages that PostgreSQL has ignored, such as a Sync during COPY. */
+  /** Called when no request is in flight. Discards the entries of messages that PostgreSQL has ignored, such as a Sync during COPY. */
   allAnswered(): void {
     if (this.#pending.length > 0) this.#pending = [];
     this.#next = 0;
   }
 
-  /** The session is lost: returns to the beginning of its open transaction. */
+  /** Handles the loss of the session by reverting to the state at the start of its open transaction. */
   interrupt(): void {
     this.#interrupted = new Map();
     for (const [name, before] of this.#replaced) {

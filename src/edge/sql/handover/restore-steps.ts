@@ -109,7 +109,7 @@ function runCommand(command: PreparedStatement, expectationOf: Expectations["of"
   };
 }
 
-/** PREPARED-1. Drivers keep many statements that they never use again, so a stale one does not cost the session. */
+/** PREPARED-1. Drivers keep many statements that they never use again, so a stale one gets a placeholder, and the session continues. */
 function verified(
   messages: readonly Buffer[],
   statement: PreparedStatement,
@@ -131,7 +131,10 @@ function verified(
   };
 }
 
-/** A statement that PostgreSQL rejects returns no rows to misread. It may depend on a SET LOCAL, and succeed in the replay. */
+/**
+ * Checks the types of a statement from an interrupted transaction. An error is accepted, because the statement may depend on a SET
+ * LOCAL, and succeed in the replay.
+ */
 function compareOnly(statement: PreparedStatement & Expectation): RestoreStep {
   return {
     messages: [parse({ ...statement, name: ownName }), describe(ownName), close(ownName)],

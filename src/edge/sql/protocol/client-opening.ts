@@ -1,5 +1,6 @@
 /**
- * Parses what a client sends before its session starts: encryption requests, then a startup packet or a cancel request. Without sockets.
+ * Parses what a client sends before its session starts: encryption requests, then a startup packet or a cancel request. The parser does
+ * no I/O.
  *
  * - SQLCLIENT-1. Plain text that follows an SSLRequest is never treated as if it had arrived over TLS (CVE-2021-23214).
  * - SQLCLIENT-2. Like PostgreSQL, it declines each kind of encryption only once. Otherwise unread responses could pile up.

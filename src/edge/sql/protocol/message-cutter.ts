@@ -72,7 +72,7 @@ export class MessageCutter {
     return at;
   }
 
-  /** Nearly every message is whole, and a large result has thousands in a chunk. */
+  /** The fast path for complete messages, of which a large result has thousands in a chunk. */
   #takeMessage(chunk: Buffer, at: number): number {
     const type = chunk[at] as number;
     this.#type = type;

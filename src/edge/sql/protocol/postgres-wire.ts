@@ -21,7 +21,7 @@ const TERMINATE = code("X");
 const FLUSH = code("H");
 const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
 
-/** Must see both directions of a session, as they are forwarded. */
+/** The caller must pass in both directions of a session, in the order in which it forwards them. */
 export class SessionFollower {
   readonly #fromServer: MessageCutter;
   readonly #fromClient: MessageCutter;
@@ -124,7 +124,10 @@ export class SessionFollower {
     return this.#fromServer.cut(chunk);
   }
 
-  /** Must see every byte after the startup packet. Returns how many it consumed: all, or up to a message after which `mustStop` is true. */
+  /**
+   * Must be called with every byte after the startup packet. Returns how many it consumed: all, or up to a message after which
+   * `mustStop` is true.
+   */
   fromClient(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
     return this.#fromClient.cut(chunk, mustStop);
   }
@@ -247,6 +250,7 @@ export type FirstPacket =
   | { readonly kind: "start"; readonly bytes: number }
   | { readonly kind: "invalid" };
 
+/** The request codes that replace the protocol version in a first packet. */
 const SSL_REQUEST = 80877103;
 const GSS_REQUEST = 80877104;
 const CANCEL_REQUEST = 80877102;

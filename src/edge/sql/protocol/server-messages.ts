@@ -60,7 +60,7 @@ export class ServerMessageScanner implements MessageTap {
     return hasWriteTag;
   }
 
-  /** Must see each chunk before it is forwarded. */
+  /** Must be called with each chunk before it is forwarded. */
   scan(chunk: Buffer): Readonly<ScanResult> {
     this.#result = emptyResult();
     this.#cutter.cut(chunk);

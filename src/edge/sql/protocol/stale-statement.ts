@@ -1,8 +1,8 @@
 /**
- * Stands in for a prepared statement whose tables have changed since it was prepared.
+ * Builds a placeholder for a prepared statement whose tables have changed since it was prepared.
  *
- * The old session would have failed it with SQLSTATE 0A000, after which drivers prepare it again. The new session gets a placeholder of the
- * same name that fails whenever it is planned, and the gate turns that failure into PostgreSQL's own error.
+ * The old session would have failed it with SQLSTATE 0A000, after which drivers prepare it again. The new session gets a placeholder of
+ * the same name that fails whenever it is planned, and the gate turns that failure into PostgreSQL's own error.
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { message } from "../../../host/postgres-messages.ts";

@@ -92,7 +92,7 @@ export interface SessionStart {
   /** The client's edge accepts offers (OFFER-1). */
   readonly canMove: boolean;
   readonly firstKey: string | null;
-  /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. This is unrelated to early logins. */
+  /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. */
   readonly isEarly: boolean;
   /** A standby may serve the session. */
   readonly onlyReads: boolean;

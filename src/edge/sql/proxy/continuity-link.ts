@@ -28,7 +28,7 @@ export interface LinkedSession {
   close(finalMessage: Buffer | null): void;
 }
 
-/** From the loss of a session until its client is served again. */
+/** The state of a recovery, from the loss of a session until its client is served again. */
 interface Loss {
   /** The epoch of the lost primary. */
   readonly epoch: Epoch;
@@ -116,7 +116,7 @@ export class ContinuityLink {
     this.#continuity.cancels();
   }
 
-  /** The client cancels while no PostgreSQL serves it. */
+  /** Handles a cancel request that arrives while the session has no server connection. */
   cancelWaiting(): void {
     if (this.#loss === null) this.#continuity.completeRequest();
     else if (!this.#continuity.cancelQueued()) return this.giveUp("its client has cancelled a statement");
@@ -167,7 +167,7 @@ export class ContinuityLink {
     this.#session.close(this.#loss?.finalMessage ?? null);
   }
 
-  /** The session is over. */
+  /** Releases the timers and memory of a closed session. */
   end(): void {
     clearTimeout(this.#loss?.timer);
     clearTimeout(this.#restTimer);

@@ -100,7 +100,7 @@ export class GateLink {
     return "search" in this.#phase ? this.#phase.search : null;
   }
 
-  /** Leaves the current gate, if any, and searches for one. See `Search` for the arguments. */
+  /** Disconnects from the current gate, if any, and starts connection attempts. See `Search` for the arguments. */
   connect(move: SessionMove | null, avoided: Replica | null): void {
     const search = this.#beginSearch(move, avoided);
     this.#dropEarlyLogin();
@@ -140,7 +140,10 @@ export class GateLink {
     this.#early = early;
   }
 
-  /** The host's `expected` has changed. An established session stays until a routing table names another primary. */
+  /**
+   * Called when the member that is expected to become primary has changed. An established session stays until a routing table names
+   * another primary.
+   */
   writerExpected(): void {
     const next = this.#host.expected;
     const own = this.target?.expected;

@@ -35,6 +35,7 @@ export class ReplicaRouter {
     this.#replicas = replicas;
   }
 
+  /** Updates the eligible standbys from a routing table. */
   follow({ regions }: RoutingTable, primary: MemberName | undefined): void {
     const isNear = this.#replicas.some(({ member, region }) => member === primary && region === this.#region);
     // A drained region gets no clients.

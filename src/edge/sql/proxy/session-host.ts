@@ -12,6 +12,7 @@ import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { Replica, ReplicaRouter } from "./read-routing.ts";
 
+/** A member that is being promoted, and that no routing table names as primary yet. */
 export interface ExpectedWriter {
   readonly member: string;
   readonly epoch: Epoch;
@@ -36,7 +37,7 @@ export interface SessionHost<Session> {
     readonly gates: GateDialer;
     readonly cancel: CancelSession;
   };
-  /** How long a connection waits for a writer, at most. */
+  /** How long a connection waits for a primary, at most. */
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
   /** The replicas of a read-only listener, or null if the listener connects to the primary. */

@@ -26,7 +26,7 @@ interface LoginAgain {
 }
 
 const idle = Buffer.from("Z\0\0\0\x05I");
-/** A gate that closes every login must not keep a client forever. */
+/** How often a login may restart. Without a limit, a gate that closes every login would keep the client waiting indefinitely. */
 const loginLossesMax = 3;
 
 export class SessionMemory {
@@ -41,8 +41,9 @@ export class SessionMemory {
   /** The client has sent Terminate, or has closed its connection. */
   #isLeaving = false;
   #loginLosses = 0;
-  /** What the client has received of its login, and how much of that the next PostgreSQL has not repeated yet. */
+  /** The authentication messages that the client has received. */
   #loginReceived: Buffer = Buffer.alloc(0);
+  /** The part of those messages that the next server has yet to send again, and that is not forwarded twice. */
   #repeated: Buffer | null = null;
 
   get isLeaving(): boolean {

@@ -17,7 +17,7 @@ const opensWithinMs: SpanMs = 10_000;
 export interface SqlClientOwner {
   /** `packet`: the startup packet, or a cancel request. */
   opened(packet: Buffer, isCancel: boolean): void;
-  /** SLAB-1 holds for `bytes`. */
+  /** `bytes` may be in a shared read buffer, and is valid only during the call (SLAB-1). */
   fromClient(bytes: Buffer): void;
   /** The socket accepts writes again. */
   drained(): void;

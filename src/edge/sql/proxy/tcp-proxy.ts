@@ -27,7 +27,7 @@ import { type CancelSession, type ExpectedWriter, isWriterOf, type SessionHost }
 import { TcpSession } from "./tcp-session.ts";
 
 export const tcpSessionsMax = 10_000;
-/** Sessions beyond `sessionsMax` that get an error at a time. Further ones are reset. */
+/** How many connections beyond `sessionsMax` may wait for their error message. Further ones are reset. */
 const refusedMax = 100;
 
 /** Sessions that reconnect at a time. Each login costs the primary some milliseconds. */
@@ -44,7 +44,7 @@ export interface TcpProxyConfig {
   /** The host of this edge. It is absent if the host is named after its region. */
   readonly hostName?: string | undefined;
   readonly listen: Address;
-  /** How long a connection waits for a writer, at most. */
+  /** How long a connection waits for a primary, at most. */
   readonly holdMaxMs: number;
   readonly sessionsMax: number;
   /** The TLS settings, or null if clients are served in plain text. */
@@ -67,7 +67,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   readonly #metrics: Metrics;
   readonly #unsubscribe: () => void;
   copies: ReplicaRouter | null;
-  /** See `TcpProxyConfig`. */
+  /** Fallback data stores for when this one has no primary, nearest first. */
   or: readonly StoreName[];
   /** SCRAM keys by role. They are never written to disk (LOGIN-1). */
   #storedKeys: ReadonlyMap<string, Buffer> = new Map();
@@ -139,7 +139,8 @@ export class TcpProxy implements SessionHost<TcpSession> {
       return;
     }
     this.#expected = null;
-    // The gate has ended the sessions of the last epoch itself, and opens before this table comes.
+    // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
+    // stay.
     const isInPlace =
       before?.changing === true && next !== null && isSameWriter({ ...before, epoch: next.epoch }, next);
     for (const session of this.#sessions) session.writerChanged(next, isInPlace);

@@ -84,7 +84,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
 
   // --- Events of the listener ---
 
-  /** A cancel request has named this session. */
+  /** Handles a cancel request for this session, and returns where its statement is. */
   cancel(): CancelTarget {
     if (this.isMoving) {
       this.#cancelWaiting();
@@ -126,7 +126,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     return established !== null && this.#moveIdle(null) ? "moved" : "busy";
   }
 
-  /** The edge stops. Only an idle client can be sent the error that nothing was executed. */
+  /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
   shutDown(): void {
     const isIdle = this.#link.established !== null && !this.isRecovering && this.#memory.isQuiet;
     this.#closeWith(isIdle ? edgeStops : null);

@@ -10,7 +10,7 @@ export const warningsSetting = "client_min_messages";
 /** The WAL position that a client must see on a standby (STATEQUERY-2). */
 export const afterSetting = "holdfast.after";
 
-/** Effects are listed among the words of a text, so that a caller inherits them like the names of the functions that it reaches. */
+/** Pseudo-identifiers for effects. They are stored with a text's keywords and identifiers, so the call graph propagates them to callers. */
 export const marker = {
   /** The SQL may leave state in the session that no query can list. */
   hidesState: "(hides state)",
