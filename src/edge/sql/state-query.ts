@@ -20,23 +20,14 @@ const queryToXml = 2924;
 export const temporarySchema = "temporary-schema";
 
 /** Extensions that keep no session state that a client depends on. */
-const stateless = [
-  ..."plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube".split(
-    " ",
-  ),
-  ..."earthdistance fuzzystrmatch isn lo seg tablefunc tsm_system_rows tsm_system_time bloom dict_int".split(
-    " ",
-  ),
-  ..."dict_xsyn file_fdw postgres_fdw sslinfo xml2 intagg autoinc insert_username moddatetime refint tcn".split(
-    " ",
-  ),
-  ..."pg_stat_statements pg_buffercache pgstattuple pageinspect pgrowlocks pg_freespacemap pg_visibility".split(
-    " ",
-  ),
-  ..."pg_walinspect amcheck pg_prewarm adminpack vector postgis postgis_topology postgis_raster pg_partman".split(
-    " ",
-  ),
-];
+const stateless =
+  `plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube
+  earthdistance fuzzystrmatch isn lo seg tablefunc tsm_system_rows tsm_system_time bloom dict_int
+  dict_xsyn file_fdw postgres_fdw sslinfo xml2 intagg autoinc insert_username moddatetime refint tcn
+  pg_stat_statements pg_buffercache pgstattuple pageinspect pgrowlocks pg_freespacemap pg_visibility
+  pg_walinspect amcheck pg_prewarm adminpack vector postgis postgis_topology postgis_raster pg_partman`.split(
+    /\s+/,
+  );
 
 /** A condition on `pg_extension`. */
 export const unknownExtension = `extname not in (${stateless.map((name) => `'${name}'`).join(", ")})`;

@@ -38,7 +38,8 @@ export class PlainRead {
   static of(text: string, state: SessionState, budget: JournalBudget): PlainRead | null {
     const type = text[0];
     const bindAt = type === "Q" || (type === "P" && text[5] === "\0") ? 1 + uint32At(text, 1) : 0;
-    const name = type === "Q" ? (bindAt === text.length ? "" : null) : executedAt(text, bindAt);
+    if (type === "Q" && bindAt !== text.length) return null;
+    const name = type === "Q" ? "" : executedAt(text, bindAt);
     if (name === null || (bindAt > 0 && name !== "") || restMaxBytes < text.length) return null;
     const source = bindAt > 0 ? clientMessage(text.slice(0, bindAt)) : null;
     const statements = (source ?? state.prepared(name))?.statements;

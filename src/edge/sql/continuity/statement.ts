@@ -117,8 +117,10 @@ function classifyOne(tokens: readonly string[]): Statement {
   const rest = tokens.filter((word, at) => at > 0 && !["work", "transaction", "prepare"].includes(word));
   const [next = ""] = rest;
   if (first === "commit" || first === "end") return rest.length === 0 ? simple("commit") : opaque;
-  if (first === "rollback" || first === "abort")
-    return rest.length === 0 ? simple("rollback") : next === "to" ? simple("rollback-to") : opaque;
+  if (first === "rollback" || first === "abort") {
+    if (rest.length === 0) return simple("rollback");
+    return next === "to" ? simple("rollback-to") : opaque;
+  }
   if (first === "discard") return simple(next === "all" ? "discard-all" : "local");
   if (first === "unlisten") return simple("unlisten");
   if (first !== "deallocate" || rest.length !== 1) return opaque;

@@ -57,6 +57,9 @@ export function finalErrorIn(
   phase: GatePhase,
   { isAnswered, isInTransaction, isBetweenResponses, isAtEnd }: Following,
 ): Buffer | null {
-  if (isLoggedIn(phase)) return isAnswered ? (isInTransaction ? rolledBack : notExecuted) : null;
+  if (isLoggedIn(phase)) {
+    if (!isAnswered) return null;
+    return isInTransaction ? rolledBack : notExecuted;
+  }
   return phase === "logging-in" && isBetweenResponses && !isAtEnd ? noSession : null;
 }

@@ -34,13 +34,7 @@ import {
   SessionFollower,
 } from "../protocol/postgres-wire.ts";
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
-import {
-  addressOf,
-  type ClientOrigin,
-  originIn,
-  startOf,
-  withApplicationName,
-} from "../protocol/startup-packet.ts";
+import { originIn, startOf, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import { backendExited, closeInOrder, lingerMs } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
@@ -49,6 +43,7 @@ import { GateClient } from "./gate-client.ts";
 import { finalErrorIn, type GatePhase, isLoggedIn, phaseAfterResponse, takesTurn } from "./gate-phase.ts";
 import { InternalQuery } from "./internal-query.ts";
 import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
+import { SessionIdentity } from "./session-identity.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import { type ReportedSession, StateReporter } from "./state-reporter.ts";
 import { StatementHistory } from "./statement-history.ts";
@@ -74,19 +69,14 @@ export class GateSession implements ReportedSession, RespondingSession {
   readonly #responses = new ResponseQueue(this);
   /** Until when a drain waits for the client. The value is infinite while a login waits for PostgreSQL. */
   #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
-  readonly #since = monotonicNow();
-  /** The client's origin, taken from the startup packet, or else from the connection. */
-  #origin: ClientOrigin;
-  #backendKey: Buffer | null = null;
-  /** The cancel key that the client has, if this session replaces another one; else null. */
-  #firstKey: string | null = null;
+  readonly identity: SessionIdentity;
   #reporter: StateReporter | null = null;
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRedirecting = false;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, tcpSocket = client) {
     this.isNear = client.remoteAddress === client.localAddress;
-    this.#origin = { address: addressOf(client), region: null };
+    this.identity = new SessionIdentity(client);
     this.#target = target;
     this.#owner = owner;
     this.#client = new GateClient(client, tcpSocket, owner.tls, {
@@ -118,11 +108,6 @@ export class GateSession implements ReportedSession, RespondingSession {
     return isLoggingIn && monotonicNow() < this.#awaitsClientUntil;
   }
 
-  /** The backend's cancel key, and in hexadecimal the one that the client has from an earlier session. */
-  get keys(): { readonly own: Buffer | null; readonly first: string | null } {
-    return { own: this.#backendKey, first: this.#firstKey };
-  }
-
   /** A cancel request for this session is about to reach PostgreSQL. */
   cancels(): void {
     this.proof?.cancelRequested();
@@ -145,16 +130,10 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.release();
   }
 
-  /** The host of the client's edge, or null if unknown. */
-  get hostName(): string | null {
-    return this.#origin.hostName ?? this.#origin.region;
-  }
-
   get summary(): SessionInfo {
-    const forMs = Math.round(monotonicNow() - this.#since);
-    const backendPid = this.#backendKey?.readUInt32BE(0) ?? null;
+    // `isEarly` is the released JSON name for a session with asynchronous commits.
     const early = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
-    return { ...this.#origin, backendPid, busy: this.isBusy, forMs, ...early };
+    return { ...this.identity.summary(this.isBusy), ...early };
   }
 
   /** SESSION-7. Closes the session, and sends nothing after `byAt`. */
@@ -202,7 +181,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   get hasMoved(): boolean {
-    return this.#firstKey !== null;
+    return this.identity.originalKey !== null;
   }
 
   get isActive(): boolean {
@@ -433,16 +412,16 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** `rest`: what the client has sent after the startup packet. */
   #start(packet: Buffer, rest: Buffer): void {
-    this.#origin = originIn(packet) ?? this.#origin;
+    this.identity.origin = originIn(packet) ?? this.identity.origin;
     const start = startOf(packet);
     // Any other client would mistake the standby for the primary.
     if (this.#owner.isForReaders && !start.onlyReads) return this.destroy();
-    this.#firstKey = start.firstKey;
+    this.identity.originalKey = start.firstKey;
     this.#database = start.database;
     if (!this.#owner.isForReaders) this.proof = new CommitProof(this, start);
     if (start.canMove) this.#reporter = new StateReporter(this, this.#owner, start);
-    if (this.hostName !== null) this.#owner.edgeConnected(this.hostName);
-    this.#server?.write(withApplicationName(start.rest, this.#origin));
+    if (this.identity.hostName !== null) this.#owner.edgeConnected(this.identity.hostName);
+    this.#server?.write(withApplicationName(start.rest, this.identity.origin));
     this.#owner.awaitsServer(this);
     if (rest.length > 0) this.#requests.add(rest);
   }
@@ -483,7 +462,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #advanceLogin(response: Buffer): void {
     const before = this.#phase;
     this.#phase = phaseAfterResponse(before, this.#follower);
-    this.#backendKey ??= backendKeyIn(response);
+    this.identity.backendKey ??= backendKeyIn(response);
     if (this.#phase === "active") this.#owner.entered(this);
     else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
   }

@@ -294,13 +294,11 @@ export class GateSide implements SessionOwner<GateSession> {
    * key of its first session. Returns null if there is no such session here.
    */
   cancel(request: Buffer): Buffer | null {
-    const named = request.toString("hex", 8);
+    const requestedKey = request.toString("hex", 8);
     for (const session of this.#sessions) {
-      const { own, first } = session.keys;
-      if (own === null || (first ?? own.toString("hex")) !== named) continue;
+      const redirected = session.identity.redirectCancel(request, requestedKey);
+      if (redirected === null) continue;
       session.cancels();
-      const redirected = Buffer.concat([request.subarray(0, 8), own]);
-      redirected.writeUInt32BE(redirected.length, 0);
       return redirected;
     }
     return null;

@@ -207,7 +207,7 @@ export class MemberGate implements GateControl {
     const lost = regions.filter((region) => this.#edges.isSilent(region));
     if (lost.length === 0) return;
     for (const session of this.writers.sessions)
-      if (session.hostName !== null && lost.includes(session.hostName)) {
+      if (session.identity.hostName !== null && lost.includes(session.identity.hostName)) {
         session.destroy();
         this.#metrics.count("holdfast_edge_gate_sessions_lost_total", { member: this.config.member });
       }

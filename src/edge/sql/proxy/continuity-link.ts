@@ -136,10 +136,11 @@ export class ContinuityLink {
       return null;
     }
     const isProven = finalMessage?.equals(notExecuted) || !continuity.mayHaveCommitted;
+    const outcomeError = continuity.hasOpenBlock ? rolledBack : notExecuted;
     this.#loss ??= {
       epoch,
       crashRole,
-      finalMessage: isProven ? (continuity.hasOpenBlock ? rolledBack : notExecuted) : null,
+      finalMessage: isProven ? outcomeError : null,
       timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.holdMaxMs),
     };
     return restore;

@@ -1,22 +1,13 @@
 /**
- * One SQL client's session at an edge. It relays bytes between the client and a gate, and decides whether the session continues after a
- * switchover or the loss of that gate. `gate-link.ts` makes the connections.
+ * Relays one SQL client's session between its socket and a gate. `gate-link.ts` makes the connections, and `session-mover.ts` decides
+ * whether the session continues after a switchover or the loss of its gate.
  *
- * - SESSIONMOVE-1. Before a switchover the gate may offer the session's state (OFFER-1). The client then keeps its connection, and the bytes
- *   that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without an offer.
- * - SESSIONMOVE-2. After a failover, a session continues only if the next primary has all acknowledged writes and the session's state is
- *   known: its gate has reported it and the client has sent nothing since, or `Continuity` has tracked it.
- * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one.
  * - SESSIONMOVE-4. A statement that its client cancels while it waits for the next primary is not executed.
  */
 import type { Socket } from "node:net";
-import type { Epoch } from "../../../core/model/id.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
-import type { NextPrimary } from "../../../core/model/session.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { copyIfShared, type Piece, pieceOf } from "../../clients/slab.ts";
-import { logEvent } from "../../telemetry/process-log.ts";
-import { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { offerIn } from "../move-offer.ts";
 import { addressOf, type ClientOrigin, startOf, withOrigin } from "../protocol/startup-packet.ts";
@@ -34,43 +25,44 @@ import {
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
 import type { GateTarget, Search } from "./link-phase.ts";
-import type { Replica } from "./read-routing.ts";
 import type { CancelTarget, SessionHost } from "./session-host.ts";
 import { SessionMemory } from "./session-memory.ts";
+import { type MovableSession, SessionMover } from "./session-mover.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
 
 /** Limit on client bytes buffered while no gate is connected: six times PostgreSQL's longest startup packet. */
 const bufferedMaxBytes = 64 * 1024;
 
-export class TcpSession implements SqlClientOwner, GateLinkOwner {
+export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession {
   readonly #client: SqlClient;
   readonly #link: GateLink;
+  readonly #mover: SessionMover;
   readonly #host: SessionHost<TcpSession>;
   /** The client's origin, which is added to the startup packet for the gate. */
-  readonly #origin: ClientOrigin;
+  readonly origin: ClientOrigin;
   /** The error that the client gets instead of a session, or null if the client is accepted. */
   readonly #refusal: Buffer | null;
   readonly #memory = new SessionMemory();
   /** The client's startup packet or cancel request. */
-  #startup: Buffer = Buffer.alloc(0);
+  startup: Buffer = Buffer.alloc(0);
   #isCancel = false;
   /** The beginning of an offer whose rest has not arrived. */
   #partialOffer: Buffer | null = null;
   /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
-  #continuity: ContinuityLink | null = null;
-  readonly #storedKeyOf = (role: string): Buffer | null => this.#host.storedKeyOf(role);
+  continuity: ContinuityLink | null = null;
 
   constructor(accepted: Socket, host: SessionHost<TcpSession>, refusal: Buffer | null) {
     this.#host = host;
     this.#refusal = refusal;
     const { region, hostName } = host.config;
-    this.#origin = { address: addressOf(accepted), region, hostName };
+    this.origin = { address: addressOf(accepted), region, hostName };
     this.#link = new GateLink(this, host);
+    this.#mover = new SessionMover(this, host, this.#link, this.#memory);
     this.#client = new SqlClient(accepted, this, host.config.tls);
   }
 
   get isRecovering(): boolean {
-    return this.#continuity?.isRecovering === true;
+    return this.continuity?.isRecovering === true;
   }
 
   get isMoving(): boolean {
@@ -90,14 +82,14 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
       this.#cancelWaiting();
       return { kind: "waiting" };
     }
-    this.#continuity?.cancels();
+    this.continuity?.cancels();
     return { kind: "sent", copy: this.#link.target?.replica ?? null };
   }
 
   /** SESSIONMOVE-4. No server has the statement, and a cancel request that is forwarded later could hit another one. */
   #cancelWaiting(): void {
     if (this.#link.hasRequestInDoubt) return;
-    this.#continuity?.cancelWaiting();
+    this.continuity?.cancelWaiting();
     if (!this.isRecovering && this.#memory.keepsOneRequest)
       this.#toClient(this.#memory.fromServer(cancelled));
   }
@@ -111,7 +103,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     const outdated = this.#link.writerChanged(route);
     if (outdated === null) return;
     if (isInPlace) outdated.epoch = route?.epoch ?? outdated.epoch;
-    else if (!this.#failOver(outdated)) this.destroy();
+    else if (!this.#mover.failOver(outdated)) this.destroy();
   }
 
   switchoverCancelled(): void {
@@ -123,7 +115,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     const { target, established } = this.#link;
     if (target === null || !this.#host.config.gates.isOutdated(target.socket, target.gate, target.region))
       return "done";
-    return established !== null && this.#moveIdle(null) ? "moved" : "busy";
+    return established !== null && this.#mover.moveIdle(null) ? "moved" : "busy";
   }
 
   /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
@@ -137,21 +129,21 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   opened(packet: Buffer, isCancel: boolean): void {
     if (this.#refusal !== null) return this.#closeWith(this.#refusal);
     this.#isCancel = isCancel;
-    this.#startup = packet;
+    this.startup = packet;
     if (isCancel) void this.#forwardCancel();
     else this.#link.connect(null, null);
   }
 
   async #forwardCancel(): Promise<void> {
-    const target = await this.#host.config.cancel(this.#startup);
+    const target = await this.#host.config.cancel(this.startup);
     if (this.#link.isClosed || target?.kind === "waiting") this.finish();
     else this.#link.connectToCancel(target?.copy);
   }
 
   fromClient(bytes: Buffer): void {
     if (this.#link.isClosed || this.#isCancel) return;
-    if (this.#continuity === null) this.#toServer(bytes, pieceOf(bytes));
-    else this.#continuity.fromClient(bytes);
+    if (this.continuity === null) this.#toServer(bytes, pieceOf(bytes));
+    else this.continuity.fromClient(bytes);
   }
 
   #toServer(bytes: Buffer, piece: Piece): void {
@@ -171,8 +163,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     this.#memory.leave();
     const { established } = this.#link;
     if (established !== null && !this.isRecovering) {
-      if (this.#continuity === null) established.socket.end();
-      else this.#continuity.clientEnded();
+      if (this.continuity === null) established.socket.end();
+      else this.continuity.clientEnded();
     }
     // A cancel request has no response, so its client may leave before the request is forwarded.
     else if (!this.#isCancel) this.destroy();
@@ -185,12 +177,12 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   // --- Events of the link to the gate ---
 
   beforeAttempt(search: Search): "dial" | "wait" | "abandon" {
-    if (this.#continuity?.endIfWritesAreLost()) return "abandon";
+    if (this.continuity?.endIfWritesAreLost()) return "abandon";
     const { loginStage } = this.#memory;
     if (loginStage === "challenged") return "wait";
     if (loginStage !== "proven") return "dial";
     // LOGIN-2.
-    const { user } = startOf(this.#startup);
+    const { user } = startOf(this.startup);
     const move = this.#memory.moveFromProof(this.#host.storedKeyOf(user), this.#host.serverKeyOf(user));
     if (move === null) this.searchFailed(search);
     else this.#link.connect(move, search.avoided);
@@ -200,15 +192,15 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   sendStartup(socket: Socket, move: SessionMove | null): void {
     const onlyReads = this.#host.copies !== null;
     if (move !== null) {
-      move.begin(socket, withOrigin(this.#startup, this.#origin, { firstKey: move.login.key, onlyReads }));
+      move.begin(socket, withOrigin(this.startup, this.origin, { firstKey: move.login.key, onlyReads }));
       return;
     }
-    socket.write(this.#isCancel ? this.#startup : withOrigin(this.#startup, this.#origin, { onlyReads }));
+    socket.write(this.#isCancel ? this.startup : withOrigin(this.startup, this.origin, { onlyReads }));
     this.#sendBuffered(socket, 0);
   }
 
   moved(socket: Socket, move: SessionMove, settings: ReadonlyMap<string, string>): void {
-    if (this.#continuity?.endIfWritesAreLost()) return;
+    if (this.continuity?.endIfWritesAreLost()) return;
     for (const status of move.messagesForClient(settings)) this.#client.write(status);
     this.#memory.moved(move, settings);
     if (move.acceptance !== null) this.#startTracking();
@@ -216,7 +208,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     socket.resume();
     this.#client.resume();
     this.#host.moved("moved", monotonicNow() - move.since);
-    this.#continuity?.resume(settings);
+    this.continuity?.resume(settings);
   }
 
   /** Begins the relay on a new connection. `sentBytes`: what the edge itself has sent on it. */
@@ -241,11 +233,11 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
       this.fromGate(target, chunk.subarray(0, lostAt));
       return this.#link.receive(target.socket, chunk.subarray(lostAt));
     }
-    if (lostAt === 0 && this.#failOver(target, chunk)) return this.#reportLoss(target);
+    if (lostAt === 0 && this.#mover.failOver(target, chunk)) return this.#reportLoss(target);
     if (chunk[chunk.length - 1] === 0 && noSequence.equals(chunk.subarray(-noSequence.length)))
-      this.#logNotMoved("it asked for lastval or currval, and the value is not known");
+      this.#mover.logNotMoved("it asked for lastval or currval, and the value is not known");
     const { hasStarted } = this.#memory;
-    if (!hasStarted && chunk.equals(noSession) && this.#failOver(target)) return;
+    if (!hasStarted && chunk.equals(noSession) && this.#mover.failOver(target)) return;
     const response = this.#memory.fromServer(chunk);
     if (response.length > 0) this.#toClient(response);
     if (!hasStarted) this.#startTracking();
@@ -254,35 +246,35 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
   }
 
   #toClient(bytes: Buffer): void {
-    if (this.#continuity !== null) this.#continuity.fromServer(bytes);
+    if (this.continuity !== null) this.continuity.fromServer(bytes);
     else if (!this.#client.write(withAdvice(bytes))) this.#link.target?.socket.pause();
   }
 
   gateLost(target: GateTarget, isOrderly: boolean): void {
     if (!this.#memory.isLeaving) this.#reportLoss(target);
-    if (this.#failOver(target)) return;
+    if (this.#mover.failOver(target)) return;
     if (isOrderly && !this.isRecovering) this.finish();
     else this.destroy();
   }
 
   searchFailed({ move }: Search, because?: string): void {
-    if (because !== undefined) this.#logNotMoved(because);
+    if (because !== undefined) this.#mover.logNotMoved(because);
     if (move !== null) this.#host.moved("failed", monotonicNow() - move.since);
     if (this.#link.hasRequestInDoubt) this.destroy();
-    else if (this.#continuity?.isRecovering) this.#continuity.giveUp("no primary has taken it");
+    else if (this.continuity?.isRecovering) this.continuity.giveUp("no primary has taken it");
     else if (this.#isCancel) this.finish();
     else this.#closeWith(move === null ? noPrimary : notExecuted);
   }
 
-  // --- Moving to another member ---
+  // --- Tracking the session's state ---
 
   /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
-    if (this.#continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
-    const { user, database, isReplication } = startOf(this.#startup);
+    if (this.continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
+    const { user, database, isReplication } = startOf(this.startup);
     if (isReplication) return;
     const session: LinkedSession = {
-      address: this.#origin.address,
+      address: this.origin.address,
       sequenceUse: this.#host.sequenceUseOf(user, database),
       mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
@@ -292,10 +284,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
       endServer: () => void this.#link.established?.socket.end(),
       close: (error) => this.#closeWith(error),
     };
-    this.#continuity = new ContinuityLink(session, this.#host);
+    this.continuity = new ContinuityLink(session, this.#host);
   }
 
-  /** SESSIONMOVE-1. */
+  /** Reassembles an offer of the gate, which may span several chunks (OFFER-1). */
   #receiveOffer(target: GateTarget, bytes: Buffer): void {
     const length = bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1);
     this.#partialOffer = bytes.length < length ? bytes : null;
@@ -303,65 +295,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
     const offer = offerIn(bytes.subarray(5, length));
     this.#memory.hold(offer);
     this.#startTracking();
-    this.#continuity?.report(offer.remake);
-    // A recovery begins again when the gate closes this session.
-    const mayMove = offer.isPlanned && !this.isRecovering;
-    const move = mayMove ? this.#memory.move(offer, this.#startup, this.#storedKeyOf) : null;
-    if (move !== null) {
-      // The request of a read-only client may run twice.
-      const hasRequestInTransit = this.#host.copies === null && this.#memory.unanswered.bufferedBytes > 0;
-      return this.#link.switchOver(target, move, hasRequestInTransit);
-    }
-    if (!offer.isPlanned && offer.next) this.#logInEarly(offer.next);
+    this.continuity?.report(offer.remake);
+    if (this.#mover.handleOffer(target, offer)) return;
     if (length < bytes.length) this.#link.receive(target.socket, bytes.subarray(length));
-  }
-
-  /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
-  #logInEarly(next: NextPrimary): void {
-    const credentials = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
-    if (credentials === null || this.#host.copies !== null) return;
-    const startup = withOrigin(this.#startup, this.#origin, { firstKey: credentials.login.key });
-    this.#link.logInEarly(next, new Login(credentials.clientKey), startup);
-  }
-
-  /**
-   * Returns true if the session now waits for the next primary or another replica. `finalMessage` is the lost
-   * gate's last message (SESSIONMOVE-2).
-   */
-  #failOver({ replica, epoch }: GateTarget, finalMessage: Buffer | null = null): boolean {
-    if (this.#memory.loseLogin()) {
-      this.#link.connect(null, replica);
-      return true;
-    }
-    if (replica === null && !this.#host.isSynchronous) return false;
-    return this.#continuity !== null && this.#host.hasContinuity && this.#continuity.isFollowing
-      ? this.#recover(this.#continuity, epoch, finalMessage)
-      : this.#moveIdle(replica);
-  }
-
-  /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
-  #recover(continuity: ContinuityLink, epoch: Epoch, finalMessage: Buffer | null): boolean {
-    // A fatal error of PostgreSQL is not a failover.
-    if (this.#memory.isAtEnd && !this.isRecovering && !continuity.hasExpired) return false;
-    const credentials = this.#memory.loginAgain(this.#startup, this.#storedKeyOf);
-    if (credentials === null && !this.#memory.isLeaving)
-      this.#logNotMoved("the edge cannot log in for its client");
-    const restore = credentials && continuity.interrupt(epoch, finalMessage);
-    if (credentials === null || restore === null) return false;
-    this.#link.connect(this.#memory.moveWith(restore, credentials), null);
-    return true;
-  }
-
-  /** Moves a session that was idle since its gate's report. Returns false, and changes nothing, if it cannot move. */
-  #moveIdle(avoided: Replica | null): boolean {
-    if (this.isRecovering) return false;
-    const move = this.#memory.moveIdle(this.#startup, this.#storedKeyOf);
-    if (move !== null) this.#link.connect(move, avoided);
-    return move !== null;
-  }
-
-  #logNotMoved(because: string): void {
-    logEvent({ event: "session-not-moved", client: this.#origin.address, because });
   }
 
   #reportLoss({ replica }: GateTarget): void {
@@ -391,7 +327,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner {
 
   #release(): void {
     this.#link.close();
-    this.#continuity?.end();
+    this.continuity?.end();
     this.#host.leave(this);
   }
 }
