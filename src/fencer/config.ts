@@ -37,34 +37,34 @@ export interface FencerFile {
 
 /** Reads a file with one member's fields at the top level, or with a list in `members`. */
 export function readFencerFile(path: string): FencerFile {
-  let given: Record<string, unknown>;
+  let fields: Record<string, unknown>;
   try {
-    given = JSON.parse(readFileSync(path, "utf8")) as Record<string, unknown>;
+    fields = JSON.parse(readFileSync(path, "utf8")) as Record<string, unknown>;
   } catch (error) {
     throw invalid(`cannot read the fencer's configuration ${path}: ${(error as Error).message}`);
   }
-  const list = given.members ?? [given];
+  const list = fields.members ?? [fields];
   if (!Array.isArray(list) || list.length === 0 || !list.every(isObject))
-    throw invalid(`"members" must be a list of members, but is ${JSON.stringify(given.members)}`);
+    throw invalid(`"members" must be a list of members, but is ${JSON.stringify(fields.members)}`);
   return {
     members: list.map(readMember),
-    watchdog: given.watchdog === undefined || given.watchdog === null ? null : absolute(given, "watchdog"),
+    watchdog: fields.watchdog === undefined || fields.watchdog === null ? null : readAbsolutePath(fields, "watchdog"),
   };
 }
 
-function readMember(given: Record<string, unknown>): FencerConfig {
-  const dataDir = absolute(given, "dataDir");
+function readMember(fields: Record<string, unknown>): FencerConfig {
+  const dataDir = readAbsolutePath(fields, "dataDir");
   return {
-    member: text(given, "member"),
-    region: name(given, "region"),
-    topology: name(given, "topology"),
-    dataStore: name(given, "dataStore"),
+    member: readText(fields, "member"),
+    region: name(fields, "region"),
+    topology: name(fields, "topology"),
+    dataStore: name(fields, "dataStore"),
     dataDir,
-    pidFile: given.pidFile === undefined ? join(dataDir, "postmaster.pid") : absolute(given, "pidFile"),
-    socket: socketPath(given),
-    stateFile: absolute(given, "stateFile"),
-    graceMs: span(given, "graceMs", 5_000),
-    aheadMaxMs: span(given, "aheadMaxMs", 15_000),
+    pidFile: fields.pidFile === undefined ? join(dataDir, "postmaster.pid") : readAbsolutePath(fields, "pidFile"),
+    socket: socketPath(fields),
+    stateFile: readAbsolutePath(fields, "stateFile"),
+    graceMs: readDuration(fields, "graceMs", 5_000),
+    aheadMaxMs: readDuration(fields, "aheadMaxMs", 15_000),
   };
 }
 
@@ -72,32 +72,32 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function text(given: Record<string, unknown>, name: string): string {
-  const value = given[name];
+function readText(fields: Record<string, unknown>, name: string): string {
+  const value = fields[name];
   if (typeof value !== "string" || value === "")
     throw invalid(`"${name}" must be a string, but is ${JSON.stringify(value)}`);
   return value;
 }
 
-function name(given: Record<string, unknown>, field: string): string {
-  return given[field] === undefined ? "" : text(given, field);
+function name(fields: Record<string, unknown>, field: string): string {
+  return fields[field] === undefined ? "" : readText(fields, field);
 }
 
-function absolute(given: Record<string, unknown>, name: string): string {
-  const value = text(given, name);
+function readAbsolutePath(fields: Record<string, unknown>, name: string): string {
+  const value = readText(fields, name);
   if (!isAbsolute(value)) throw invalid(`"${name}" must be an absolute path, but is ${value}`);
   return value;
 }
 
-function socketPath(given: Record<string, unknown>): string {
-  const value = absolute(given, "socket");
+function socketPath(fields: Record<string, unknown>): string {
+  const value = readAbsolutePath(fields, "socket");
   const bytes = Buffer.byteLength(value);
   if (103 < bytes) throw invalid(`"socket" may have at most 103 bytes, but has ${bytes}: ${value}`);
   return value;
 }
 
-function span(given: Record<string, unknown>, name: string, otherwise: SpanMs): SpanMs {
-  const value = given[name] ?? otherwise;
+function readDuration(fields: Record<string, unknown>, name: string, defaultMs: SpanMs): SpanMs {
+  const value = fields[name] ?? defaultMs;
   if (typeof value !== "number" || !(0 < value && value <= 600_000))
     throw invalid(`"${name}" must be more than 0 and at most 600000 ms, but is ${JSON.stringify(value)}`);
   return value;

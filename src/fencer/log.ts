@@ -9,11 +9,11 @@ import type { FencerConfig } from "./config.ts";
 export type LogSubject = Pick<FencerConfig, "member" | "region" | "topology" | "dataStore">;
 
 /** Creates the log of one member. Lines may be dropped, because the fencer must keep working if a frozen agent stops reading them. */
-export function createLog(subject: LogSubject): (text: string, change?: Epoch) => void {
+export function createLog(subject: LogSubject): (text: string, traceEpoch?: Epoch) => void {
   const { member, region, topology, dataStore } = subject;
   const resource = logResource("fencer", version, region);
   const lines = linesTo(toStderr);
-  return (text, change) =>
+  return (text, traceEpoch) =>
     lines.say((dropped) =>
       JSON.stringify({
         at: new Date().toISOString(),
@@ -21,7 +21,7 @@ export function createLog(subject: LogSubject): (text: string, change?: Epoch) =
         member,
         text,
         ...resource,
-        ...(change !== undefined && dataStore !== "" && failoverFields(topology, dataStore, change, region)),
+        ...(traceEpoch !== undefined && dataStore !== "" && failoverFields(topology, dataStore, traceEpoch, region)),
         ...(dropped > 0 && { dropped }),
       }),
     );

@@ -42,15 +42,15 @@ async function main(): Promise<void> {
   const guarded: Guarded[] = [];
   for (const member of members) guarded.push(await guardMember(member, boot));
   const fencers = guarded.map(({ fencer }) => fencer);
-  const ofAll = { ...(members[0] as FencerConfig), member: "all" };
+  const allMembers = { ...(members[0] as FencerConfig), member: "all" };
   const watchdog =
-    device === null ? null : startWatchdog(device, 500, combineFencers(fencers), createLog(ofAll));
+    device === null ? null : startWatchdog(device, 500, combineFencers(fencers), createLog(allMembers));
 
   let stopping = false;
-  const stop = async (why: string, exitCode: number) => {
+  const stop = async (reason: string, exitCode: number) => {
     if (stopping) return;
     stopping = true;
-    await Promise.all(fencers.map((fencer) => fencer.close(why)));
+    await Promise.all(fencers.map((fencer) => fencer.close(reason)));
     await watchdog?.close();
     await Promise.all(guarded.map(({ socket }) => socket.close()));
     process.exit(exitCode);
@@ -61,7 +61,7 @@ async function main(): Promise<void> {
   process.on("SIGPIPE", () => {});
   process.stdout.on("error", () => {}); // The parent process may be gone.
   const onBug = (error: unknown) => {
-    createLog(ofAll)(`a bug: ${error instanceof Error ? error.stack : String(error)}`);
+    createLog(allMembers)(`a bug: ${error instanceof Error ? error.stack : String(error)}`);
     void stop("the fencer has a bug", 70);
   };
   process.on("uncaughtException", onBug);
@@ -79,7 +79,7 @@ interface Guarded {
 
 async function guardMember(config: FencerConfig, boot: string): Promise<Guarded> {
   const { stateFile, saved } = await FencerStateFile.open(config.stateFile);
-  // A singleton either predates this process, or starts after a call of `seesSingleton` (SINGLETON-1). If there is none,
+  // A singleton either predates this process, or starts after a call of `canSeeSingleton` (SINGLETON-1). If there is none,
   // fencing can skip the search.
   let hasSingletons = findSingletons(config.dataDir).length > 0;
   const fencer = new MemberFencer(
@@ -101,11 +101,11 @@ async function guardMember(config: FencerConfig, boot: string): Promise<Guarded>
     saved,
     config.graceMs,
   );
-  const seesSingleton = (name: string) => {
+  const canSeeSingleton = (name: string) => {
     hasSingletons = true;
     return findSingletons(config.dataDir).some(({ singleton }) => singleton === name);
   };
-  return { fencer, socket: await openSocket(config.socket, fencer, seesSingleton) };
+  return { fencer, socket: await openSocket(config.socket, fencer, canSeeSingleton) };
 }
 
 /** Combines the members for the watchdog, which restarts the host if one of them cannot be killed. */

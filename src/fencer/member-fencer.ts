@@ -18,8 +18,8 @@ export interface MemberFencerParts {
   /** Kills the member's whole process tree. Resolves once no process is left, with the number of killed ones. */
   readonly kill: (signal: AbortSignal) => Promise<number>;
   readonly stateFile: FencerStateFile;
-  /** `change`: epoch of the change of primary that the line belongs to. */
-  readonly log: (text: string, change?: Epoch) => void;
+  /** `traceEpoch`: epoch of the change of primary that the line belongs to. */
+  readonly log: (text: string, traceEpoch?: Epoch) => void;
   readonly boot: string;
   readonly aheadMaxMs: SpanMs;
 }
@@ -41,7 +41,7 @@ const timerMaxMs = 60_000;
 export class MemberFencer {
   readonly #parts: MemberFencerParts;
   #state: DeadlineState;
-  #fired: number;
+  #firingCount: number;
   #lastFiring: string;
   #firing: Promise<void> | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -55,7 +55,7 @@ export class MemberFencer {
   constructor(parts: MemberFencerParts, saved: SavedState | null | "unreadable", graceMs: SpanMs) {
     this.#parts = parts;
     const known = saved === "unreadable" ? null : saved;
-    this.#fired = known?.fired ?? 0;
+    this.#firingCount = known?.fired ?? 0;
     this.#lastFiring = known?.lastFiring ?? "";
     this.#state =
       saved === "unreadable"
@@ -87,7 +87,7 @@ export class MemberFencer {
       return { done: true, because: "" };
     }
     this.#armingUnwritten = true;
-    if (!(await this.#parts.stateFile.saveDurably(this.#saved()))) return this.#unwritten();
+    if (!(await this.#parts.stateFile.saveDurably(this.#saved()))) return this.#writeFailure();
     this.#armingUnwritten = false;
     if (!renews) this.#parts.log(`armed for epoch ${request.epoch}`, request.epoch);
     // The disk may have taken longer than the deadline allowed.
@@ -106,7 +106,7 @@ export class MemberFencer {
     if (before.kind !== "disarmed") this.#parts.log(`disarmed in epoch ${request.epoch}`, request.epoch);
     return (await this.#parts.stateFile.saveDurably(this.#saved()))
       ? { done: true, because: "" }
-      : this.#unwritten();
+      : this.#writeFailure();
   }
 
   state() {
@@ -118,7 +118,7 @@ export class MemberFencer {
       epoch,
       deadline: Number.isFinite(deadline) ? deadline : null,
       firedEpoch: this.#state.firedEpoch,
-      fired: this.#fired,
+      fired: this.#firingCount,
       lastFiring: this.#lastFiring,
     };
   }
@@ -135,10 +135,10 @@ export class MemberFencer {
   }
 
   /** Stops the fencer. If it is armed, it kills the member first, so that no primary is left unguarded. */
-  async close(why: string): Promise<void> {
+  async close(reason: string): Promise<void> {
     this.#closed = true;
     if (this.#state.kind === "armed") {
-      this.#firing ??= this.#killMember(`${why} while armed for epoch ${this.#state.epoch}`);
+      this.#firing ??= this.#killMember(`${reason} while armed for epoch ${this.#state.epoch}`);
     }
     await this.#firing;
     if (this.#timer !== null) clearTimeout(this.#timer);
@@ -180,21 +180,21 @@ export class MemberFencer {
     );
   }
 
-  async #killMember(why: string): Promise<void> {
+  async #killMember(reason: string): Promise<void> {
     const hadFired = this.#state.kind === "fired";
     this.#state = fire(this.#state);
-    let ended = 0;
+    let killed = 0;
     try {
-      ended = await this.#killUntilGone();
+      killed = await this.#killUntilGone();
     } finally {
       this.#firing = null;
     }
     this.#state = confirmGone(this.#state);
-    if (0 < ended || !hadFired) {
-      this.#fired += 1;
-      this.#lastFiring = `epoch ${this.#state.epoch} at ${new Date().toISOString()}: ${why}`;
+    if (0 < killed || !hadFired) {
+      this.#firingCount += 1;
+      this.#lastFiring = `epoch ${this.#state.epoch} at ${new Date().toISOString()}: ${reason}`;
       // The log line belongs to the trace of the failover that follows.
-      this.#parts.log(`fired: ${why}; killed ${ended} processes, none is left`, this.#state.epoch + 1);
+      this.#parts.log(`fired: ${reason}; killed ${killed} processes, none is left`, this.#state.epoch + 1);
       // Not awaited: the fencer must keep working while a disk hangs.
       void this.#parts.stateFile.saveDurably(this.#saved());
     }
@@ -202,13 +202,13 @@ export class MemberFencer {
   }
 
   async #killUntilGone(): Promise<number> {
-    let ended = 0;
+    let killed = 0;
     let problem = "";
     for (;;) {
       try {
-        const now = await this.#parts.kill(AbortSignal.timeout(killTimeoutMs));
-        ended += now;
-        if (now === 0) return ended;
+        const killedInPass = await this.#parts.kill(AbortSignal.timeout(killTimeoutMs));
+        killed += killedInPass;
+        if (killedInPass === 0) return killed;
       } catch (error) {
         if (problem !== (error as Error).message) {
           problem = (error as Error).message;
@@ -221,10 +221,10 @@ export class MemberFencer {
 
   #saved(): SavedState {
     const { boot } = this.#parts;
-    return { boot, state: this.#state, fired: this.#fired, lastFiring: this.#lastFiring };
+    return { boot, state: this.#state, fired: this.#firingCount, lastFiring: this.#lastFiring };
   }
 
-  #unwritten(): RequestOutcome {
+  #writeFailure(): RequestOutcome {
     return {
       done: false,
       because: `the fencer cannot write its state file: ${this.#parts.stateFile.problem}`,

@@ -20,14 +20,14 @@ export async function assertNotRunning(path: string): Promise<void> {
 export async function openSocket(
   path: string,
   fencer: MemberFencer,
-  seesSingleton: (name: string) => boolean,
+  canSeeSingleton: (name: string) => boolean,
 ): Promise<{ close: () => Promise<void> }> {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on("close", () => sockets.delete(socket));
-    serve(socket, { fencer, seesSingleton });
+    serve(socket, { fencer, canSeeSingleton });
   });
   server.maxConnections = connectionsMax;
   // Binds a temporary name and links it: of two fencers that start together, only one gets the final name.
@@ -109,7 +109,7 @@ function alreadyRunning(path: string): HoldfastError {
 
 interface Guard {
   readonly fencer: MemberFencer;
-  readonly seesSingleton: (name: string) => boolean;
+  readonly canSeeSingleton: (name: string) => boolean;
 }
 
 function serve(socket: Socket, guard: Guard): void {
@@ -152,7 +152,7 @@ async function respond(line: string, socket: Socket, guard: Guard): Promise<void
 
 async function handleRequest(
   request: NonNullable<ReturnType<typeof parseRequest>>,
-  { fencer, seesSingleton }: Guard,
+  { fencer, canSeeSingleton }: Guard,
 ): Promise<RequestOutcome> {
   switch (request.ask) {
     case "pet": // The released wire name of a keepalive.
@@ -161,7 +161,7 @@ async function handleRequest(
       return fencer.disarm(request);
     // Checks that the fencer is armed and can see the named singleton process, so that it could kill it.
     case "guards": {
-      const isSeen = seesSingleton(request.name);
+      const isSeen = canSeeSingleton(request.name);
       const { armed, epoch } = fencer.state();
       if (!armed || epoch !== request.epoch)
         return { done: false, because: `the fencer is not armed for epoch ${request.epoch}` };

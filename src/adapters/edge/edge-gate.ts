@@ -12,7 +12,7 @@ import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
 const drainPieceMs: SpanMs = 100;
-/** More than a gate takes (`gate-side.ts`). */
+/** More than a gate takes (`session-group.ts`). */
 const prepareTimeoutMs: SpanMs = 10_000;
 
 /** Requests in flight, by edge. A response lists the sessions of all members, so later callers share it, and its deadline. */

@@ -207,7 +207,7 @@ export class Serving implements Frontend {
   }
 
   setRoles(store: string, terms: MoveTerms): void {
-    this.#sql.knowRoles(store, terms);
+    this.#sql.setRoleKeys(store, terms);
   }
 
   /** Resolves with the changes that failed, or "" on success. */

@@ -16,7 +16,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { reset } from "../clients/reset.ts";
 import type { GateDialer } from "./gate-dialer.ts";
 
-const beatEveryMs: SpanMs = 1000;
+const heartbeatEveryMs: SpanMs = 1000;
 /** After three missed heartbeats a region counts as silent, and an edge connects again. */
 const silentMs: SpanMs = 3000;
 const longestPauseMs: SpanMs = 30_000;
@@ -35,7 +35,7 @@ export class EdgeHeartbeat {
   #socket: Socket | null = null;
   #isRelayed = false;
   #respondedAt: InstantMs = 0;
-  #pauseMs = beatEveryMs;
+  #pauseMs = heartbeatEveryMs;
   #retryAt: InstantMs = 0;
 
   /** `gateOf`: returns the gate that needs heartbeats now, or null if none does. */
@@ -48,8 +48,8 @@ export class EdgeHeartbeat {
   /** Starts sending heartbeats if a gate needs them. They stop automatically when none does. */
   start(): void {
     if (this.#timer !== null || this.#gateOf() === null) return;
-    this.#timer = setInterval(() => this.#beat(), beatEveryMs);
-    this.#beat();
+    this.#timer = setInterval(() => this.#sendHeartbeat(), heartbeatEveryMs);
+    this.#sendHeartbeat();
   }
 
   stop(): void {
@@ -58,7 +58,7 @@ export class EdgeHeartbeat {
     this.#drop();
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     const gate = this.#gateOf();
     if (gate === null) return this.stop();
     const now = monotonicNow();
@@ -67,7 +67,7 @@ export class EdgeHeartbeat {
       this.#isRelayed = isRelayed;
       this.#drop();
       this.#gate = gate;
-      this.#pauseMs = beatEveryMs;
+      this.#pauseMs = heartbeatEveryMs;
       this.#retryAt = now;
     }
     if (this.#socket !== null && this.#respondedAt + silentMs < now) this.#drop();
@@ -84,7 +84,7 @@ export class EdgeHeartbeat {
     socket
       .on("data", () => {
         this.#respondedAt = monotonicNow();
-        this.#pauseMs = beatEveryMs;
+        this.#pauseMs = heartbeatEveryMs;
       })
       .on("error", () => undefined)
       .on("close", () => {
@@ -103,19 +103,19 @@ export class EdgeHeartbeat {
 export class EdgeLiveness {
   readonly #lastHeartbeatAt = new Map<RegionName, InstantMs>();
   readonly #sockets = new Set<Socket>();
-  readonly #share: (region: RegionName) => void;
+  readonly #broadcast: (region: RegionName) => void;
 
-  /** `share` notifies the gate's other processes, because a heartbeat reaches only one of them. */
-  constructor(share: (region: RegionName) => void = () => undefined) {
-    this.#share = share;
+  /** `broadcast` notifies the gate's other processes, because a heartbeat reaches only one of them. */
+  constructor(broadcast: (region: RegionName) => void = () => undefined) {
+    this.#broadcast = broadcast;
   }
 
   recordHeartbeat(region: RegionName): void {
     // Every new session counts as a heartbeat, and there can be thousands in a second.
-    if (monotonicNow() < (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + beatEveryMs / 10)
+    if (monotonicNow() < (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + heartbeatEveryMs / 10)
       return;
     this.recordLocally(region);
-    this.#share(region);
+    this.#broadcast(region);
   }
 
   recordLocally(region: RegionName): void {
@@ -127,9 +127,9 @@ export class EdgeLiveness {
     return (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
   }
 
-  /** Takes over a connection whose first bytes are `first`. Returns false if they are not a heartbeat. */
-  tryAccept(socket: Socket, first: Buffer): boolean {
-    const region = greetingLine.exec(first.toString("latin1"))?.[1];
+  /** Takes over a connection whose first bytes are `firstBytes`. Returns false if they are not a heartbeat. */
+  tryAccept(socket: Socket, firstBytes: Buffer): boolean {
+    const region = greetingLine.exec(firstBytes.toString("latin1"))?.[1];
     if (region === undefined) return false;
     const respond = () => {
       this.recordHeartbeat(region);

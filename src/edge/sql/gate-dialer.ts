@@ -37,10 +37,10 @@ const loopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/;
 /** No startup packet or heartbeat begins with these bytes. */
 const greeting = Buffer.from("HOLDFAST-TLS\n");
 
-/** Returns the bytes after the TLS greeting, or null if `first` does not begin with that greeting. */
-export function handshakeIn(first: Buffer): Buffer | null {
-  const isOurs = first.subarray(0, greeting.length).equals(greeting);
-  return isOurs ? first.subarray(greeting.length) : null;
+/** Returns the bytes after the TLS greeting, or null if `firstBytes` does not begin with that greeting. */
+export function handshakeIn(firstBytes: Buffer): Buffer | null {
+  const hasGreeting = firstBytes.subarray(0, greeting.length).equals(greeting);
+  return hasGreeting ? firstBytes.subarray(greeting.length) : null;
 }
 
 /** Finds the gate of this process that listens at an address. */
@@ -68,7 +68,7 @@ export class GateDialer {
     this.#region = region;
     this.#gates = new KnownServers(trust, retiredForMs);
     paths?.onChange(() => {
-      for (const socket of [...this.#remote.keys()]) if (this.#judge(socket) === "broken") reset(socket);
+      for (const socket of [...this.#remote.keys()]) if (this.#pathStatus(socket) === "broken") reset(socket);
       for (const listener of this.#listeners) listener();
     });
     trust.onChange(() => {
@@ -83,13 +83,13 @@ export class GateDialer {
   }
 
   /** Whether this process runs the gate. */
-  isOwn(gate: Address): boolean {
+  isInProcess(gate: Address): boolean {
     return this.#localGates(gate) !== undefined;
   }
 
   /** Whether the gate may be on another host. A region can have several. */
   isRemote(gate: Address, region: RegionName): boolean {
-    return region !== this.#region || !(loopback.test(gate.host) || this.isOwn(gate));
+    return region !== this.#region || !(loopback.test(gate.host) || this.isInProcess(gate));
   }
 
   isEncryptedTo(gate: Address, region: RegionName): boolean {
@@ -99,7 +99,7 @@ export class GateDialer {
   /** Whether a session should move to a new connection once it is idle: for TLS (GATETLS-3), or for a better path. */
   isOutdated(socket: Socket, gate: Address, region: RegionName): boolean {
     return (
-      this.#judge(socket) !== "current" ||
+      this.#pathStatus(socket) !== "current" ||
       (!(socket instanceof TLSSocket) && this.isEncryptedTo(gate, region))
     );
   }
@@ -124,7 +124,7 @@ export class GateDialer {
     return socket.once("close", () => this.#remote.delete(socket));
   }
 
-  #judge(socket: Socket): ReturnType<Paths["judge"]> {
+  #pathStatus(socket: Socket): ReturnType<Paths["judge"]> {
     const known = this.#remote.get(socket);
     return known && this.#paths ? this.#paths.judge(known.path, known.authority, known.region) : "current";
   }
@@ -139,10 +139,10 @@ export class GateDialer {
     const isEncrypted = this.isEncryptedTo({ host, port }, region);
     const local = isEncrypted ? undefined : this.#localGates({ host, port });
     if (local !== undefined) {
-      const [near, far] = LocalSocket.pair();
-      local.admit(far);
-      setImmediate(() => near.destroyed || onReady());
-      return near.on("data", onBytes);
+      const [edgeEnd, gateEnd] = LocalSocket.pair();
+      local.admit(gateEnd);
+      setImmediate(() => edgeEnd.destroyed || onReady());
+      return edgeEnd.on("data", onBytes);
     }
     const { credentials } = this.#trust;
     const tunnel = this.#tunnelTo({ host, port });
@@ -153,14 +153,14 @@ export class GateDialer {
         : connectWithSlab(options, onBytes);
       return plain.on("connect", onReady);
     }
-    const where = `${host}:${port}`;
+    const authority = `${host}:${port}`;
     const transport: Duplex = tunnel ? overTunnel(duplexPair(), tunnel) : connectPlain(options);
     transport.write(greeting);
     const { topology } = credentials.identity;
     const expected: ExpectedPeer = { topology, roles: ["edge"], regions: [region] };
-    const socket = this.#gates.greet({ socket: transport }, where, credentials, expected, (error) => {
+    const socket = this.#gates.greet({ socket: transport }, authority, credentials, expected, (error) => {
       if (error === null) return onReady();
-      logEvent({ event: "gate-refused", gate: where, because: error.message });
+      logEvent({ event: "gate-refused", gate: authority, because: error.message });
       socket.destroy(error);
     });
     return socket.on("data", onBytes);

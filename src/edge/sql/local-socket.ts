@@ -11,7 +11,7 @@ import type { OnBytes } from "../clients/slab.ts";
 
 interface Delivery {
   readonly to: LocalSocket;
-  readonly what: Buffer | "end" | "reset";
+  readonly payload: Buffer | "end" | "reset";
   next: Delivery | null;
 }
 
@@ -41,16 +41,16 @@ export class LocalSocket extends Socket {
   }
 
   /** Only `deliverAll` may call this method. */
-  receive(what: Delivery["what"]): void {
+  receive(payload: Delivery["payload"]): void {
     if (this.destroyed) return;
-    if (typeof what === "string") {
-      if (what === "end") this.push(null);
+    if (typeof payload === "string") {
+      if (payload === "end") this.push(null);
       else this.destroy();
       return;
     }
     // `push` would schedule a tick for every chunk.
-    if (this.readableFlowing && this.readableLength === 0) this.emit("data", what);
-    else if (!this.push(what)) return;
+    if (this.readableFlowing && this.readableLength === 0) this.emit("data", payload);
+    else if (!this.push(payload)) return;
     this._read();
   }
 
@@ -102,8 +102,8 @@ export function withLocalDelivery(onBytes: OnBytes): OnBytes {
   };
 }
 
-function enqueue(to: LocalSocket, what: Delivery["what"]): void {
-  const delivery = { to, what, next: null };
+function enqueue(to: LocalSocket, payload: Delivery["payload"]): void {
+  const delivery = { to, payload, next: null };
   if (last === null) first = delivery;
   else last.next = delivery;
   last = delivery;
@@ -114,10 +114,10 @@ function enqueue(to: LocalSocket, what: Delivery["what"]): void {
 
 function deliverAll(): void {
   while (first !== null) {
-    const { to, what, next } = first;
+    const { to, payload, next } = first;
     first = next;
     if (next === null) last = null;
-    to.receive(what);
+    to.receive(payload);
   }
   isDeliveryDue = false;
 }

@@ -5,14 +5,14 @@ import { LocalSocket } from "./local-socket.ts";
 
 /**
  * Like `socket.write`. A string has one byte per character; a buffer must be valid only during the call if it is part of the shared
- * read buffer (`slab.ts`). `onTaken` might not be called if the write completes at once.
+ * read buffer (`slab.ts`). `onWritten` might not be called if the write completes at once.
  */
-export function send(socket: Socket, piece: Piece, onTaken?: () => void): boolean {
+export function send(socket: Socket, piece: Piece, onWritten?: () => void): boolean {
   const sent = socket.writableLength === 0 && socket.writable ? sendAtOnce(socket, piece) : 0;
   if (sent === piece.length) return true;
   return typeof piece === "string"
-    ? socket.write(piece.slice(sent), "latin1", onTaken)
-    : socket.write(copyIfShared(sent === 0 ? piece : piece.subarray(sent)), onTaken);
+    ? socket.write(piece.slice(sent), "latin1", onWritten)
+    : socket.write(copyIfShared(sent === 0 ? piece : piece.subarray(sent)), onWritten);
 }
 
 /** Returns the number of bytes that were sent. */

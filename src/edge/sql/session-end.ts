@@ -53,11 +53,11 @@ export const noPrimary = fatal(
   "no primary accepts connections at present: this session was not started",
   "Connect again in a moment; holdfast status shows what is wrong.",
 );
-export const edgeStops = fatal(
+export const edgeShuttingDown = fatal(
   "the edge is shutting down: a statement without a response was not executed",
   "Connect again and retry it.",
 );
-export const tooMany = fatal(
+export const tooManyConnections = fatal(
   "this edge has reached its connection limit",
   "Close some connections, or connect through another edge.",
   "53300",
@@ -145,8 +145,8 @@ export function isResponse(chunk: Buffer): boolean {
 
 /** Sends the remaining output and closes, or resets the socket after `withinMs`. The caller must not use the socket afterwards. */
 export function closeInOrder(socket: Socket, withinMs: SpanMs = lingerMs): void {
-  const late = setTimeout(() => reset(socket), withinMs);
-  socket.on("close", () => clearTimeout(late));
+  const resetTimer = setTimeout(() => reset(socket), withinMs);
+  socket.on("close", () => clearTimeout(resetTimer));
   socket.end();
   socket.resume();
 }

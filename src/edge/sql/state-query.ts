@@ -58,7 +58,7 @@ const listOf = (names: readonly string[]): string => `'{${[...new Set(names)].jo
  *
  * A moved session keeps the defaults that it began with, except those that only a superuser may set.
  */
-const ofSession = ({ names, defaults }: UnlistedSettings): string => `
+const sessionStateSql = ({ names, defaults }: UnlistedSettings): string => `
 select 'user', session_user::text, null, null
 union all select 'setting', 'role', current_setting('role'), null
 union all select 'setting', 'search_path', search_path, null from caller
@@ -85,7 +85,7 @@ union all select '${temporarySchema}', nspname, null, null from pg_catalog.pg_na
   where pg_my_temp_schema() <> 0 and oid = pg_my_temp_schema()`;
 
 /** This query runs only in a session that has a temporary schema. */
-const ofTemporarySchema = `
+const temporaryObjectsSql = `
 (select 'temporary', relname, null, null from pg_catalog.pg_class where relnamespace = pg_my_temp_schema() limit 1)
 union all (select 'temporary', proname, null, null from pg_catalog.pg_proc where pronamespace = pg_my_temp_schema() limit 1)
 union all (select 'temporary', typname, null, null from pg_catalog.pg_type
@@ -95,16 +95,16 @@ union all (select 'temporary', typname, null, null from pg_catalog.pg_type
  * Queries whether a standby has replayed `holdfast.after`, or null if that is no valid position. If the last record ends with its page,
  * the primary's insert position is already past the header of the next page: 24 bytes, or 40 in a new segment.
  */
-const ofReplay = `
+const replayStatusSql = `
 select 'replayed', '', case
   when coalesce(after, '') = '' then true
   when after ~ '^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$'
     then replayed + case when (replayed - '0/0') % 8192 = 0 then 40 else 0 end >= after::pg_lsn end::text, null
 from current_setting('${afterSetting}', true) after, pg_last_wal_replay_lsn() replayed`;
 
-export const temporaryObjectsQuery = (): Buffer => rowsQuery(ofTemporarySchema);
-export const replayQuery = (): Buffer => rowsQuery(ofReplay);
-export const sessionStateQuery = (unlisted: UnlistedSettings): Buffer => rowsQuery(ofSession(unlisted));
+export const temporaryObjectsQuery = (): Buffer => rowsQuery(temporaryObjectsSql);
+export const replayQuery = (): Buffer => rowsQuery(replayStatusSql);
+export const sessionStateQuery = (unlisted: UnlistedSettings): Buffer => rowsQuery(sessionStateSql(unlisted));
 
 /** Each value as the bytes that the client would get, in hexadecimal: nothing in it needs an escape. */
 const column = (name: string): string =>
@@ -160,8 +160,8 @@ export class StateResponse {
 export function stateItemsIn(response: readonly Message[]): readonly StateItem[] | null {
   const result = response.find(({ type }) => type === "V");
   if (result === undefined) return null;
-  const held = /<held>([^<]*)</.exec(valueIn(result.body) ?? "")?.[1] ?? "";
-  return held
+  const encodedRows = /<held>([^<]*)</.exec(valueIn(result.body) ?? "")?.[1] ?? "";
+  return encodedRows
     .split(" ")
     .filter(Boolean)
     .map((row) => {

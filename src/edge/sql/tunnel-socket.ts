@@ -13,16 +13,16 @@ import type { SpanMs } from "../../core/model/time.ts";
 const lingerMs: SpanMs = 50;
 
 /** Returns the first of two connected streams. It emits `connect` when the tunnel is open; earlier writes wait. */
-export function overTunnel<T extends Duplex>([near, far]: readonly [T, T], opening: Promise<Socket>): T {
-  const abort = () => void near.destroy();
-  near.on("error", abort);
-  far.on("error", abort);
+export function overTunnel<T extends Duplex>([sessionEnd, tunnelEnd]: readonly [T, T], opening: Promise<Socket>): T {
+  const abort = () => void sessionEnd.destroy();
+  sessionEnd.on("error", abort);
+  tunnelEnd.on("error", abort);
   opening.then((tunnel) => {
-    if (near.destroyed) return void tunnel.destroy();
+    if (sessionEnd.destroyed) return void tunnel.destroy();
     tunnel.on("close", () => setTimeout(abort, lingerMs));
-    near.on("close", () => (near.writableFinished ? tunnel.destroySoon() : tunnel.destroy()));
-    far.pipe(tunnel).pipe(far, { end: false });
-    near.emit("connect");
+    sessionEnd.on("close", () => (sessionEnd.writableFinished ? tunnel.destroySoon() : tunnel.destroy()));
+    tunnelEnd.pipe(tunnel).pipe(tunnelEnd, { end: false });
+    sessionEnd.emit("connect");
   }, abort);
-  return near;
+  return sessionEnd;
 }

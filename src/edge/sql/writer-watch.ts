@@ -18,7 +18,7 @@ const probeEveryMs = 20;
  * A gate that has just responded is not probed again for so long: its primary is slow, not down. Each probe costs PostgreSQL a process,
  * and an overloaded service reports a hundred failures a second.
  */
-const trustedForMs = 500;
+const healthyForMs = 500;
 /**
  * The timeout of a probe. It doubles after each timeout, because a PostgreSQL that is short of CPU would otherwise count as down for as
  * long as its clients keep reconnecting.
@@ -32,7 +32,7 @@ interface Watched {
   /** The primary's gate, or null if there is no primary until the next routing table. */
   readonly gate: Address | null;
   /** At least one probe has failed. */
-  wasShut: boolean;
+  hasProbeFailed: boolean;
   /** Whether the primary counts as failing. If it is only suspected, no request waits for the probe. */
   isFailing: boolean;
   /** The timeout of the next probe. */
@@ -48,16 +48,16 @@ export class WriterWatch {
   /** When the gate of each data store's primary last responded. */
   readonly #respondedAt = new Map<string, InstantMs>();
   readonly #tableOf: () => RoutingTable | null;
-  readonly #onRecovered: (store: string, wasShut: boolean) => void;
+  readonly #onRecovered: (store: string, hasProbeFailed: boolean) => void;
   readonly #withinMs: SpanMs;
   #closed = false;
   /** The dialer for probes, or null if gates are always reached directly. */
   dialer: GateDialer | null = null;
 
-  /** `onRecovered`: the same primary accepts sessions; `wasShut` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
+  /** `onRecovered`: the same primary accepts sessions; `hasProbeFailed` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
   constructor(
     tableOf: () => RoutingTable | null,
-    onRecovered: (store: string, wasShut: boolean) => void,
+    onRecovered: (store: string, hasProbeFailed: boolean) => void,
     withinMs: SpanMs = timeoutMs,
   ) {
     this.#tableOf = tableOf;
@@ -72,7 +72,7 @@ export class WriterWatch {
 
   /** Whether the gates of all these data stores have just responded. */
   areHealthy(stores: readonly string[]): boolean {
-    return stores.every((name) => this.#isTrusted(name));
+    return stores.every((name) => this.#respondedRecently(name));
   }
 
   get failing(): readonly string[] {
@@ -83,14 +83,14 @@ export class WriterWatch {
     for (const name of stores) {
       const known = this.#watched.get(name);
       if (known) known.isFailing = true;
-      else if (!this.#isTrusted(name)) this.#watch(name, true);
+      else if (!this.#respondedRecently(name)) this.#watch(name, true);
     }
   }
 
   /** A write got no response. A probe shows whether the primary or the service is the cause. */
   suspect(stores: readonly string[]): void {
     for (const name of stores)
-      if (!this.#watched.has(name) && !this.#isTrusted(name)) this.#watch(name, false);
+      if (!this.#watched.has(name) && !this.#respondedRecently(name)) this.#watch(name, false);
   }
 
   /** Forgets the observations of primaries that the table has replaced. */
@@ -116,13 +116,13 @@ export class WriterWatch {
     if (this.#closed || !store) return;
     const gate = store.writer?.gate ?? null;
     const withinMs = this.#withinMs;
-    const watched: Watched = { gate, wasShut: false, isFailing, withinMs, stop: nothingToStop };
+    const watched: Watched = { gate, hasProbeFailed: false, isFailing, withinMs, stop: nothingToStop };
     this.#watched.set(name, watched);
     if (gate !== null) this.#probe(name, watched, gate);
   }
 
-  #isTrusted(name: string): boolean {
-    return monotonicNow() < (this.#respondedAt.get(name) ?? Number.NEGATIVE_INFINITY) + trustedForMs;
+  #respondedRecently(name: string): boolean {
+    return monotonicNow() < (this.#respondedAt.get(name) ?? Number.NEGATIVE_INFINITY) + healthyForMs;
   }
 
   #probeLater(name: string, watched: Watched, gate: Address): void {
@@ -134,17 +134,17 @@ export class WriterWatch {
     const socket = this.dialer?.connectPlain(gate) ?? connect(gate);
     const settle = (isOpen: boolean): void => {
       // The close event also follows a response or a cancellation.
-      if (watched.stop !== end) return;
+      if (watched.stop !== cancel) return;
       stop(watched);
       if (!isOpen) {
         watched.isFailing = true;
-        watched.wasShut = true;
+        watched.hasProbeFailed = true;
         this.#probeLater(name, watched, gate);
         return;
       }
       this.#watched.delete(name);
       this.#respondedAt.set(name, monotonicNow());
-      if (watched.isFailing) this.#onRecovered(name, watched.wasShut);
+      if (watched.isFailing) this.#onRecovered(name, watched.hasProbeFailed);
     };
     const timer = setTimeout(
       () => {
@@ -153,11 +153,11 @@ export class WriterWatch {
       },
       watched.withinMs + (this.dialer?.extraConnectMs(gate) ?? 0),
     );
-    const end = (): void => {
+    const cancel = (): void => {
       clearTimeout(timer);
       socket.destroy();
     };
-    watched.stop = end;
+    watched.stop = cancel;
     socket
       .on("connect", () => socket.write(sslRequest))
       .on("data", () => settle(true))
@@ -167,9 +167,9 @@ export class WriterWatch {
 }
 
 function stop(watched: Watched): void {
-  const end = watched.stop;
+  const cancel = watched.stop;
   watched.stop = nothingToStop;
-  end();
+  cancel();
 }
 
 function isSame(a: Address | null, b: Address | null): boolean {

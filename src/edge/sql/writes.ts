@@ -14,7 +14,7 @@ import {
 import { monotonicNow } from "../../host/monotonic.ts";
 
 /** A write that has just finished. */
-export interface WriteTry {
+export interface WriteAttempt {
   readonly since: InstantMs;
   readonly elapsedMs: SpanMs;
   /** The timeout that applied to the write. */
@@ -41,7 +41,7 @@ export class Writes {
     this.#inFlight++;
   }
 
-  ended({ since }: Pick<WriteTry, "since">): void {
+  ended({ since }: Pick<WriteAttempt, "since">): void {
     if (this.#changedAt <= since) this.#inFlight--;
   }
 
@@ -59,22 +59,22 @@ export class Writes {
   }
 
   /** The write began before the primary changed or recovered, so its outcome says nothing about the present. */
-  isBeforeChange({ since }: WriteTry): boolean {
+  isBeforeChange({ since }: WriteAttempt): boolean {
     return since < this.#ramp.since;
   }
 
-  succeeded(write: WriteTry): void {
+  succeeded(write: WriteAttempt): void {
     this.#ramp = afterWriteSucceeded(this.#ramp, this.#endOf(write));
   }
 
   /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */
-  areTooMany(write: WriteTry): boolean {
+  areTooMany(write: WriteAttempt): boolean {
     const before = this.#ramp;
     this.#ramp = afterWriterBusy(before, this.#endOf(write));
     return this.#ramp !== before;
   }
 
-  #endOf({ elapsedMs, timeoutMs }: WriteTry): Write {
+  #endOf({ elapsedMs, timeoutMs }: WriteAttempt): Write {
     return { now: monotonicNow(), tookMs: elapsedMs, timeoutMs, underWay: this.#inFlight };
   }
 }

@@ -42,7 +42,7 @@ function watch(password: string, header = "n"): LoginRecorder {
 
 for (const header of ["n", "y"])
   test(`the ClientKey is derived from a login with the header ${header}, and logs in again`, () => {
-    const scram = watch("secret", header).seen?.scram;
+    const scram = watch("secret", header).recorded?.scram;
     assert.ok(scram);
     const clientKey = clientKeyOf(scram, storedKeyOf("secret"));
     assert.ok(clientKey && timingSafeEqual(hash(clientKey), storedKeyOf("secret")));
@@ -61,7 +61,7 @@ for (const header of ["n", "y"])
   });
 
 test("no ClientKey is derived after a password change", () => {
-  const scram = watch("secret").seen?.scram;
+  const scram = watch("secret").recorded?.scram;
   assert.ok(scram);
   assert.equal(clientKeyOf(scram, storedKeyOf("other")), null);
 });
@@ -72,16 +72,16 @@ test("a plain-text or MD5 password is not stored", () => {
     witness.fromServer(request(kind, "salt"));
     witness.fromClient(message("p", "secret\0"));
     witness.fromServer(request(0));
-    assert.equal(witness.seen, null);
+    assert.equal(witness.recorded, null);
   }
 });
 
 test("a login without a password is repeated only if none is required", () => {
   const witness = new LoginRecorder();
   witness.fromServer(Buffer.concat([request(0), message("S", "TimeZone\0UTC\0"), message("K", "12345678")]));
-  assert.equal(witness.seen?.scram, null);
-  assert.equal(witness.seen?.key?.toString(), "12345678");
-  assert.equal(witness.seen?.settings.get("TimeZone"), "UTC");
+  assert.equal(witness.recorded?.scram, null);
+  assert.equal(witness.recorded?.key?.toString(), "12345678");
+  assert.equal(witness.recorded?.settings.get("TimeZone"), "UTC");
   assert.throws(() =>
     new Login(null).respond({ type: "R", body: request(10, "SCRAM-SHA-256\0\0").subarray(5) }),
   );

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
+import { SessionGroup } from "../../../src/edge/sql/gate/session-group.ts";
 import { until } from "../parts/edges.ts";
 import { completeFirstWrite, done, message, query, ready } from "../parts/wire-server.ts";
 import { answerOf, nothing, row, startQueriedGate } from "./queried-gate.ts";
@@ -31,7 +31,7 @@ test("the backend of a moved session stays connected until the switchover is can
   assert.equal(await gate.side.drain(5000), 0);
   const wasKept = new Promise((resolve) =>
     moved.mock.mockImplementationOnce((server) => {
-      GateSide.prototype.moved.call(gate.side, server);
+      SessionGroup.prototype.moved.call(gate.side, server);
       gate.order("closed");
       const isKept = !server.destroyed;
       gate.order("open");

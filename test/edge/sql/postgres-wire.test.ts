@@ -6,7 +6,7 @@ import {
   isAuthRequest,
   isPasswordMessage,
   readFirstPacket,
-  SessionFollower,
+  ProtocolState,
 } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { done, message, query, ready, sslRequest, startup } from "../parts/wire-server.ts";
 
@@ -109,7 +109,7 @@ for (const [name, steps] of Object.entries(stories)) {
   test(name, () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1 }), (cuts) => {
-        const follower = new SessionFollower();
+        const follower = new ProtocolState();
         let cut = 0;
         for (const [from, bytes, busyAfter] of steps) {
           for (let at = 0; at < bytes.length; ) {
@@ -128,7 +128,7 @@ for (const [name, steps] of Object.entries(stories)) {
 }
 
 test("a partial message makes a session busy", () => {
-  const follower = new SessionFollower();
+  const follower = new ProtocolState();
   follower.fromServer(ready("I"));
   follower.fromServer(row.subarray(0, 20));
   assert.equal(follower.isBusy, true);
@@ -147,7 +147,7 @@ test("each kind of first packet is recognized, and an invalid one is rejected at
 test("no bytes whatsoever make the follower throw or stall", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (chunks) => {
-      const follower = new SessionFollower();
+      const follower = new ProtocolState();
       for (const chunk of chunks) {
         follower.fromServer(Buffer.from(chunk));
         follower.fromClient(Buffer.from(chunk));
@@ -182,9 +182,9 @@ test("authentication messages are recognized only if nothing else is in their ch
 });
 
 test("a client that sends Terminate during its query has left, also after the response", () => {
-  const follower = new SessionFollower();
+  const follower = new ProtocolState();
   follower.fromServer(greeting[1]);
   follower.fromClient(Buffer.concat([query("select pg_sleep(2)"), message("X")]));
   follower.fromServer(Buffer.concat([done("SELECT 1"), ready("I")]));
-  assert.deepEqual([follower.isAtEnd, follower.isAnswered], [true, false]);
+  assert.deepEqual([follower.mayBeClosing, follower.hasAllResponses], [true, false]);
 });

@@ -5,7 +5,7 @@ import net, { type OnReadOpts, type Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
+import { SessionGroup } from "../../../src/edge/sql/gate/session-group.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { done, message, query, ready, startup } from "../parts/wire-server.ts";
@@ -37,7 +37,7 @@ async function beginProof(t: TestContext) {
   const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const target = { host: "postgres", port: 5432 };
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
-  const side = new GateSide({ ...common, isForReaders: false });
+  const side = new SessionGroup({ ...common, isForReaders: false });
   const inAMinute = monotonicNow() + 60_000;
   const renew = () => side.order({ epoch: 1, mode: "open", holdAt: inAMinute, cutAt: inAMinute });
   renew();
@@ -58,7 +58,7 @@ async function beginProof(t: TestContext) {
   await says(client, query("insert into t values (1)"));
   assert.match(asked, /insert/);
 
-  session.cancels();
+  session.cancelRequested();
   await says(postgres, done("INSERT 0 1"), ready("I"));
   assert.match(asked, /client_min_messages/, "its answer is to be proven");
   const answer = (...messages: readonly Buffer[]) => says(postgres, ...messages, ready("I"));
@@ -77,7 +77,7 @@ test("a late cancel request that hits the commit proof does not close the sessio
   await answer(value);
   assert.match(told(), /INSERT 0 1/);
   assert.doesNotMatch(told(), /canceling/);
-  assert.equal(session.isOver, false);
+  assert.equal(session.isClosed, false);
 });
 
 for (const what of ["a renewal of the lease", "a drain"])

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { GateSide } from "../../../src/edge/sql/gate/gate-side.ts";
+import { SessionGroup } from "../../../src/edge/sql/gate/session-group.ts";
 import { withOrigin } from "../../../src/edge/sql/protocol/startup-packet.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
@@ -52,7 +52,7 @@ export function answerOf(...rows: readonly string[]): Buffer {
 export const nothing = answerOf(row("user", "test"));
 
 export interface QueriedGate extends AsyncDisposable {
-  readonly side: GateSide;
+  readonly side: SessionGroup;
   readonly postgres: WireServer;
   /** Questions so far. */
   readonly asked: readonly string[];
@@ -72,7 +72,7 @@ export async function startQueriedGate({
   const target = { host: "127.0.0.1", port: postgres.port };
   const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const common = { member: "pg-west", target, tls: null, edges, metrics: new Metrics() };
-  const side = new GateSide({ ...common, isForReaders });
+  const side = new SessionGroup({ ...common, isForReaders });
   const order: QueriedGate["order"] = (mode) => {
     const inAMinute = monotonicNow() + 60_000;
     side.order({ epoch: 1, mode, holdAt: inAMinute, cutAt: inAMinute });

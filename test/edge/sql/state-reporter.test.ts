@@ -5,7 +5,7 @@ import { CatalogCache } from "../../../src/edge/sql/gate/catalog-cache.ts";
 import { InternalQuery } from "../../../src/edge/sql/gate/internal-query.ts";
 import { StateReporter } from "../../../src/edge/sql/gate/state-reporter.ts";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
-import { SessionFollower } from "../../../src/edge/sql/protocol/postgres-wire.ts";
+import { ProtocolState } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { fatal } from "../../../src/edge/sql/session-end.ts";
 import { int32 } from "../../../src/host/postgres-messages.ts";
 import { message, query, ready } from "../parts/wire-server.ts";
@@ -35,14 +35,14 @@ test("a WAL position is checked even if the response to its SET reaches the clie
     close: nothing,
   };
   const owner = { isForReaders: true, isDraining: false, changed: nothing, recordDecision: nothing };
-  const reporter = new StateReporter(session, owner, { user: "app", database: "orders", isEarly: false });
-  new SessionFollower({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
+  const reporter = new StateReporter(session, owner, { user: "app", database: "orders", isAsynchronous: false });
+  new ProtocolState({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
   reporter.responseSent();
   assert.equal(sent.length, 0);
   session.isQuiet = true;
   reporter.responseSent();
   assert.equal(sent.length, 1);
-  assert.ok(reporter.isOpen, "the next statement waits");
+  assert.ok(reporter.holdsRequests, "the next statement waits");
   reporter.end();
 });
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
 import { Login } from "../../../src/edge/sql/handover/login.ts";
 import { Successor } from "../../../src/edge/sql/handover/successor.ts";
-import { SessionFollower } from "../../../src/edge/sql/protocol/postgres-wire.ts";
+import { ProtocolState } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { startOf } from "../../../src/edge/sql/protocol/startup-packet.ts";
 import { marker } from "../../../src/edge/sql/text/effects.ts";
 import { message, query, ready } from "../parts/wire-server.ts";
@@ -12,7 +12,7 @@ import { message, query, ready } from "../parts/wire-server.ts";
 /** A string is a simple query. At null the session is idle. */
 function read(...chunks: readonly (Buffer | string | null)[]): StatementHistory {
   const history = new StatementHistory();
-  const follower = new SessionFollower({ fromClient: history });
+  const follower = new ProtocolState({ fromClient: history });
   for (const chunk of chunks)
     if (chunk === null) history.endRound();
     else follower.fromClient(typeof chunk === "string" ? query(chunk) : chunk);
@@ -137,7 +137,7 @@ test("synchronous_commit is read from the options of a connection", () => {
     const packet = Buffer.concat([Buffer.alloc(8), Buffer.from(text)]);
     packet.writeUInt32BE(packet.length, 0);
     packet.writeUInt16BE(3, 4);
-    return startOf(packet).isEarly;
+    return startOf(packet).isAsynchronous;
   };
   assert.equal(start("-c synchronous_commit=off"), true);
   assert.equal(start("-c statement_timeout=0"), false);
@@ -179,7 +179,7 @@ test("a session with countless different words may have called anything, and sti
 
 test("each execution of a prepared statement that sets holdfast.after is noticed", () => {
   const history = read(parse("after", "select set_config('holdfast.after', $1, false)"));
-  const follower = new SessionFollower({ fromClient: history });
+  const follower = new ProtocolState({ fromClient: history });
   for (const name of ["after", "other", "after"]) {
     history.hasNewPosition = false;
     follower.fromClient(bind(name));

@@ -56,7 +56,7 @@ export class ArchiveCatchUp implements MissingWal {
     return this.#places.length > 0 && (await this.#sources(upstream, null, signal)).length > 0;
   }
 
-  async continues(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean> {
+  async coversGap(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean> {
     const { from } = tail;
     this.#attempts = { from, count: from === this.#attempts.from ? this.#attempts.count + 1 : 1 };
     if (this.#places.length === 0 || attemptsMax < this.#attempts.count) return false;

@@ -66,16 +66,16 @@ export async function readLostWrites(
   // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
   const found = await tablesOf(server, [...files.values()], writers, directory).catch(() => null);
   const tables = found?.tables ?? new Map<string, Table>();
-  const isOwn = ({ xid }: LostTransaction) =>
+  const isInternal = ({ xid }: LostTransaction) =>
     changed.has(xid) &&
     [...(changed.get(xid) ?? [])].every((key) => key === "" || tables.get(key)?.isOwn === true);
-  const early = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
+  const asyncCommitSettings = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
   const names = [...tables.values()].flatMap((table) => (table.isOwn ? [] : table.name));
   return {
-    transactions: transactions.map((each) => (isOwn(each) ? { ...each, isOwn: true } : each)),
+    transactions: transactions.map((each) => (isInternal(each) ? { ...each, isOwn: true } : each)),
     tables: names.sort().slice(0, tablesMax),
     rows: found?.rows ?? [],
-    early: early.length > 0,
+    early: asyncCommitSettings.length > 0,
   };
 }
 

@@ -39,7 +39,7 @@ export interface RejoinDeps {
 export interface MissingWal {
   isAvailable(upstream: Upstream, signal: AbortSignal): Promise<boolean>;
   /** Whether the source has all WAL from the end of the member's WAL to the start of the upstream's. */
-  continues(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean>;
+  coversGap(upstream: Upstream, tail: WalTail, signal: AbortSignal): Promise<boolean>;
   /** Supplies such WAL to the member while `follow` runs. */
   supply(upstream: Upstream, onProgress: (text: string) => void, follow: () => Promise<void>): Promise<void>;
 }
@@ -48,7 +48,7 @@ export interface SeedingArchive {
   /** Finds an archived backup that is preferable to copying the primary, or is the only option; null if there is none. */
   find(
     source: { readonly systemId: string; readonly timeline: number },
-    isOnly: boolean,
+    isOnlyOption: boolean,
     signal: AbortSignal,
   ): Promise<ArchivedCopy | null>;
   /** True if the last seed that relied on the archive could not follow its primary. */
@@ -78,11 +78,11 @@ export async function followChecked(
   signal: AbortSignal,
 ): Promise<void> {
   refuseOldEpoch(file, upstream);
-  const ownEnd = await walEndOfStandby(server, file, signal);
+  const localEnd = await walEndOfStandby(server, file, signal);
   const connection = await openUpstream(server, upstream, signal);
   let goal: CatchUpTarget;
   try {
-    const relation = await compareWithUpstream(server, connection, ownEnd);
+    const relation = await compareWithUpstream(server, connection, localEnd);
     if (relation.kind !== "joins")
       throw new DatabaseError(
         "HOLDFAST_PG_DIVERGED",
@@ -126,7 +126,7 @@ export async function rejoinMember(
     const relation = await compareWithUpstream(server, connection, start.end);
     if (
       relation.kind === "joins" ||
-      (relation.kind === "too-old" && (await deps.missingWal.continues(upstream, relation.tail, signal)))
+      (relation.kind === "too-old" && (await deps.missingWal.coversGap(upstream, relation.tail, signal)))
     ) {
       await deps.missingWal.supply(upstream, onProgress, () =>
         followUpstream(server, file, upstream, relation.goal, signal),
@@ -140,8 +140,8 @@ export async function rejoinMember(
       return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
     }
     const directory = await divergedDirectory(deps, lastEpoch);
-    const { own, forkedAt: from } = relation;
-    const lost = await readLostWrites(server, own, { from, to: start.end, directory });
+    const { localHistory, forkedAt: from } = relation;
+    const lost = await readLostWrites(server, localHistory, { from, to: start.end, directory });
     await server.stopFast(signal);
     const tail = { ...relation, endedAt: start.end, lastEpoch, lost, directory };
     return await rejoinDiverged(deps, request, tail, signal);
@@ -165,7 +165,7 @@ function warnOfVersionMismatch(
 }
 
 /** Runs before the base backup, which could not start without binaries of the upstream's major version. */
-async function requirePrograms(server: Server, upstream: Upstream, upstreamVersion: string): Promise<void> {
+async function requireBinaries(server: Server, upstream: Upstream, upstreamVersion: string): Promise<void> {
   await server.files.resolveBinaries(Number.parseInt(upstreamVersion, 10)).catch((cause: Error) => {
     const because = `${upstream.member} runs PostgreSQL ${upstreamVersion}, and its standby ${server.context.conf.member.name} needs the same: ${cause.message}`;
     throw new DatabaseError("HOLDFAST_PG_NOT_FOUND", because, { cause });
@@ -223,7 +223,7 @@ async function rejoinDiverged(
   const { server, file } = deps;
   const { upstream, onProgress } = request;
   const { account } = server.context;
-  const { forkedAt, endedAt, own: history, lastEpoch: epoch, lost, directory } = relation;
+  const { forkedAt, endedAt, localHistory: history, lastEpoch: epoch, lost, directory } = relation;
   const { dataDir } = server;
   const divergence = await saveDivergedWal({
     dataDir,
@@ -237,7 +237,7 @@ async function rejoinDiverged(
   });
   await deps.refreshRetainedData();
   onProgress(`kept ${divergence.transactions.length} diverged transactions in ${directory}`);
-  if (server.context.binaries.pgRewind === null || relation.isTwinTimeline)
+  if (server.context.binaries.pgRewind === null || relation.hasTimelineCollision)
     return seed(deps, request, divergence, signal);
   const connection = await openUpstream(server, upstream, signal);
   try {
@@ -269,7 +269,7 @@ async function seed(
   const slotConnection = await openUpstream(server, upstream, signal);
   try {
     const upstreamVersion = await slotConnection.serverVersion();
-    await requirePrograms(server, upstream, upstreamVersion);
+    await requireBinaries(server, upstream, upstreamVersion);
     warnOfVersionMismatch(server, upstream, upstreamVersion, onProgress);
     await slotConnection.reserveWal().catch((error: Error) => {
       signal.throwIfAborted();
@@ -282,7 +282,7 @@ async function seed(
     const { archive, backoff } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
-    const isCopied = await copyNeighbour(deps, { ...request, systemId, withoutWal }, signal);
+    const isCopied = await seedFromNeighbour(deps, { ...request, systemId, withoutWal }, signal);
     // Damaged pages may be in the archive too.
     const mayUseArchive = !isCopied && !request.replace && !archive.isOutdated;
     const archived = mayUseArchive ? await archive.find(source, backoff.hasFailed, signal) : null;
@@ -308,7 +308,7 @@ async function seed(
 }
 
 /** Seeds from a nearby standby, once. If that fails, or the member then cannot follow the upstream, the retry uses another source. */
-async function copyNeighbour(
+async function seedFromNeighbour(
   { server, file, backoff }: RejoinDeps,
   request: RejoinRequest & { readonly systemId: string; readonly withoutWal: boolean },
   signal: AbortSignal,

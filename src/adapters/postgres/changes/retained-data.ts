@@ -18,7 +18,7 @@ export class RetainedData {
   readonly #dataDiskDirectory: string;
   readonly #task = new BackgroundTask();
   /** The parsed transaction list of each directory; null if there is nothing to report. */
-  readonly #known = new Map<string, DivergedWrites | null>();
+  readonly #writesByDirectory = new Map<string, DivergedWrites | null>();
   divergedWrites: readonly DivergedWrites[] = [];
   /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
   unreadableDataMessage = "";
@@ -46,11 +46,11 @@ export class RetainedData {
   async scan(): Promise<void> {
     const names = (await readdir(this.#directory).catch(() => [])).sort().reverse();
     for (const name of names) {
-      if (this.#known.has(name)) continue;
+      if (this.#writesByDirectory.has(name)) continue;
       const tail = await readDivergedWrites(join(this.#directory, name), name);
-      if (tail !== undefined) this.#known.set(name, tail);
+      if (tail !== undefined) this.#writesByDirectory.set(name, tail);
     }
-    this.divergedWrites = names.flatMap((name) => this.#known.get(name) ?? []).slice(0, shownMax);
+    this.divergedWrites = names.flatMap((name) => this.#writesByDirectory.get(name) ?? []).slice(0, shownMax);
     const onDataDisk = (await readdir(this.#dataDiskDirectory).catch(() => [])).map((name) =>
       join(this.#dataDiskDirectory, name),
     );
@@ -87,13 +87,13 @@ async function preRestoreDiagnostic(directories: readonly string[]): Promise<Mem
   const isUndone = await readFile(join(directories.at(-1) ?? "", beforeRestoreMarker), "utf8")
     .then((text) => JSON.parse(text).isUndone === true)
     .catch(() => false);
-  const [what, back] = isUndone
+  const [subject, undoEffect] = isUndone
     ? ['the data that "restore --back" replaced', "again would restore that data"]
     : ["its data from before a restore", "undoes the last restore only"];
   return {
     key: "before-restore",
     urgency: null,
-    text: `${what} is kept in ${directories.at(-1)}${directories.length > 1 ? `, older data in ${directories.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each directory is as large as the data; "holdfast restore --back --reason REASON" ${back}, and needs the member that carried it out to be primary`,
+    text: `${subject} is kept in ${directories.at(-1)}${directories.length > 1 ? `, older data in ${directories.slice(0, -1).join(" and ")}` : ""}; delete what you no longer need, because each directory is as large as the data; "holdfast restore --back --reason REASON" ${undoEffect}, and needs the member that carried it out to be primary`,
   };
 }
 

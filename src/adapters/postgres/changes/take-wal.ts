@@ -97,10 +97,10 @@ export async function takeWal(
   const isOutOfTime = () => transferMaxMs < performance.now() - begunAt;
   const localTimeline = history.at(-1)?.timeline ?? firstChunk.timeline;
   // Write the newest history file first. PostgreSQL probes timelines upwards, so it finds them all once the lowest exists.
-  for (let each = firstChunk.timeline; localTimeline < each; each--)
+  for (let timeline = firstChunk.timeline; localTimeline < timeline; timeline--)
     await writeDurable(
-      join(walDir, historyFileName(each)),
-      historyOf(each, firstChunk.history),
+      join(walDir, historyFileName(timeline)),
+      historyOf(timeline, firstChunk.history),
       server.context.account,
     );
   try {
@@ -109,8 +109,8 @@ export async function takeWal(
       // The first segment of a timeline also has what its parent wrote there.
       let at = timeline === localTimeline ? localEnd : begin - (begin % segmentBytes);
       while (at < Math.min(end, goal) && !isOutOfTime()) {
-        const known = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
-        const piece = known.length > 0 ? known : (await request.read(at, chunkBytes, signal)).bytes;
+        const prefetched = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
+        const piece = prefetched.length > 0 ? prefetched : (await request.read(at, chunkBytes, signal)).bytes;
         const bytes = piece.subarray(0, Math.min(end, goal) - at);
         if (bytes.length === 0) throw refuse(`the WAL copy ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);

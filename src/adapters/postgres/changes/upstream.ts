@@ -33,9 +33,9 @@ export type HistoryRelation =
   | {
       readonly kind: "diverged";
       readonly forkedAt: Lsn;
-      readonly own: readonly TimelineRange[];
+      readonly localHistory: readonly TimelineRange[];
       /** Two timelines have the same number. pg_rewind compares only numbers, and would mistake one for the other. */
-      readonly isTwinTimeline: boolean;
+      readonly hasTimelineCollision: boolean;
       readonly because: string;
     }
   /** The data belongs to another database system. */
@@ -45,13 +45,13 @@ export type HistoryRelation =
 const comparedBytes = 16 * 1024;
 
 /**
- * Compares the histories. `ownEnd` must be read before the call. The upstream sends only flushed WAL, so a member that is ahead
+ * Compares the histories. `localEnd` must be read before the call. The upstream sends only flushed WAL, so a member that is ahead
  * of the position that it reports has diverged.
  */
 export async function compareWithUpstream(
   server: Server,
   connection: ReplicationConnection,
-  ownEnd: Lsn,
+  localEnd: Lsn,
 ): Promise<HistoryRelation> {
   const { dataDir } = server;
   const identity = await connection.identify();
@@ -64,25 +64,25 @@ export async function compareWithUpstream(
   const text = await connection.timelineHistory(identity.timeline);
   const upstreamHistory = truncateHistory(
     parseHistory(identity.timeline, text),
-    Math.max(identity.position, ownEnd),
+    Math.max(identity.position, localEnd),
   );
-  const own = readOwnHistory(dataDir, ownEnd);
-  const { common, forkedAt } = compareHistories(own, upstreamHistory);
+  const localHistory = readOwnHistory(dataDir, localEnd);
+  const { common, forkedAt } = compareHistories(localHistory, upstreamHistory);
   if (forkedAt !== null) {
-    const because = `diverged: the histories differ from ${formatLsn(forkedAt)} on, and its own ends at ${formatLsn(ownEnd)}`;
-    return { kind: "diverged", forkedAt, own, isTwinTimeline: false, because };
+    const because = `diverged: the histories differ from ${formatLsn(forkedAt)} on, and its own ends at ${formatLsn(localEnd)}`;
+    return { kind: "diverged", forkedAt, localHistory, hasTimelineCollision: false, because };
   }
   const goal = { timeline: identity.timeline, position: identity.position };
   if (common === null) return { kind: "joins", goal };
-  if (identity.position < ownEnd)
+  if (identity.position < localEnd)
     return {
       kind: "diverged",
       forkedAt: identity.position,
-      own,
-      isTwinTimeline: true,
-      because: `diverged: its own WAL ends at ${formatLsn(ownEnd)}, ahead of the upstream's ${formatLsn(identity.position)}`,
+      localHistory,
+      hasTimelineCollision: true,
+      because: `diverged: its own WAL ends at ${formatLsn(localEnd)}, ahead of the upstream's ${formatLsn(identity.position)}`,
     };
-  return compareBytes(dataDir, connection, common, own, goal);
+  return compareBytes(dataDir, connection, common, localHistory, goal);
 }
 
 /**
@@ -93,7 +93,7 @@ async function compareBytes(
   dataDir: string,
   connection: ReplicationConnection,
   common: TimelineRange,
-  own: readonly TimelineRange[],
+  localHistory: readonly TimelineRange[],
   goal: CatchUpTarget,
 ): Promise<HistoryRelation> {
   const walDir = join(dataDir, "pg_wal");
@@ -122,8 +122,8 @@ async function compareBytes(
   return {
     kind: "diverged",
     forkedAt: common.begin,
-    own,
-    isTwinTimeline: true,
+    localHistory,
+    hasTimelineCollision: true,
     because: `diverged: its timeline ${timeline} differs from the upstream's timeline of that number, at or after ${formatLsn(common.begin)}`,
   };
 }

@@ -63,8 +63,8 @@ export interface BackupWalRange {
 }
 
 export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal): Promise<void> {
-  const { folder } = request;
-  const sink = new DirectorySink(folder, request.tablespaces, request.account, request.withManifest);
+  const { folder: directory } = request;
+  const sink = new DirectorySink(directory, request.tablespaces, request.account, request.withManifest);
   try {
     await sink.begin();
     await streamBaseBackup({ withWal: true, ...request }, sink, signal);
@@ -75,7 +75,7 @@ export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal
     if (error instanceof DatabaseError) throw error;
     const text = error instanceof Error ? error.message : String(error);
     const advice = adviceFor((error as NodeJS.ErrnoException).code);
-    throw new DatabaseError("HOLDFAST_PG_SEED", `the base backup into ${folder} failed: ${text}${advice}`, {
+    throw new DatabaseError("HOLDFAST_PG_SEED", `the base backup into ${directory} failed: ${text}${advice}`, {
       retryable: true,
       cause: error,
     });
@@ -99,7 +99,7 @@ export async function streamBaseBackup(
     stall.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
   }, stallTimeoutMs);
   let totalBytes = 0;
-  const ends: Lsn[] = [];
+  const boundaries: Lsn[] = [];
   let isBegun = false;
   try {
     const options = [
@@ -116,13 +116,13 @@ export async function streamBaseBackup(
       onRow: (fields, resultSet) => {
         // The three result sets contain the start LSN, the tablespaces and the end LSN.
         if (resultSet === 1) totalBytes += Number(fields[2] ?? 0) * 1024;
-        else ends.push(parseLsn(fields[0] ?? ""));
+        else boundaries.push(parseLsn(fields[0] ?? ""));
       },
       onCopy: async (message) => {
         isWriting = true;
         // PostgreSQL 15 and later: n = new archive, m = manifest, d = data, p = progress.
         const kind = String.fromCharCode(message[0] as number);
-        if (kind === "n" && !isBegun) onBegin?.(ends[0] ?? 0);
+        if (kind === "n" && !isBegun) onBegin?.(boundaries[0] ?? 0);
         isBegun = true;
         if (kind === "n") await sink.beginArchive(message.toString("utf8", 1, message.indexOf(0, 1)));
         if (kind === "m") await sink.beginManifest();
@@ -132,7 +132,7 @@ export async function streamBaseBackup(
         stallTimer.refresh();
       },
     });
-    const [begin = 0, end = 0] = ends;
+    const [begin = 0, end = 0] = boundaries;
     return { begin, end };
   } finally {
     clearTimeout(stallTimer);

@@ -252,7 +252,7 @@ export class Commits {
     // The polls before backends are terminated last several times as long as a released commit takes on a busy machine, and a fraction
     // of the time that a lease leaves for a freeze.
     let roundsLeft = 40;
-    let suspects: ReadonlySet<number> | null = null;
+    let unconfirmedPids: ReadonlySet<number> | null = null;
     await until(
       async () => {
         const rows: readonly { pid: number; idle: boolean; waits: boolean }[] =
@@ -261,12 +261,12 @@ export class Commits {
           .filter((row) => !row.idle && !(row.waits && isAsleep(row.pid)))
           .map((row) => row.pid);
         // Backends that appeared after the first poll started under the freeze.
-        const before: ReadonlySet<number> = suspects ?? new Set(unsettled);
-        suspects = new Set(unsettled.filter((pid) => before.has(pid)));
-        if (suspects.size === 0) return true;
+        const before: ReadonlySet<number> = unconfirmedPids ?? new Set(unsettled);
+        unconfirmedPids = new Set(unsettled.filter((pid) => before.has(pid)));
+        if (unconfirmedPids.size === 0) return true;
         roundsLeft -= 1;
         if (roundsLeft <= 0)
-          for (const pid of suspects) await this.#server.query("select pg_terminate_backend($1)", [pid]);
+          for (const pid of unconfirmedPids) await this.#server.query("select pg_terminate_backend($1)", [pid]);
         return undefined;
       },
       2,

@@ -22,8 +22,8 @@ export function readOwnHistory(dataDir: string, end: Lsn): readonly TimelineRang
  */
 export function unwrittenHistories(dataDir: string, end: Lsn): readonly string[] {
   const directory = readWalDirectory(dataDir);
-  const own = writtenHistoryOf(directory, end).at(-1)?.timeline ?? 1;
-  const newestUsed = Math.max(own, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
+  const current = writtenHistoryOf(directory, end).at(-1)?.timeline ?? 1;
+  const newestUsed = Math.max(current, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
   return directory.histories
     .map((history) => history.at(-1)?.timeline ?? 1)
     .filter((timeline) => newestUsed < timeline)
@@ -55,10 +55,10 @@ function writtenHistoryOf(
   { files, histories, segmentBytes }: WalDirectory,
   end: Lsn,
 ): readonly TimelineRange[] {
-  const cut = histories.map((history) => truncateHistory(history, end));
+  const truncated = histories.map((history) => truncateHistory(history, end));
   const isWritten = (history: readonly TimelineRange[]) =>
     files.has(segmentName(history.at(-1)?.timeline ?? 1, Math.max(0, end - 1), segmentBytes));
-  return cut.find(isWritten) ?? cut[0] ?? [];
+  return truncated.find(isWritten) ?? truncated[0] ?? [];
 }
 
 /**
@@ -67,8 +67,8 @@ function writtenHistoryOf(
  */
 export function readFork(dataDir: string, timeline: number): TimelineFork | null {
   const text = historyText(join(dataDir, "pg_wal"), timeline);
-  const [parent, own] = parseHistory(timeline, text).slice(-2);
-  return parent && own ? { timeline, parent: parent.timeline, at: own.begin } : null;
+  const [parent, child] = parseHistory(timeline, text).slice(-2);
+  return parent && child ? { timeline, parent: parent.timeline, at: child.begin } : null;
 }
 
 /** The content of a history file for the fork's timeline, or null if this member does not know the parent's history. */
@@ -192,24 +192,24 @@ export function truncateHistory(history: readonly TimelineRange[], end: Lsn): re
 export interface HistoryComparison {
   /** The last timeline that both histories share, or null if they share none. */
   readonly common: TimelineRange | null;
-  /** Where the histories diverge, or null if `own` is part of `upstream`'s. */
+  /** Where the histories diverge, or null if `current` is part of `upstream`'s. */
   readonly forkedAt: Lsn | null;
 }
 
 /** Both histories end where the WAL of their member ends. */
 export function compareHistories(
-  own: readonly TimelineRange[],
+  localHistory: readonly TimelineRange[],
   upstream: readonly TimelineRange[],
 ): HistoryComparison {
   let common: TimelineRange | null = null;
-  for (const [index, local] of own.entries()) {
+  for (const [index, local] of localHistory.entries()) {
     const remote = upstream[index];
     if (remote === undefined || remote.timeline !== local.timeline || remote.begin !== local.begin)
       return { common, forkedAt: Math.min(local.begin, remote?.begin ?? local.begin) };
     common = { ...local, end: Math.min(local.end, remote.end) };
     if (remote.end < local.end) return { common, forkedAt: remote.end };
     // The member's history switches to another timeline, while the upstream's stays on this one beyond that point.
-    if (local.end < remote.end && index + 1 < own.length) return { common, forkedAt: local.end };
+    if (local.end < remote.end && index + 1 < localHistory.length) return { common, forkedAt: local.end };
   }
   return { common, forkedAt: null };
 }

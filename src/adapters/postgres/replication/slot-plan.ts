@@ -32,21 +32,21 @@ export interface Slot extends PhysicalSlot {
 
 /** A change to a slot. Only physical slots are created, and a new one retains nothing until a client uses it. */
 export interface SlotChange {
-  readonly kind: "make" | "drop" | "make-again";
+  readonly kind: "create" | "drop" | "recreate";
   readonly name: string;
 }
 
 /** A member's role in slot management at one inspection. */
 export type SlotRole =
-  | "leads"
+  | "primary"
   /** A standby that streams from the primary of its epoch. */
-  | "follows"
+  | "streaming"
   /** A sealed standby may be the next primary, so its slots are left unchanged. */
-  | "waits";
+  | "detached";
 
 export function slotRoleOf(epoch: number, isStandby: boolean, streams: boolean): SlotRole {
-  if (epoch === 0 || (isStandby && !streams)) return "waits";
-  return isStandby ? "follows" : "leads";
+  if (epoch === 0 || (isStandby && !streams)) return "detached";
+  return isStandby ? "streaming" : "primary";
 }
 
 /** Consumers stop waiting for a standby that has not used its slot for this long. */
@@ -79,10 +79,10 @@ export function planPrimarySlots(
     if (!slot?.isActive) idle.set(name, before.get(name) ?? now);
     const idleMs = now - (idle.get(name) ?? now);
     if (idleMs < awaitedForMs) awaited.add(name);
-    if (slot === undefined) changes.push({ kind: "make", name });
+    if (slot === undefined) changes.push({ kind: "create", name });
     // SLOT-4
     else if (retainsWalWhileInactive(slot) && (slot.status === "lost" || retainedForMs < idleMs))
-      changes.push({ kind: "make-again", name });
+      changes.push({ kind: "recreate", name });
   }
   return { changes, idle, awaited };
 }
@@ -94,8 +94,8 @@ export function planStandbySlots(
 ): readonly SlotChange[] {
   return peerSlots.flatMap((name): readonly SlotChange[] => {
     const slot = findPhysical(slots, name);
-    if (slot === undefined) return [{ kind: "make", name }];
-    return retainsWalWhileInactive(slot) ? [{ kind: "make-again", name }] : [];
+    if (slot === undefined) return [{ kind: "create", name }];
+    return retainsWalWhileInactive(slot) ? [{ kind: "recreate", name }] : [];
   });
 }
 
@@ -116,7 +116,7 @@ export async function changeSlots(
   changes: readonly SlotChange[],
 ): Promise<void> {
   for (const { kind, name } of changes) {
-    if (kind !== "make") await server.query("select pg_drop_replication_slot($1)", [name]);
+    if (kind !== "create") await server.query("select pg_drop_replication_slot($1)", [name]);
     if (kind !== "drop") await server.query("select pg_create_physical_replication_slot($1)", [name]);
   }
 }

@@ -85,7 +85,7 @@ const publishedWithinMs = 5000;
 /** Staggers the restarts of standbys. */
 const restartStaggerMs = 5000;
 /** Prevents a restart loop for a slot that the standby cannot synchronize. */
-const copyAgainAfterMs = 300_000;
+const copyRetryAfterMs = 300_000;
 
 /** Matches a subscription's table synchronization slots. They exist only during the initial copy, which restarts if interrupted. */
 const isTableSyncSlot = (name: string) => /^pg_\d+_sync_\d+_\d+$/.test(name);
@@ -197,18 +197,18 @@ export class Slots {
     if (row === undefined) return;
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.
-    const own = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
-    this.#localNames = own.map(({ name }) => name).slice(0, namesMax);
+    const localSlots = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
+    this.#localNames = localSlots.map(({ name }) => name).slice(0, namesMax);
     if (!row.standby) this.lost = this.#publishedNames = [];
     this.inactiveSlotDiagnostic = row.standby ? null : inactiveSlotDiagnostic(this.#server, slots);
     const role = slotRoleOf(state.epoch, row.standby, row.follows);
     switch (role) {
-      case "leads":
+      case "primary":
         if (row.isLogical) await this.#reconcilePrimary(state, slots, row.version);
         return this.#publish(state.epoch, slots);
-      case "follows":
+      case "streaming":
         return this.#reconcileStandby(state, slots, row);
-      case "waits":
+      case "detached":
         return;
       default:
         return role satisfies never;
@@ -327,7 +327,7 @@ export class Slots {
     const copies = await this.#logicalSync.sync(upstream, names, this.#closing.signal);
     const now = this.#now();
     const missing = this.#logicalSync.missing.filter(
-      (name) => copyAgainAfterMs < now - (this.#copiedAt.get(name) ?? Number.NEGATIVE_INFINITY),
+      (name) => copyRetryAfterMs < now - (this.#copiedAt.get(name) ?? Number.NEGATIVE_INFINITY),
     );
     state.missingSince = missing.length === 0 ? null : (state.missingSince ?? now);
     const standbys = store.members.filter((one) => one !== primary);
@@ -352,9 +352,9 @@ export class Slots {
 
   #requestSlot({ epoch }: EpochState, slot: string, database = ""): void {
     const current = this.#server.files.role();
-    const isRight =
+    const isCurrent =
       (current.slot ?? "") === slot && (slot === "" || databaseIn(current.conninfo) === database);
-    this.wanted = isRight ? null : { epoch, slot, database };
+    this.wanted = isCurrent ? null : { epoch, slot, database };
   }
 
   #awaitStandbys({ epoch }: EpochState, awaited: ReadonlySet<string>): void {

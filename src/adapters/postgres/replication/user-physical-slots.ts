@@ -35,26 +35,26 @@ export class UserPhysicalSlots {
 
   /** To be called on a standby that streams. `published`: the slots of its primary. */
   async sync(published: readonly string[], slots: readonly PhysicalSlot[]): Promise<void> {
-    const own = slots.filter(({ isLogical }) => !isLogical);
+    const physical = slots.filter(({ isLogical }) => !isLogical);
     for (const name of published) {
       this.#published.add(name);
-      const slot = own.find((one) => one.name === name);
-      if (slot === undefined) await this.#change("make", name);
+      const slot = physical.find((one) => one.name === name);
+      if (slot === undefined) await this.#change("create", name);
       else if (!slot.isActive && slot.keepsFrom !== null && (await this.#isLeftOver(slot.keepsFrom)))
-        await this.#change("make-again", name);
+        await this.#change("recreate", name);
     }
     for (const name of this.#published) {
       if (published.includes(name)) continue;
       this.#published.delete(name);
-      if (own.some((one) => one.name === name && !one.isActive && one.keepsFrom === null))
+      if (physical.some((one) => one.name === name && !one.isActive && one.keepsFrom === null))
         await this.#change("drop", name);
     }
   }
 
   /** MOVING-2. Whether a position is from before the current timeline. */
-  async #isLeftOver(keepsFrom: string): Promise<boolean> {
+  async #isLeftOver(restartLsn: string): Promise<boolean> {
     const [current] = readOwnHistory(this.#server.dataDir, await positionOfStandby(this.#server)).slice(-1);
-    return current !== undefined && parseLsn(keepsFrom) < current.begin;
+    return current !== undefined && parseLsn(restartLsn) < current.begin;
   }
 
   #change(kind: SlotChange["kind"], name: string): Promise<void> {

@@ -56,10 +56,10 @@ export class WalRetention {
   }
 
   #needsWal({ inserted, replicas }: Pick<MemberInspection, "inserted" | "replicas">): boolean {
-    const { store, member: own } = this.#server.context.conf;
+    const { store, member: self } = this.#server.context.conf;
     const confirming = replicas.filter(({ isMute }) => !isMute);
     const isAbsent = store.members.some(
-      ({ name }) => name !== own.name && confirming.every(({ member }) => member !== name),
+      ({ name }) => name !== self.name && confirming.every(({ member }) => member !== name),
     );
     // A flush position of 0 means that it is older than every position that recent inspections recorded.
     const isLagging = isAbsent || confirming.some(({ flushed }) => flushed + behindMinBytes < inserted);

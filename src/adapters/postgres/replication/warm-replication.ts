@@ -75,7 +75,7 @@ export class WarmReplication {
   readonly #replies: Reply[] = [];
   #pollTimer: NodeJS.Timeout | undefined;
   #prefetchTimer: NodeJS.Timeout | undefined;
-  #localEnd: LocalWalEnd | null = null;
+  #localWal: LocalWalEnd | null = null;
   /**
    * The standby's own WAL in messages for its receiver. They are built in advance, because every commit waits for that
    * receiver.
@@ -167,15 +167,15 @@ export class WarmReplication {
    * next timeline. So that timeline is requested at once; if it is too early, this costs a line in the upstream's log.
    */
   prefetch(from: LocalWalEnd): void {
-    if (this.#localEnd !== null || this.#isClosed) return;
+    if (this.#localWal !== null || this.#isClosed) return;
     this.#localMessages = [...localWalMessages(from)];
-    this.#localEnd = from;
+    this.#localWal = from;
     this.#prefetchTimer = setTimeout(() => this.close(), prefetchMaxMs);
     this.#requestStream(from.timeline + 1);
   }
 
   #requestStream(timeline: number): void {
-    const { segment, end } = this.#localEnd as LocalWalEnd;
+    const { segment, end } = this.#localWal as LocalWalEnd;
     this.#timeline = timeline;
     this.#request("history", `TIMELINE_HISTORY ${timeline}`);
     // The first segment of the new timeline is the one that contains the fork.
@@ -194,7 +194,7 @@ export class WarmReplication {
   }
 
   get isPrefetching(): boolean {
-    return this.#localEnd !== null && !this.#isClosed;
+    return this.#localWal !== null && !this.#isClosed;
   }
 
   #request(to: Reply["to"], text: string): void {
@@ -228,18 +228,18 @@ export class WarmReplication {
     if (reply.to === "history" && !reply.isRefused) this.#history = Buffer.concat(reply.parts);
     if (reply.to === "start" && this.#pollTimer !== undefined) throw new Error("the upstream refused");
     if (reply.to === "start") this.#pollForPromotion();
-    if (reply.to === "identify" && this.#localEnd === null) this.#wake();
+    if (reply.to === "identify" && this.#localWal === null) this.#wake();
   }
 
   #onIdentity([systemId, timeline]: readonly (string | null)[]): void {
     this.#systemId = systemId ?? "";
-    if (this.#localEnd === null || this.#timeline > 0 || Number(timeline) <= this.#localEnd.timeline) return;
+    if (this.#localWal === null || this.#timeline > 0 || Number(timeline) <= this.#localWal.timeline) return;
     clearInterval(this.#pollTimer);
     this.#requestStream(Number(timeline));
   }
 
   #buffer(received: Message): void {
-    const { end } = this.#localEnd as LocalWalEnd;
+    const { end } = this.#localWal as LocalWalEnd;
     const each = walFrom(received, end);
     if (each === null) return;
     this.#hasNewWal ||= isWal(received);
@@ -295,7 +295,7 @@ export class WarmReplication {
       else if (history && Number(history[1]) === this.#timeline) receiver.write(this.#require(this.#history));
       else if (start) {
         const lsn = parseLsn(start[1] as string);
-        const from = this.#localEnd;
+        const from = this.#localWal;
         const fork = parseHistory(this.#timeline, this.#historyText).at(-2);
         if (from === null || lsn !== from.segment || fork === undefined || fork.end < from.end)
           throw new Error("the WAL receiver requested WAL that was not buffered");
@@ -372,7 +372,7 @@ export class WarmReplication {
 
   /** Builds the IDENTIFY_SYSTEM response, because the upstream's own may predate its promotion. */
   #identity(): Buffer {
-    const { end } = this.#localEnd as LocalWalEnd;
+    const { end } = this.#localWal as LocalWalEnd;
     const row = { systemid: this.#systemId, timeline: String(this.#timeline), xlogpos: formatLsn(end) };
     return Buffer.concat([textRow(row), message("C", Buffer.from("IDENTIFY_SYSTEM\0")), readyForQuery]);
   }

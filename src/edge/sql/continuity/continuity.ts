@@ -41,19 +41,19 @@ export class Continuity {
   /** CONTINUITY-9. The read in flight that bypasses the tracker, if any. */
   #read: PlainRead | null = null;
   /** Set from the loss of a session until the client is served again. */
-  #lost: Interruption | null = null;
+  #interruption: Interruption | null = null;
   #recovery: Recovery | null = null;
   /** The bytes that the client has sent during the recovery. */
   #queued = "";
   #toServer = "";
   #toClient = "";
-  #end: RecoveryEnd | null = null;
+  #recoveryEnd: RecoveryEnd | null = null;
   /** The ParameterStatus values that the client has received since its login. */
   readonly #parameters = new Map<string, string>();
   /** Only a report has the defaults that the session began with, which may have changed by the time of a failover. */
   #needsFirstReport = true;
-  #isWarned = false;
-  #wasCutShort = false;
+  #hasCrashWarning = false;
+  #wasLostMidMessage = false;
   #reportAt: InstantMs;
   #reportPauseMs = reportEveryMs;
 
@@ -65,22 +65,22 @@ export class Continuity {
   }
 
   get isRecovering(): boolean {
-    return this.#lost !== null;
+    return this.#interruption !== null;
   }
 
   /** Whether the session is still tracked. If not, bytes are only forwarded, and the session cannot be recovered. */
-  get isFollowing(): boolean {
-    return this.#lost !== null || this.#tracker.isInStep;
+  get isTracking(): boolean {
+    return this.#interruption !== null || this.#tracker.isInSync;
   }
 
   /** During a recovery, whether the interrupted transaction may have committed. */
   get mayHaveCommitted(): boolean {
-    return this.#lost !== null && this.#lost.commit.kind !== "none";
+    return this.#interruption !== null && this.#interruption.commit.kind !== "none";
   }
 
   /** During a recovery, whether a transaction block was interrupted. */
   get hasOpenBlock(): boolean {
-    return this.#lost?.transaction.isInBlock === true;
+    return this.#interruption?.transaction.isInBlock === true;
   }
 
   /** CONTINUITY-13. PostgreSQL has ended the session because the edge's commit was late. */
@@ -93,8 +93,8 @@ export class Continuity {
    * notice to one.
    */
   get loss(): SessionLoss {
-    if (this.#isWarned) return "warned";
-    return this.#wasCutShort ? "exited" : "other";
+    if (this.#hasCrashWarning) return "warned";
+    return this.#wasLostMidMessage ? "exited" : "other";
   }
 
   /** Whether a client request or the edge's COMMIT is held until PostgreSQL responds. */
@@ -109,7 +109,7 @@ export class Continuity {
 
   /** Messages of the client are held until the rest of their request arrives, or `sendPartial` is called. */
   get hasPartial(): boolean {
-    return this.#lost === null && this.#tracker.queue.hasPartial;
+    return this.#interruption === null && this.#tracker.queue.hasPartial;
   }
 
   /**
@@ -136,14 +136,14 @@ export class Continuity {
 
   /** Returns the outcome of the recovery that has finished since the last call, or null if none has. */
   takeEnd(): RecoveryEnd | null {
-    const end = this.#end;
-    this.#end = null;
+    const end = this.#recoveryEnd;
+    this.#recoveryEnd = null;
     return end;
   }
 
   /** CONTINUITY-9. Returns true if the caller must forward `chunk` unchanged instead of calling `fromClient`. */
   beginRead(chunk: string): boolean {
-    if (this.#read !== null || this.#lost !== null || !this.#tracker.isAtRest) return false;
+    if (this.#read !== null || this.#interruption !== null || !this.#tracker.allowsFastPath) return false;
     this.#read = PlainRead.of(chunk, this.#tracker.execution.state, this.#owner.budget);
     return this.#read !== null;
   }
@@ -170,7 +170,7 @@ export class Continuity {
 
   fromClient(chunk: string): void {
     this.#trackRead();
-    if (this.#lost === null) this.#tracker.fromClient(chunk);
+    if (this.#interruption === null) this.#tracker.fromClient(chunk);
     else this.#queued += chunk;
   }
 
@@ -201,7 +201,7 @@ export class Continuity {
   }
 
   /** Records a cancel request, so that the statement is not replayed if the session is lost before the cancellation takes effect. */
-  cancels(): void {
+  cancelRequested(): void {
     this.#trackRead();
     if (this.#tracker.pending.size > 0) this.#tracker.execution.transaction.isCancelled = true;
   }
@@ -216,11 +216,11 @@ export class Continuity {
 
   /** Handles a cancel request during a recovery. Returns false if the connection must be closed. */
   cancelQueued(): boolean {
-    if (this.#queued === "") return this.#lost?.pending.length === 0;
+    if (this.#queued === "") return this.#interruption?.pending.length === 0;
     const queue = new RequestQueue();
     queue.receive(this.#queued);
-    const isOne = queue.next?.text === this.#queued && "SQ".includes(queue.next.messages.at(-1)?.type ?? "-");
-    if (!isOne || this.#lost?.hasWork) return false;
+    const isSingleRequest = queue.next?.text === this.#queued && "SQ".includes(queue.next.messages.at(-1)?.type ?? "-");
+    if (!isSingleRequest || this.#interruption?.hasWork) return false;
     this.#queued = "";
     this.#toClient += cancelled.toString("latin1");
     return true;
@@ -229,29 +229,29 @@ export class Continuity {
   /** Handles the loss of the session. Returns the state to restore in a new session, or an `Obstacle` if recovery is impossible. */
   interrupt(): Restore | Obstacle {
     this.#trackRead();
-    if (this.#lost === null) {
-      this.#wasCutShort = this.#tracker.isInServerMessage;
-      const lost = assess(this.#tracker);
-      if ("because" in lost) return lost;
-      this.#lost = lost;
+    if (this.#interruption === null) {
+      this.#wasLostMidMessage = this.#tracker.isInServerMessage;
+      const interruption = assess(this.#tracker);
+      if ("because" in interruption) return interruption;
+      this.#interruption = interruption;
       this.#queued = this.#tracker.queue.unsent;
     } else this.#tracker.execution.transaction.dropJournal();
     this.#recovery = null;
     this.#toServer = "";
-    this.#tracker = this.#track(this.#lost.state.beforeTransaction());
+    this.#tracker = this.#track(this.#interruption.state.beforeTransaction());
     return this.#tracker.execution.state.restore;
   }
 
   /** Continues in a new session, after a switchover or after `interrupt`. `parameters` are the new session's ParameterStatus values. */
   resume(failover: Failover, parameters: ReadonlyMap<string, string>): void {
-    this.#isWarned = false;
+    this.#hasCrashWarning = false;
     this.#tracker.execution.timeline = null;
     const { sequences } = this.#tracker.execution.state;
-    if (sequences !== null) sequences.isCarried = true;
-    if (this.#lost === null) return;
+    if (sequences !== null) sequences.isInherited = true;
+    if (this.#interruption === null) return;
     for (const [name, value] of parameters)
       if ((this.#parameters.get(name) ?? value) !== value) this.#outOfBand(wire("S", `${name}\0${value}\0`));
-    this.#recovery = new Recovery(this.#lost, this.#tracker, failover, (text) => {
+    this.#recovery = new Recovery(this.#interruption, this.#tracker, failover, (text) => {
       this.#toServer += text;
     });
     this.#advance(this.#recovery, "");
@@ -261,16 +261,16 @@ export class Continuity {
   close(): void {
     this.#trackRead();
     this.#tracker.execution.transaction.dropJournal();
-    this.#lost?.transaction.dropJournal();
+    this.#interruption?.transaction.dropJournal();
   }
 
   #advance(recovery: Recovery, chunk: string): void {
     const end = recovery.advance(chunk);
-    this.#end = end;
+    this.#recoveryEnd = end;
     if (end === null || end.kind === "closed") return;
-    this.#lost?.transaction.dropJournal();
+    this.#interruption?.transaction.dropJournal();
     const queued = this.#queued;
-    this.#lost = this.#recovery = null;
+    this.#interruption = this.#recovery = null;
     this.#queued = "";
     this.#toClient += end.toClient;
     this.#tracker.fromClient(end.requests + queued);
@@ -296,7 +296,7 @@ export class Continuity {
    * replayed statements.
    */
   #outOfBand(text: string): void {
-    this.#isWarned ||= text[0] === "N" && text.includes(crashWarning);
+    this.#hasCrashWarning ||= text[0] === "N" && text.includes(crashWarning);
     const isParameter = text[0] === "S" && uint32At(text, 1) === text.length - 1;
     if (isParameter) {
       const name = stringAt(text, 5);

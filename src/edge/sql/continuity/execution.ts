@@ -103,8 +103,8 @@ export class Execution {
     } else if (type === "E") {
       const portal = this.#portals.get(nameAt(text, 5));
       for (const statement of portal?.parse?.statements ?? [opaque]) {
-        this.#ran(statement);
-        this.#succeeded(statement, response, statement.kind === "setting" && portal ? repeated(portal) : "");
+        this.#recordExecution(statement);
+        this.#succeeded(statement, response, statement.kind === "setting" && portal ? messagesToRepeat(portal) : "");
       }
     }
   }
@@ -112,18 +112,18 @@ export class Execution {
   /** Handles a CommandComplete in the response to a Query. */
   completedInQuery({ statements }: ClientMessage, response: string): void {
     const statement = statements[this.#completed++] ?? opaque;
-    this.#ran(statement);
+    this.#recordExecution(statement);
     const command = statement.kind === "setting" ? parse("", statement.sql) : "";
     this.#succeeded(statement, response, command && command + bind("", "") + execute(""));
   }
 
   failed({ type, text, statements }: ClientMessage): void {
-    this.transaction.hasUndone = true;
+    this.transaction.hasRolledBack = true;
     if (type === "P" && text[5] === "\0") this.state.prepare("");
     // Not all effects of a function are rolled back: a session-level advisory lock stays.
     const executed =
       type === "E" ? this.predict([{ type, text, statements }]) : statements.slice(this.#completed);
-    if (type === "E" || type === "Q") for (const one of executed) if (one !== "sync") this.#ran(one);
+    if (type === "E" || type === "Q") for (const one of executed) if (one !== "sync") this.#recordExecution(one);
   }
 
   /** Handles the ReadyForQuery that responds to a client message. */
@@ -131,13 +131,13 @@ export class Execution {
     const { transaction, state } = this;
     this.#completed = 0;
     if (type === "Q") state.prepare("");
-    else if (type === "F") this.#ran(opaque);
+    else if (type === "F") this.#recordExecution(opaque);
     transaction.isInBlock = status !== "I";
     transaction.isAborted = status === "E";
     if (transaction.isInBlock) return;
-    if (!transaction.hasUndone) for (const [key, command] of transaction.settings) state.set(key, command);
+    if (!transaction.hasRolledBack) for (const [key, command] of transaction.settings) state.set(key, command);
     else if (transaction.hasCommitted && transaction.settings.length > 0) state.isKnown = false;
-    if (transaction.hasUndone) state.sequences = null;
+    if (transaction.hasRolledBack) state.sequences = null;
     else if (transaction.sequences !== "unchanged") state.sequences = transaction.sequences;
     state.endTransaction();
     this.#portals.clear();
@@ -145,12 +145,12 @@ export class Execution {
     this.transaction = new Transaction(this.#budget);
   }
 
-  #ran(statement: Statement): void {
+  #recordExecution(statement: Statement): void {
     const { kind, words } = statement;
-    this.transaction.ran(statement);
+    this.transaction.recordStatement(statement);
     if (kind === "opaque") this.state.isKnown = false;
-    if (isValueQuery(statement) && this.sequenceUse.asks !== "currval")
-      this.sequenceUse.asks = statement.name === "currval" ? "currval" : "lastval";
+    if (isValueQuery(statement) && this.sequenceUse.calledFunction !== "currval")
+      this.sequenceUse.calledFunction = statement.name === "currval" ? "currval" : "lastval";
     if (kind === "write" || kind === "utility") this.state.addWord(anyWrite);
     this.state.addWords(words);
   }
@@ -160,13 +160,13 @@ export class Execution {
     if (modes !== undefined)
       transaction.modes = [...transaction.modes.filter((mode) => !modes.includes(mode)), ...modes];
     if (kind === "begin") transaction.isInBlock = true;
-    else if (kind === "rollback-to") transaction.hasUndone = true;
+    else if (kind === "rollback-to") transaction.hasRolledBack = true;
     else if (kind === "commit" || kind === "rollback") {
       transaction.hasEnded = true;
       transaction.isInBlock = false;
       // The COMMIT of a failed block responds with ROLLBACK.
       if (response.startsWith("COMMIT", 5)) transaction.hasCommitted = true;
-      else transaction.hasUndone = true;
+      else transaction.hasRolledBack = true;
     } else if (kind === "deallocate") state.deallocate(name);
     else if (kind === "unlisten") state.unlisten();
     else if (kind === "discard-all") {
@@ -180,7 +180,7 @@ export class Execution {
 }
 
 /** Messages that execute the same statement with the same parameters, as the unnamed statement and portal. */
-function repeated({ parse: parsed, bind: bound }: Portal): string {
+function messagesToRepeat({ parse: parsed, bind: bound }: Portal): string {
   const text = parsed?.text ?? "";
   const parameters = bound.slice(bound.indexOf("\0", bound.indexOf("\0", 5) + 1));
   return wire("P", text.slice(text.indexOf("\0", 5))) + wire("B", `\0${parameters}`) + execute("");

@@ -1,7 +1,7 @@
 /** The statements that the edge sends around a guarded write (`guard.ts`). */
 import { recording } from "./sequence-values.ts";
 import { firstTicketQuery, ticketQuery } from "./ticket.ts";
-import { ownStatement, sync, wire } from "./wire.ts";
+import { internalStatement, sync, wire } from "./wire.ts";
 
 /** The same statements in both protocols, each with one ReadyForQuery. A Query is cheaper, but removes the client's unnamed statement. */
 export interface Batch {
@@ -23,7 +23,7 @@ const undo = "rollback to holdfast_ticket";
 function batch(...statements: readonly string[]): Batch {
   return {
     simple: wire("Q", `${statements.join("; ")}\0`),
-    extended: ownStatement(...statements).join("") + sync,
+    extended: internalStatement(...statements).join("") + sync,
   };
 }
 

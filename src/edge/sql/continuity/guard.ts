@@ -89,11 +89,11 @@ export class Guard {
     if (type !== "C") return;
     if (text.startsWith("SAVEPOINT", 5)) this.#running = "ticket";
     else if (text.startsWith("SELECT", 5)) {
-      this.#execution.transaction.checked(this.#ticket);
+      this.#execution.transaction.recordTicket(this.#ticket);
       this.#execution.timeline ??= this.#ticket?.timeline ?? null;
       this.#running = "sequences";
     } else if (text.startsWith("DO", 5))
-      this.#execution.transaction.sequences = { values: this.#values ?? new Map(), isCarried: false };
+      this.#execution.transaction.sequences = { values: this.#values ?? new Map(), isInherited: false };
   }
 
   /** CONTINUITY-7. Records the sequence value in a NoticeResponse. Returns false if the notice has none. */
@@ -103,7 +103,7 @@ export class Guard {
   }
 
   /** CONTINUITY-12. Returns true if the client does not get this error, because it can be undone or only follows from an earlier one. */
-  absorbs(error: string, source: Role): boolean {
+  suppressesError(error: string, source: Role): boolean {
     if (this.#hasFailed) return true;
     if (source === "probe" && this.#running !== null) {
       this.#needsUndo = true;

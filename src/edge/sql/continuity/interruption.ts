@@ -26,9 +26,9 @@ export interface Interruption {
   /** Requests without a complete response. */
   readonly pending: readonly Request[];
   /** The statements of the pending requests that have not completed. */
-  readonly coming: readonly Statement[];
+  readonly pendingStatements: readonly Statement[];
   /** The statements of which the client has received a result, or a part of one, or null if there were too many. */
-  readonly seen: readonly Statement[] | null;
+  readonly deliveredStatements: readonly Statement[] | null;
   /** The client has a part of the response to the first pending request. */
   readonly isMidResponse: boolean;
   /** What the edge has withheld of the response to an autocommit write, without its last CommandComplete. */
@@ -46,7 +46,7 @@ export interface Obstacle {
 }
 
 const unknownEffects = { because: "it has run a statement with unknown effects" };
-const unidentified = { because: "a commit without a ticket was in flight" };
+const commitWithoutTicket = { because: "a commit without a ticket was in flight" };
 
 export function assess(tracker: Tracker): Interruption | Obstacle {
   const { state, transaction } = tracker.execution;
@@ -70,23 +70,23 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   const predicted = tracker.execution.predict(
     steps.flatMap(({ role, message }) => (role === "client" ? message : [])),
   );
-  const coming = predicted.filter((one) => one !== "sync");
-  if (coming.some(({ kind }) => kind === "opaque" || kind === "utility")) return unknownEffects;
+  const pendingStatements = predicted.filter((one) => one !== "sync");
+  if (pendingStatements.some(({ kind }) => kind === "opaque" || kind === "utility")) return unknownEffects;
   const commit =
     (tracker.guarded?.isCommitSent ?? mayCommit(predicted, transaction.isInBlock))
-      ? commitOf(tracker, coming)
+      ? commitOf(tracker, pendingStatements)
       : ({ kind: "none" } as const);
-  if (commit === null) return unidentified;
+  if (commit === null) return commitWithoutTicket;
   const words = [
     ...(transaction.statements === null ? state.words : wordsOf(transaction.statements)),
-    ...wordsOf(coming),
+    ...wordsOf(pendingStatements),
   ];
   const hasWork = pending.length > 0 || transaction.isInBlock || transaction.journal?.length !== 0;
   const isMidResponse = pending.some(({ delivered }) => delivered.bytes > 0);
   const completed = transaction.statements?.slice(0, tracker.guarded?.statementsBefore);
-  const seen = completed?.concat(isMidResponse ? coming : []) ?? null;
+  const deliveredStatements = completed?.concat(isMidResponse ? pendingStatements : []) ?? null;
   const withheld = tracker.guarded?.held ?? "";
-  return { state, transaction, pending, coming, seen, isMidResponse, withheld, commit, words, hasWork };
+  return { state, transaction, pending, pendingStatements, deliveredStatements, isMidResponse, withheld, commit, words, hasWork };
 }
 
 function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolean): boolean {
@@ -99,18 +99,18 @@ function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolea
   return !kinds.slice(0, firstSync).includes("begin") || kinds.lastIndexOf("sync") !== firstSync;
 }
 
-function commitOf(tracker: Tracker, coming: readonly Statement[]): CommitInFlight | null {
+function commitOf(tracker: Tracker, pendingStatements: readonly Statement[]): CommitInFlight | null {
   const { ticket, unchecked, uncheckedFrom, statements } = tracker.execution.transaction;
   const { guarded, pending } = tracker;
   if (ticket === null) {
-    if (statements === null || unchecked === "write" || coming.some(({ kind }) => kind === "write"))
+    if (statements === null || unchecked === "write" || pendingStatements.some(({ kind }) => kind === "write"))
       return null;
-    return { kind: "reads", words: wordsOf([...statements.slice(uncheckedFrom), ...coming]) };
+    return { kind: "reads", words: wordsOf([...statements.slice(uncheckedFrom), ...pendingStatements]) };
   }
   const [request] = pending;
   if (pending.size !== 1 || request === undefined) return null;
   if (guarded !== null) return { kind: "ticket", ticket, response: guarded.held + guarded.tag };
-  const isCommit = coming.length === 1 && coming[0]?.kind === "commit" && request.delivered.bytes === 0;
+  const isCommit = pendingStatements.length === 1 && pendingStatements[0]?.kind === "commit" && request.delivered.bytes === 0;
   return isCommit ? { kind: "ticket", ticket, response: null } : null;
 }
 

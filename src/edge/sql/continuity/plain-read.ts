@@ -14,7 +14,7 @@ import { execute, sync, uint32At, wire } from "./wire.ts";
 const executeAndSync = execute("") + sync;
 const describeFirst = wire("D", "P\0") + executeAndSync;
 /** ParseComplete, BindComplete, RowDescription, DataRow and CommandComplete. */
-const isOfResult = Uint8Array.from({ length: 256 }, (_, type) =>
+const isResultType = Uint8Array.from({ length: 256 }, (_, type) =>
   Number("12TDC".includes(String.fromCharCode(type))),
 );
 const [ready, idle] = Buffer.from("ZI");
@@ -30,7 +30,7 @@ export class PlainRead {
   /** The Query or Parse that replaces the unnamed statement, or null if the request has neither. */
   readonly #source: ClientMessage | null;
   /** Whole messages of the response, which the client has received. */
-  #passed: Buffer[] | null = null;
+  #forwarded: Buffer[] | null = null;
   #bufferedBytes = 0;
   #rest: Buffer | null = null;
 
@@ -77,7 +77,7 @@ export class PlainRead {
         this.#complete();
         return bytes;
       }
-      if (isOfResult[type] === 0) return null;
+      if (isResultType[type] === 0) return null;
       if (length < end) break;
       at = end;
     }
@@ -86,20 +86,20 @@ export class PlainRead {
       this.#bufferedBytes + length <= journalMaxBytes &&
       length + journalsMaxBytes / 2 <= this.#budget.freeBytes;
     if (!fits || restMaxBytes < length - at) return null;
-    const own = bytes === chunk ? Buffer.from(chunk) : bytes;
-    const whole = own.subarray(0, at);
-    this.#rest = at < length ? own.subarray(at) : null;
-    this.#passed ??= [];
-    this.#passed.push(whole);
+    const retained = bytes === chunk ? Buffer.from(chunk) : bytes;
+    const completeMessages = retained.subarray(0, at);
+    this.#rest = at < length ? retained.subarray(at) : null;
+    this.#forwarded ??= [];
+    this.#forwarded.push(completeMessages);
     this.#bufferedBytes += length;
     this.#budget.freeBytes -= length;
-    return whole;
+    return completeMessages;
   }
 
   /** Leaves the fast path, and returns the response so far. The client has already received its complete messages. */
   abandon(): string {
     this.#budget.freeBytes += this.#bufferedBytes;
-    return Buffer.concat([...(this.#passed ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
+    return Buffer.concat([...(this.#forwarded ?? []), this.#rest ?? Buffer.alloc(0)]).toString("latin1");
   }
 
   /** Updates the session state as `Execution` does after a read-only transaction. */

@@ -35,7 +35,7 @@ const readsTable = String.raw`\mselect\M.*\mfrom\M|\mtable\M`;
 /** Functions of `pg_trgm` and `isn`, which otherwise keep no session state. */
 const extensionSetters = "'set_limit', 'isn_weak'";
 /** Volatile functions of PostgreSQL and its common extensions that are safe to call twice. */
-const harmless =
+const repeatableFunctions =
   "pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4 " +
   "uuid_generate_v1 uuid_generate_v1mc gen_random_bytes gen_salt nextval currval lastval set_config pg_is_in_recovery pg_current_wal_lsn pg_current_wal_insert_lsn " +
   "pg_relation_size pg_total_relation_size pg_database_size current_query pg_advisory_unlock_all";
@@ -56,7 +56,7 @@ const isNamed =
   "c.name = r.word and case c.is_by_table when true then r.root = 'seen-write' when false then r.root !~ '^seen' else true end";
 
 /** OIDs from 16384 on are user-defined objects. Languages 12 and 13 are `internal` and `c`. */
-const reach = (roots: string): string => `
+const reachableEffectsQuery = (roots: string): string => `
 with recursive named (name, kind, id) as (
   select proname::text, 'function', oid from pg_proc where oid >= 16384
   union select case classid when 'pg_trigger'::regclass then coalesce(${extensionTableOfTrigger("d.objid")}, '${anyWrite}')
@@ -98,41 +98,41 @@ union all select 'instead-trigger', name, null, null from used
 union all select 'advisory-lock', word, null, null from reached where root ~ '^seen' and word ~ '^pg_(try_)?advisory_xact_lock'
 union all select 'lock', coalesce(proname::text, name), null, null from used where root ~ '^seen'
   and (body ~ $r$${locks}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql') and name <> '${anyStatement}'
-    and proname <> all('{${harmless.replaceAll(" ", ",")}}'))
+    and proname <> all('{${repeatableFunctions.replaceAll(" ", ",")}}'))
 union all select 'isolation', current_setting('default_transaction_isolation'), null, null
 union all select 'snapshot', coalesce(proname::text, name), null, null from used
   where root ~ '^seen' and kind in ('function', 'rule') and name not in ('${anyStatement}', '${anyWrite}')
     and ((root = 'seen-write' or body ~ $r$${writes}$r$) and body ~ $r$${readsTable}$r$
       or kind = 'function' and pg_get_function_result(id) ~ 'refcursor')
 union all select 'notify', word, null, null from reached where root = 'transaction' and word in ('notify', 'pg_notify')
-union all select 'write', name, null, null from used where root = 'reads' and name <> all('{${harmless.replaceAll(" ", ",")}}')
+union all select 'write', name, null, null from used where root = 'reads' and name <> all('{${repeatableFunctions.replaceAll(" ", ",")}}')
   and (body ~ $r$${writes}$r$ or provolatile = 'v' and language not in ('sql', 'plpgsql'))
 union all select case root when 'reads' then 'write' else 'lock' end, word, null, null from reached join pg_proc on proname = word::name
   where (root = 'reads' or root ~ '^seen' and word <> 'pg_notify')
-    and oid < 16384 and provolatile = 'v' and word <> all('{${harmless.replaceAll(" ", ",")}}')
+    and oid < 16384 and provolatile = 'v' and word <> all('{${repeatableFunctions.replaceAll(" ", ",")}}')
     and 'internal'::regtype <> all(proargtypes)`;
 
 /** CONTINUITY-5. PostgreSQL checks the privileges for all functions in a query, so the one that writes is called through dynamic SQL. */
-const verdict = (xid: string): string => `
+const commitStatusQuery = (xid: string): string => `
 union all select 'ticket', case when '${xid}'::xid8 < pg_current_xact_id() then pg_xact_status('${xid}'::xid8) else 'future' end,
   pg_walfile_name('0/1'), null
   from query_to_xml(case when (select bool_and(has_function_privilege(oid, 'execute')) from pg_proc where proname = 'pg_logical_emit_message')
     then $w$select pg_logical_emit_message(true, 'holdfast', ''::text)$w$ else 'select lo_unlink(lo_create(0))' end, false, false, '')`;
 
-export function recoveryCheck({ state, words, seen, commit }: Interruption): Buffer {
+export function recoveryCheck({ state, words, deliveredStatements, commit }: Interruption): Buffer {
   const roots = Object.entries({
     session: [...state.words],
     transaction: words,
-    seen: wordsOf(seen?.filter(({ kind }) => kind !== "write") ?? []),
-    "seen-write": wordsOf(seen?.filter(({ kind }) => kind === "write") ?? []),
+    seen: wordsOf(deliveredStatements?.filter(({ kind }) => kind !== "write") ?? []),
+    "seen-write": wordsOf(deliveredStatements?.filter(({ kind }) => kind === "write") ?? []),
     reads: commit.kind === "reads" ? commit.words : [],
   }).map(([root, all]) => {
     const plain = new Set(all.filter((word) => word === anyWrite || plainWord.test(word)));
     if (all.length > 0) plain.add(anyStatement);
     return `select '${root}', unnest('{${[...plain].map((word) => `"${word}"`).join(",")}}'::text[])`;
   });
-  const ofTicket = commit.kind === "ticket" ? verdict(BigInt(commit.ticket.xid).toString()) : "";
-  return rowsQuery(reach(roots.join(" union all ")) + ofTicket, { jit: "off" });
+  const ofTicket = commit.kind === "ticket" ? commitStatusQuery(BigInt(commit.ticket.xid).toString()) : "";
+  return rowsQuery(reachableEffectsQuery(roots.join(" union all ")) + ofTicket, { jit: "off" });
 }
 
 export interface Findings {

@@ -22,7 +22,7 @@ import type { Request } from "./request.ts";
 import { ResponseDigest } from "./response-digest.ts";
 import { judgeTicket, type Verdict } from "./ticket.ts";
 import { failingParse, type Tracker } from "./tracker.ts";
-import { flush, ownStatement, sync, wire } from "./wire.ts";
+import { flush, internalStatement, sync, wire } from "./wire.ts";
 
 export type RecoveryEnd =
   | { readonly kind: "closed"; readonly because: string }
@@ -41,11 +41,11 @@ type Waiting<T> = Generator<void, T, void>;
 
 const idle = wire("Z", "I");
 const notPrepared = closed("a statement of its transaction cannot be prepared again");
-const run = (sql: string): string => ownStatement(sql).join("") + sync;
+const run = (sql: string): string => internalStatement(sql).join("") + sync;
 const textOf = (requests: readonly Request[]): string => requests.map(({ text }) => text).join("");
 
 export class Recovery {
-  readonly #lost: Interruption;
+  readonly #interruption: Interruption;
   readonly #tracker: Tracker;
   readonly #steps: Waiting<RecoveryEnd>;
   /** Collects the response to the recovery check while that query runs. */
@@ -53,8 +53,8 @@ export class Recovery {
   #onResponse: (text: string) => void = () => undefined;
 
   /** `tracker` follows the new session, and its client output must be passed to `responded`. `toServer` bypasses the tracker. */
-  constructor(lost: Interruption, tracker: Tracker, failover: Failover, toServer: (text: string) => void) {
-    this.#lost = lost;
+  constructor(interruption: Interruption, tracker: Tracker, failover: Failover, toServer: (text: string) => void) {
+    this.#interruption = interruption;
     this.#tracker = tracker;
     this.#steps = this.#recover(failover, toServer);
   }
@@ -71,7 +71,7 @@ export class Recovery {
   }
 
   *#recover(failover: Failover, toServer: (text: string) => void): Waiting<RecoveryEnd> {
-    const { hasWork, state, commit, transaction } = this.#lost;
+    const { hasWork, state, commit, transaction } = this.#interruption;
     const resumed = { kind: "resumed", toClient: "", requests: "" } as const;
     if (!hasWork && state.words.size === 0) return resumed;
     const findings = yield* this.#check(toServer);
@@ -90,34 +90,34 @@ export class Recovery {
       if (verdict === "unknown" || mayLackRecord) return closed("the outcome of its commit cannot be proven");
       if (verdict === "committed") return yield* this.#confirm(commit.response);
     }
-    if (mayHaveCrashedServer(this.#lost, failover))
+    if (mayHaveCrashedServer(this.#interruption, failover))
       return closed("its statement may have crashed the server");
-    const refusal = replayRefusal(this.#lost, findings, failover);
+    const refusal = replayRefusal(this.#interruption, findings, failover);
     return yield* refusal === null ? this.#replay(transaction.journal ?? []) : this.#rollBack(refusal);
   }
 
   *#check(toServer: (text: string) => void): Waiting<Findings | null> {
     const response = new StateResponse();
     this.#checkResponse = response;
-    toServer(recoveryCheck(this.#lost).toString("latin1"));
+    toServer(recoveryCheck(this.#interruption).toString("latin1"));
     while (this.#checkResponse !== null) yield;
     return response.items === null || response.hasFailed ? null : findingsIn(response.items);
   }
 
   /** The transaction has committed. `response`: see `CommitInFlight`. */
   *#confirm(response: string | null): Waiting<RecoveryEnd> {
-    const { transaction, pending } = this.#lost;
+    const { transaction, pending } = this.#interruption;
     if (transaction.settings.length > 0) {
       const commands = transaction.settings.map(([, command]) => command).join("");
-      if (transaction.hasUndone || (yield* this.#exchange(commands + sync)) === null)
+      if (transaction.hasRolledBack || (yield* this.#exchange(commands + sync)) === null)
         return closed("the settings of its transaction cannot be made again");
     }
-    if (!(yield* this.#prepareAgain([]))) return notPrepared;
+    if (!(yield* this.#restorePrepared([]))) return notPrepared;
     // CONTINUITY-7.
     if (transaction.sequences !== "unchanged")
       this.#tracker.execution.state.sequences = transaction.sequences && {
         ...transaction.sequences,
-        isCarried: true,
+        isInherited: true,
       };
     if (response !== null) return { kind: "committed", toClient: response + idle, requests: "" };
     // The client's own request commits an empty transaction, so the response has the form that it expects.
@@ -128,7 +128,7 @@ export class Recovery {
   }
 
   *#replay(journal: readonly Request[]): Waiting<RecoveryEnd> {
-    const { transaction, pending } = this.#lost;
+    const { transaction, pending } = this.#interruption;
     transaction.isRetry = true;
     this.#tracker.execution.transaction.isRetry = true;
     for (const request of journal)
@@ -162,15 +162,15 @@ export class Recovery {
   }
 
   *#rollBack(cause: RollbackCause): Waiting<RecoveryEnd> {
-    const { transaction, pending, coming, isMidResponse, withheld } = this.#lost;
+    const { transaction, pending, pendingStatements, isMidResponse, withheld } = this.#interruption;
     // Without its block, the requests that a client has sent behind a failed BEGIN would commit one by one.
-    const needsBlock = transaction.isInBlock || coming.some(({ kind }) => kind === "begin");
+    const needsBlock = transaction.isInBlock || pendingStatements.some(({ kind }) => kind === "begin");
     const { execution } = this.#tracker;
     const replayed = execution.state.changedNames;
     // Outside a block only an error keeps the Sync from committing.
     if (!this.#tracker.isIdle) yield* this.#exchange(failingParse + sync);
     if (execution.transaction.isInBlock) yield* this.#exchange(run("rollback"));
-    if (!(yield* this.#prepareAgain(replayed))) return notPrepared;
+    if (!(yield* this.#restorePrepared(replayed))) return notPrepared;
     // ROLLBACK AND CHAIN passes the modes on to the next transaction.
     const begin = run(["begin", ...transaction.modes].join(" "));
     if (!this.#tracker.isIdle || (needsBlock && (yield* this.#exchange(begin)) === null))
@@ -184,8 +184,8 @@ export class Recovery {
   }
 
   /** Prepared statements outlast a rollback. Returns false if PostgreSQL refuses a named one, which may have depended on a SET LOCAL. */
-  *#prepareAgain(alsoNames: readonly string[]): Waiting<boolean> {
-    const { state } = this.#lost;
+  *#restorePrepared(alsoNames: readonly string[]): Waiting<boolean> {
+    const { state } = this.#interruption;
     const names = new Set([...state.changedNames, ...alsoNames]);
     // Drivers parse the unnamed statement for each use, so its loss is no reason to close the session.
     if (names.delete("")) yield* this.#exchange(state.requestToPrepare(""));

@@ -36,27 +36,27 @@ const lockFreeKinds: readonly StatementKind[] = ["begin", "setting", "rollback-t
 const queryKinds: readonly StatementKind[] = ["read", "call", "write"];
 
 /** CONTINUITY-14. A commit runs deferred triggers, and a Bind runs the planner, but these count only if the crash is certain. */
-export function mayHaveCrashedServer({ pending, coming }: Interruption, { crash }: Failover): boolean {
+export function mayHaveCrashedServer({ pending, pendingStatements }: Interruption, { crash }: Failover): boolean {
   if (crash === "culprit") return pending.length > 0;
-  return crash === "suspect" && coming.some(({ kind }) => queryKinds.includes(kind));
+  return crash === "suspect" && pendingStatements.some(({ kind }) => queryKinds.includes(kind));
 }
 
 /** Returns why the transaction must be rolled back, or null if it may be replayed. */
 export function replayRefusal(
-  lost: Interruption,
+  interruption: Interruption,
   findings: Findings,
   { replayAfterLocks, crash }: Failover,
 ): RollbackCause | null {
-  const { transaction, coming, seen } = lost;
+  const { transaction, pendingStatements, deliveredStatements } = interruption;
   // A BEGIN alone cannot crash a server, so it may be replayed any number of times.
   const isOnlyBegin =
-    transaction.statements?.length === 0 && coming.map(({ kind }) => kind).join() === "begin";
+    transaction.statements?.length === 0 && pendingStatements.map(({ kind }) => kind).join() === "begin";
   if (transaction.isRetry && !isOnlyBegin)
     return { code: "second-failover", because: "it was already replayed once" };
   // PostgreSQL plans no parallel workers for a write.
-  if (crash === "bystander" && coming.some(({ kind }) => kind === "read" || kind === "call"))
+  if (crash === "bystander" && pendingStatements.some(({ kind }) => kind === "read" || kind === "call"))
     return { code: "server-crash", because: "a parallel worker of its query may have crashed the server" };
-  if (transaction.journal === null || seen === null)
+  if (transaction.journal === null || deliveredStatements === null)
     return {
       code: "not-recorded",
       because: "it is too large to replay, has used COPY, or had an error in a pipeline",
@@ -64,23 +64,23 @@ export function replayRefusal(
   if (findings.advisoryLock !== null)
     return { code: "advisory-lock", because: `it has called ${findings.advisoryLock}` };
   if (replayAfterLocks) return null;
-  const locking = seen.find((statement) => !isLockFree(statement));
+  const locking = deliveredStatements.find((statement) => !isLockFree(statement));
   const source = locking ? summaryOf(locking) : findings.lock;
   if (source !== null) return { code: "lock", because: `its client may rely on a lock taken by ${source}` };
-  const reader = snapshotReader(lost, findings);
+  const reader = snapshotReader(interruption, findings);
   return reader === null
     ? null
     : { code: "snapshot", because: `a replay would change the snapshot of ${reader}` };
 }
 
 /** Names what depends on a snapshot of the old primary beyond the responses that a replay compares. Returns null if nothing does. */
-function snapshotReader({ transaction, coming, seen }: Interruption, findings: Findings): string | null {
-  const queries = seen?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
+function snapshotReader({ transaction, pendingStatements, deliveredStatements }: Interruption, findings: Findings): string | null {
+  const queries = deliveredStatements?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
   const copying = queries.find(mayCopyRows);
   if (copying) return summaryOf(copying);
   if (findings.snapshot !== null) return findings.snapshot;
   // The remaining snapshots matter only to later statements.
-  if (!transaction.isInBlock || coming[0]?.kind === "commit") return null;
+  if (!transaction.isInBlock || pendingStatements[0]?.kind === "commit") return null;
   const cursor = queries.find(({ words }) => words[0] === "declare");
   if (cursor) return summaryOf(cursor);
   const level =

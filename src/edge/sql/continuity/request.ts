@@ -1,6 +1,6 @@
 /** Groups a client's messages into requests: the messages up to one after which the client may wait for a response. */
 
-import { wholeMaxBytes } from "../protocol/message-cutter.ts";
+import { wholeMaxBytes } from "../protocol/message-splitter.ts";
 import { TextCache } from "../text/cache.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 import { ResponseDigest } from "./response-digest.ts";
@@ -22,7 +22,7 @@ export interface Request {
   /** A digest of the response that the client has received so far. */
   readonly delivered: ResponseDigest;
   /** The number of messages whose response is not complete. */
-  open: number;
+  pendingMessages: number;
 }
 
 const none: readonly Statement[] = [];
@@ -95,7 +95,7 @@ export class RequestQueue {
   }
 
   receive(chunk: string): void {
-    this.#framer.cut(chunk);
+    this.#framer.feed(chunk);
   }
 
   take(): void {
@@ -116,7 +116,7 @@ export class RequestQueue {
       text: this.#text,
       isRepeatable,
       delivered: new ResponseDigest(),
-      open: 0,
+      pendingMessages: 0,
     });
     this.#bytes += this.#text.length;
     this.#messages = [];

@@ -5,7 +5,7 @@ import { createHash, type Hash } from "node:crypto";
 export const bufferedMaxBytes = 512;
 
 export class ResponseDigest {
-  #kept = "";
+  #buffered = "";
   #hash: Hash | null = null;
   #bytes = 0;
 
@@ -15,11 +15,11 @@ export class ResponseDigest {
 
   add(text: string): void {
     this.#bytes += text.length;
-    this.#kept += text;
+    this.#buffered += text;
     if (this.#bytes <= bufferedMaxBytes) return;
     this.#hash ??= createHash("sha256");
-    this.#hash.update(this.#kept, "latin1");
-    this.#kept = "";
+    this.#hash.update(this.#buffered, "latin1");
+    this.#buffered = "";
   }
 
   equals(other: ResponseDigest): boolean {
@@ -27,6 +27,6 @@ export class ResponseDigest {
   }
 
   get #value(): string {
-    return this.#hash?.copy().digest("hex") ?? this.#kept;
+    return this.#hash?.copy().digest("hex") ?? this.#buffered;
   }
 }

@@ -6,7 +6,7 @@
  * - Recording costs PostgreSQL a DO block for each write, so it begins when a client of the same role and database has queried a value.
  */
 
-import { ownName } from "../protocol/message-cutter.ts";
+import { internalName } from "../protocol/message-splitter.ts";
 import { tokenize } from "../text/tokens.ts";
 import { parseValueQuery } from "../text/value-query.ts";
 import { boundStatement, type ClientMessage, clientMessage, nameAt } from "./request.ts";
@@ -17,7 +17,7 @@ import { closeStatement, stringAt, wire } from "./wire.ts";
 /** Which sequence functions the clients of one role and database have called through this edge. */
 export interface SequenceUse {
   /** The sequence function that these clients call, or null if they call neither. `currval` implies that `lastval` is recorded too. */
-  asks: "lastval" | "currval" | null;
+  calledFunction: "lastval" | "currval" | null;
 }
 
 /** `lastval` and `currval` fail if they have no value, which must not abort the client's transaction. A client always receives INFO. */
@@ -97,11 +97,11 @@ export function substitute(
       return { message, before: [], text };
     const sql = withValues(statement.sql, carried);
     if (type === "Q") return { message, before: [], text: wire("Q", `${sql}\0`) };
-    const parse = wire("P", `${ownName}\0${sql}${afterTwoStrings(source.text)}`);
+    const parse = wire("P", `${internalName}\0${sql}${afterTwoStrings(source.text)}`);
     return {
       message,
-      before: [closeStatement(ownName), parse].map((one) => clientMessage(one)),
-      text: wire("B", `${stringAt(text, 5)}\0${ownName}${afterTwoStrings(text)}`),
+      before: [closeStatement(internalName), parse].map((one) => clientMessage(one)),
+      text: wire("B", `${stringAt(text, 5)}\0${internalName}${afterTwoStrings(text)}`),
     };
   });
 }

@@ -5,7 +5,7 @@
  */
 import type { PreparedStatement, RestorableState } from "../../../core/sql/move.ts";
 import { int32, message } from "../../../host/postgres-messages.ts";
-import { ownName } from "../protocol/message-cutter.ts";
+import { internalName } from "../protocol/message-splitter.ts";
 import { cachedEffects } from "../text/effects.ts";
 import { type ClientMessage, clientMessage } from "./request.ts";
 import { closeStatement, parseIn, sync } from "./wire.ts";
@@ -17,7 +17,7 @@ export interface SequenceValues {
   /** The values of `currval`, by the OID of the sequence. `lastval` has the key 0. */
   readonly values: Map<string, string>;
   /** Whether the values come from an earlier session, so that the current backend does not have them. */
-  isCarried: boolean;
+  isInherited: boolean;
 }
 
 /** Drivers keep up to 1000 prepared statements. */
@@ -56,7 +56,7 @@ export class SessionState {
     this.words.clear();
     this.#lastWords = null;
     this.isKnown = true;
-    const named = snapshot.statements.filter(({ name }) => name !== "" && name !== ownName);
+    const named = snapshot.statements.filter(({ name }) => name !== "" && name !== internalName);
     for (const { name, text, types } of snapshot.unnamed === null ? named : [...named, snapshot.unnamed]) {
       const parse = message("P", `${name}\0${text}\0`, types.length, ...types.map(int32));
       this.prepare(name, clientMessage(parse.toString("latin1")));

@@ -72,7 +72,7 @@ const transactionModes = [
   "deferrable",
 ].map((mode) => mode.split(" "));
 /** Keywords and built-in functions that often precede a parenthesis. An omission only costs a round trip before COMMIT. */
-const notOwnFunctions = new Set(
+const builtInWords = new Set(
   `select from where and or not in on as any all exists values join using over filter by when then else lateral array row cast
    count sum min max avg coalesce nullif greatest least lower upper length now extract date_trunc unnest array_agg string_agg json_agg
    jsonb_agg json_build_object jsonb_build_object row_number varchar numeric set_config current_setting union`.split(
@@ -174,7 +174,7 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     if (token === "hold" && before === "with") return opaque;
     if (kind !== "read" && kind !== "call") continue;
     if (beginsInnerWrite(tokens, at)) kind = "write";
-    else if (tokens[at + 1] === "(" && !notOwnFunctions.has(word)) kind = "call";
+    else if (tokens[at + 1] === "(" && !builtInWords.has(word)) kind = "call";
   }
   const calls = words.includes("set_config") ? setConfigCalls(tokens) : [];
   if (calls.some(({ name }) => isUnrepeatable(name ?? ""))) return opaque;

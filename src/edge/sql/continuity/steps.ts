@@ -9,7 +9,7 @@ export type Role =
   | "probe"
   | "ending"
   /** Any other message that the edge itself sends. */
-  | "own"
+  | "internal"
   /** A message that the edge sends to provoke an error. The client receives `error` instead of PostgreSQL's. */
   | { readonly error: string };
 
@@ -56,7 +56,7 @@ export class Steps {
     } else if (type === "S") this.#isSkipping = false;
     if (this.#isSkipping || !"PBDECSQF".includes(type)) return;
     this.#steps.push({ message, role, request, copyEnds: this.#copyEnds });
-    if (request !== null) request.open++;
+    if (request !== null) request.pendingMessages++;
   }
 
   /** The first step has begun a COPY FROM STDIN. Removes the Syncs that PostgreSQL ignores, and returns their requests. */
@@ -65,7 +65,7 @@ export class Steps {
     const copyEnds = this.first?.copyEnds;
     const isIgnored = (step: Step) => step.copyEnds === copyEnds && step.message.type === "S";
     const requests = all.filter(isIgnored).map(({ request }) => request);
-    for (const request of requests) if (request !== null) request.open--;
+    for (const request of requests) if (request !== null) request.pendingMessages--;
     this.#steps = all.filter((step) => !isIgnored(step));
     this.#at = 0;
     this.#isCopying = copyEnds === this.#copyEnds;
@@ -82,7 +82,7 @@ export class Steps {
 
   shift(): void {
     const request = this.first?.request;
-    if (request) request.open--;
+    if (request) request.pendingMessages--;
     // `Array.shift` moves all elements of a long pipeline each time.
     if (++this.#at * 2 < this.#steps.length || (this.#at < 1024 && this.#at < this.#steps.length)) return;
     this.#steps = this.#at < this.#steps.length ? this.#steps.slice(this.#at) : [];

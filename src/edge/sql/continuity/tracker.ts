@@ -12,14 +12,14 @@
  *   driver may ignore any other error. Meanwhile requests are sent one at a time, so that no COMMIT gets past in a pipeline.
  */
 
-import { ownName } from "../protocol/message-cutter.ts";
+import { internalName } from "../protocol/message-splitter.ts";
 import type { Execution } from "./execution.ts";
 import { Guard, type GuardMode } from "./guard.ts";
 import { type ClientMessage, clientMessage, nameAt, type Request, RequestQueue } from "./request.ts";
 import { keepsValues, substitute } from "./sequence-values.ts";
 import { opaqueRollback, type Statement } from "./statement.ts";
 import { type Role, type Step, Steps } from "./steps.ts";
-import { closeStatement, Framer, flush, ownStatement, type Piece, parse, sync, wire } from "./wire.ts";
+import { closeStatement, Framer, flush, internalStatement, type Piece, parse, sync, wire } from "./wire.ts";
 
 export interface TrackerOutput {
   toServer(text: string): void;
@@ -41,16 +41,16 @@ export const reportRequest = "holdfast: report the session";
 const toMessages = (texts: readonly string[]) => texts.map((text) => clientMessage(text));
 const syncMessage = clientMessage(sync);
 /** The edge's BEGIN uses the extended protocol, so that PostgreSQL skips the client's query if it fails. */
-const beginMessages = toMessages(ownStatement("begin"));
-const barrier = toMessages([closeStatement(ownName), sync]);
-const rollbackMessages = toMessages(ownStatement("rollback"));
+const beginMessages = toMessages(internalStatement("begin"));
+const barrier = toMessages([closeStatement(internalName), sync]);
+const rollbackMessages = toMessages(internalStatement("rollback"));
 /** A syntax error. PostgreSQL aborts the transaction, and skips all messages up to the next Sync. */
 const failingText = "holdfast: transaction aborted by a failover";
-export const failingParse = parse(ownName, failingText);
+export const failingParse = parse(internalName, failingText);
 const reportMessages = toMessages([
-  closeStatement(ownName),
-  parse(ownName, `-- ${reportRequest}`),
-  closeStatement(ownName),
+  closeStatement(internalName),
+  parse(internalName, `-- ${reportRequest}`),
+  closeStatement(internalName),
   sync,
 ]);
 
@@ -69,17 +69,17 @@ export class Tracker {
   /** A write waits for the response to the BEGIN before it. */
   #awaitsBegin = false;
   /** The handler for the remaining chunks of a long server message. */
-  #tail: ((text: string) => void) | null = null;
+  #forwardTail: ((text: string) => void) | null = null;
   /** CONTINUITY-10. The error for the statements of a lost transaction, or null if the transaction is intact. */
   #abortError: string | null = null;
   /** The next request fails even if it is a ROLLBACK or executes nothing. */
   #mustFailNext = false;
   /** CONTINUITY-10. The next request waits for the response to the last one. */
-  #awaitsTurn = false;
+  #awaitsPreviousResponse = false;
   /** An error was passed on, and its ReadyForQuery was not. */
   #hasFailed = false;
   /** Whether responses can still be matched with requests. If not, bytes are only forwarded. */
-  #isInStep = true;
+  #isInSync = true;
   #mayTakeTickets = true;
   #mayRecordValues = true;
   #pendingBytes = 0;
@@ -97,8 +97,8 @@ export class Tracker {
 
   /** The next request, or a commit of the edge, waits for a response of PostgreSQL. */
   get isWaiting(): boolean {
-    if ((this.#awaitsBegin || this.#awaitsTurn) && this.#isInStep && this.pending.size > 0) return true;
-    if (this.#isPipelineFull && this.#isInStep && pendingMaxBytes < this.#pendingBytes) return true;
+    if ((this.#awaitsBegin || this.#awaitsPreviousResponse) && this.#isInSync && this.pending.size > 0) return true;
+    if (this.#isPipelineFull && this.#isInSync && pendingMaxBytes < this.#pendingBytes) return true;
     return this.#guard !== null;
   }
 
@@ -106,13 +106,13 @@ export class Tracker {
     return !this.#framer.isBetweenMessages;
   }
 
-  get isInStep(): boolean {
-    return this.#isInStep;
+  get isInSync(): boolean {
+    return this.#isInSync;
   }
 
   /** Whether the protocol's state allows another session to continue from here. */
   get isResumable(): boolean {
-    return this.#isInStep && !this.#hasFailed && !this.#framer.isInMessage && !this.queue.isInMessage;
+    return this.#isInSync && !this.#hasFailed && !this.#framer.isInMessage && !this.queue.isInMessage;
   }
 
   /** The autocommit write in flight, or null if there is none. */
@@ -123,11 +123,11 @@ export class Tracker {
   /** No transaction is open, and no message is in flight. */
   get isIdle(): boolean {
     const { isInBlock, journal } = this.execution.transaction;
-    return this.#isInStep && this.steps.first === undefined && !isInBlock && journal?.length === 0;
+    return this.#isInSync && this.steps.first === undefined && !isInBlock && journal?.length === 0;
   }
 
   /** CONTINUITY-9. The session is idle, and no earlier message affects the next request. */
-  get isAtRest(): boolean {
+  get allowsFastPath(): boolean {
     const isClean =
       this.#abortError === null && this.#surplus === "none" && !this.#hasFailed && !this.#dropsTail;
     const isEmpty = this.queue.isEmpty && this.#framer.isBetweenMessages && !this.steps.isSkipping;
@@ -150,13 +150,13 @@ export class Tracker {
   }
 
   fromServer(chunk: string): void {
-    this.#framer.cut(chunk);
+    this.#framer.feed(chunk);
     this.#sendQueued();
   }
 
   /** Requests a state report from the gate. The session must be idle. */
   requestReport(): void {
-    this.#send(reportMessages, "own", null);
+    this.#send(reportMessages, "internal", null);
   }
 
   /** Sends a write that waits behind a BEGIN. If the BEGIN alone were refused, the write would commit. */
@@ -171,12 +171,12 @@ export class Tracker {
       this.#awaitsBegin = mayAwaitBegin && this.#isWriteBehindBegin(request);
       if (this.#awaitsBegin) return;
       this.#isPipelineFull =
-        pendingMaxBytes < this.#pendingBytes && this.#isInStep && isStatementMessage(request);
-      this.#awaitsTurn = this.isAborting && this.pending.size > 0 && isStatementMessage(request);
+        pendingMaxBytes < this.#pendingBytes && this.#isInSync && isStatementMessage(request);
+      this.#awaitsPreviousResponse = this.isAborting && this.pending.size > 0 && isStatementMessage(request);
       // PostgreSQL buffers its responses until a Sync or Flush.
-      if (this.#isPipelineFull || this.#awaitsTurn) return this.#output.toServer(flush);
+      if (this.#isPipelineFull || this.#awaitsPreviousResponse) return this.#output.toServer(flush);
       if (this.#surplus === "possible" && isStatementMessage(request)) this.#sendBarrier();
-      const isOnlyRequest = this.pending.size === 0 && this.#isInStep && !this.#hasFailed;
+      const isOnlyRequest = this.pending.size === 0 && this.#isInSync && !this.#hasFailed;
       const statements = isOnlyRequest ? this.#statementsOf(request) : [];
       const takesTicket = statements.length > 0 && this.#abortError === null && this.#wantsTicket(request);
       if (this.#checkBeforeCommit(statements, takesTicket)) return;
@@ -186,7 +186,7 @@ export class Tracker {
       if (this.#abortError !== null) this.#sendAborted(request, statements[0], this.#abortError);
       else if (!takesTicket || !this.#sendWithTicket(request, statements))
         this.#sendPlain(request, statements);
-      if (request.open === 0) continue;
+      if (request.pendingMessages === 0) continue;
       this.pending.add(request);
       this.#pendingBytes += request.text.length;
     }
@@ -195,13 +195,13 @@ export class Tracker {
   /** CONTINUITY-8. */
   #sendBarrier(): void {
     this.#surplus = "until-barrier";
-    if (this.steps.isSkipping) this.#isInStep = false;
-    if (this.#isInStep) this.#send(barrier, "own", null);
+    if (this.steps.isSkipping) this.#isInSync = false;
+    if (this.#isInSync) this.#send(barrier, "internal", null);
   }
 
   /** CONTINUITY-3. pgjdbc sends the BEGIN and the write at once in its simple mode. */
   #isWriteBehindBegin(request: Request): boolean {
-    if (this.pending.size !== 1 || !this.#isInStep || !this.#wantsTicket(request)) return false;
+    if (this.pending.size !== 1 || !this.#isInSync || !this.#wantsTicket(request)) return false;
     const [before] = this.pending;
     if (before === undefined || !"SQ".includes(before.messages.at(-1)?.type ?? "-")) return false;
     const kindsOf = (one: Request) => this.#statementsOf(one).map(({ kind }) => kind);
@@ -218,9 +218,9 @@ export class Tracker {
     const { transaction, state } = this.execution;
     const last = messages.at(-1)?.type;
     const isComplete = last === "S" || (last === "Q" && messages.length === 1);
-    const isUseful =
-      !transaction.hasLastingTicket && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
-    return isComplete && isRepeatable && isUseful && this.#mayTakeTickets && this.#output.takesTickets();
+    const needsTicket =
+      !transaction.hasFinalTicket && !transaction.isAborted && !transaction.hasEnded && state.isKnown;
+    return isComplete && isRepeatable && needsTicket && this.#mayTakeTickets && this.#output.takesTickets();
   }
 
   /** CONTINUITY-2, CONTINUITY-7. Returns true if the request is a COMMIT, and must wait for the edge's probe (`guard.ts`). */
@@ -240,7 +240,7 @@ export class Tracker {
 
   /** CONTINUITY-7. */
   get #recordedValues() {
-    return (this.#mayRecordValues ? this.execution.sequenceUse.asks : null) ?? "none";
+    return (this.#mayRecordValues ? this.execution.sequenceUse.calledFunction : null) ?? "none";
   }
 
   /** Sends the request followed by the ticket query. Returns false, and sends nothing, unless it is a write that this query can follow. */
@@ -256,7 +256,7 @@ export class Tracker {
     const isSimple = request.messages[0]?.type === "Q";
     if (isSimple && begins) return false;
     if (isInBlock && probesInBlockMax <= this.execution.transaction.probes++) return false;
-    if (isSimple && !isInBlock) this.#send(beginMessages, "own", request);
+    if (isSimple && !isInBlock) this.#send(beginMessages, "internal", request);
     this.#send(isSimple ? request.messages : request.messages.slice(0, -1), "client", request);
     this.#sendGuarded(isInBlock ? "in-block" : "autocommit", request);
     return true;
@@ -277,22 +277,22 @@ export class Tracker {
   #sendPlain(request: Request, statements: readonly Statement[]): void {
     const { state, transaction } = this.execution;
     const { sequences } = state;
-    const isCarried =
-      sequences?.isCarried && sequences.values.size > 0 && transaction.sequences === "unchanged";
-    if (!isCarried || !request.isRepeatable || statements.length === 0 || !statements.every(keepsValues))
+    const isInherited =
+      sequences?.isInherited && sequences.values.size > 0 && transaction.sequences === "unchanged";
+    if (!isInherited || !request.isRepeatable || statements.length === 0 || !statements.every(keepsValues))
       return this.#sendUnchanged(request);
     for (const { message, before, text } of substitute(request.messages, state, sequences)) {
-      this.#send(before, "own", request);
+      this.#send(before, "internal", request);
       this.#output.toServer(text);
       this.steps.add(message, "client", request);
     }
   }
 
   #sendUnchanged(request: Request): void {
-    if (this.#isInStep && request.isRepeatable && request.messages.some(isNamedParse))
+    if (this.#isInSync && request.isRepeatable && request.messages.some(isNamedParse))
       return this.#send(request.messages, "client", request);
     this.#output.toServer(request.text);
-    if (this.#isInStep) for (const message of request.messages) this.steps.add(message, "client", request);
+    if (this.#isInSync) for (const message of request.messages) this.steps.add(message, "client", request);
   }
 
   /** CONTINUITY-10. PostgreSQL itself fails the request, so that its state and the client's agree. `first`: what the request executes first. */
@@ -304,7 +304,7 @@ export class Tracker {
     this.#mustFailNext = false;
     if (first?.kind === "commit" || !this.execution.transaction.isInBlock) this.#abortError = null;
     // A COMMIT that fails ends the transaction.
-    if (first?.kind === "commit") this.#send(rollbackMessages, "own", request);
+    if (first?.kind === "commit") this.#send(rollbackMessages, "internal", request);
     const last = request.messages.at(-1)?.type;
     // A Query removes the unnamed statement even if it fails, and so does a Parse of that statement.
     if (last === "Q") this.execution.state.prepare("");
@@ -328,19 +328,19 @@ export class Tracker {
   }
 
   #fromServer(type: string, text: string, piece: Piece): void {
-    if (piece === "tail") return this.#tail?.(text);
+    if (piece === "tail") return this.#forwardTail?.(text);
     const step = this.steps.first;
     if (type === "N" && step?.role === "probe" && this.#guard?.recordValue(text)) return;
     const isOutOfBand = type === "N" || type === "A" || type === "S" || this.#isSurplus(type, step);
     const isFatal = type === "E" && /\0V(?:FATAL|PANIC)\0/.test(text);
     if (isFatal && this.#guard?.expires(text)) return;
     const isUnexpected = step === undefined || (type === "Z" && !"SQF".includes(step.message.type));
-    if (!isOutOfBand && (isFatal || type === "W" || isUnexpected)) this.#isInStep = false;
-    if (isOutOfBand || step === undefined || !this.#isInStep) {
-      this.#tail = (rest) => this.#output.outOfBand(rest);
+    if (!isOutOfBand && (isFatal || type === "W" || isUnexpected)) this.#isInSync = false;
+    if (isOutOfBand || step === undefined || !this.#isInSync) {
+      this.#forwardTail = (rest) => this.#output.outOfBand(rest);
       return this.#output.outOfBand(text);
     }
-    if (piece === "head") this.#tail = (rest) => this.#deliver(step, rest);
+    if (piece === "head") this.#forwardTail = (rest) => this.#deliver(step, rest);
     if (type === "E") this.#failed(step, text);
     else if (type === "Z") this.#ready(step, text);
     else this.#responded(step, type, text);
@@ -370,20 +370,20 @@ export class Tracker {
       if (type === "C" && role === "client") execution.completedInQuery(message, text);
       return;
     }
-    if (type === "G") for (const request of this.steps.beginCopy()) this.#settle(request);
+    if (type === "G") for (const request of this.steps.beginCopy()) this.#finishIfComplete(request);
     if (!"123TnCIs".includes(type) || message.type === "F") return;
     if (role === "client") execution.completed(message, text);
     this.steps.endCopy();
     this.steps.shift();
-    this.#settle(step.request);
+    this.#finishIfComplete(step.request);
   }
 
   #failed(step: Step, text: string): void {
     const { role, request, message } = step;
     const guard = request === this.#guard?.request ? this.#guard : null;
-    if (guard?.absorbs(text, role)) return;
+    if (guard?.suppressesError(text, role)) return;
     if (role === "client") this.execution.failed(message);
-    else if (role !== "own" || guard !== null) this.execution.transaction.hasUndone = true;
+    else if (role !== "internal" || guard !== null) this.execution.transaction.hasRolledBack = true;
     const hasIgnoredSync = this.steps.endCopy();
     if (request !== null) {
       this.#hasFailed = true;
@@ -391,11 +391,11 @@ export class Tracker {
       if (!this.#isSingleStatement(request)) this.execution.transaction.dropJournal();
       this.#deliver(step, typeof role === "object" ? role.error : (this.#abortError ?? text));
     } else if (guard !== null) this.abort(text);
-    if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#settle(skipped);
+    if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#finishIfComplete(skipped);
     if (!hasIgnoredSync) return;
     // CONTINUITY-8. It is too late for a barrier if the client has sent its next request.
     this.#surplus = "possible";
-    if (this.steps.all.some(({ message: next }) => next.type !== "S")) this.#isInStep = false;
+    if (this.steps.all.some(({ message: next }) => next.type !== "S")) this.#isInSync = false;
   }
 
   /** Whether the request is complete and has at most one statement, which is not a COMMIT. */
@@ -415,7 +415,7 @@ export class Tracker {
     if (request === null) return;
     this.#deliver(step, guard === null ? text : guard.held + guard.tag + text);
     this.#hasFailed = false;
-    this.#settle(request);
+    this.#finishIfComplete(request);
     this.execution.ready((guard && request.messages.at(-1)) ?? message, status);
   }
 
@@ -435,8 +435,8 @@ export class Tracker {
     return true;
   }
 
-  #settle(request: Request | null): void {
-    if (request?.open !== 0 || !this.pending.delete(request)) return;
+  #finishIfComplete(request: Request | null): void {
+    if (request?.pendingMessages !== 0 || !this.pending.delete(request)) return;
     this.#pendingBytes -= request.text.length;
     this.execution.transaction.record(request);
   }
@@ -457,5 +457,5 @@ function isStatementMessage({ messages }: Request): boolean {
 }
 
 function isNamedParse({ type, text }: ClientMessage): boolean {
-  return type === "P" && text[5] !== "\0" && !text.startsWith(ownName, 5);
+  return type === "P" && text[5] !== "\0" && !text.startsWith(internalName, 5);
 }

@@ -25,7 +25,7 @@ export class Transaction {
   #journalBytes = 0;
   #deliveredBytes = 0;
   #hasChangedRows = false;
-  #hasLastingTicket = false;
+  #hasFinalTicket = false;
   /** Whether a transaction block is open. Otherwise PostgreSQL commits at the next Sync, or at the end of a Query. */
   isInBlock = false;
   /** PostgreSQL has reported that the block has failed. */
@@ -34,7 +34,7 @@ export class Transaction {
   hasEnded = false;
   hasCommitted = false;
   /** An error or a rollback has undone a part of the transaction. */
-  hasUndone = false;
+  hasRolledBack = false;
   /** The transaction has already been through a failover. A statement that crashes PostgreSQL must not reach one server after another. */
   isRetry = false;
   /** The client has sent a cancel request for a statement of this transaction. */
@@ -68,8 +68,8 @@ export class Transaction {
   }
 
   /** The ticket stays valid whatever else the transaction runs. */
-  get hasLastingTicket(): boolean {
-    return this.#hasLastingTicket;
+  get hasFinalTicket(): boolean {
+    return this.#hasFinalTicket;
   }
 
   record(request: Request): void {
@@ -96,11 +96,11 @@ export class Transaction {
   }
 
   /** Records a statement that PostgreSQL has begun to execute. */
-  ran(statement: Statement): void {
+  recordStatement(statement: Statement): void {
     const { kind } = statement;
     if (this.statements?.length === statementsMax) this.statements = null;
     this.statements?.push(statement);
-    if (this.ticket !== null && !this.#hasLastingTicket && kind !== "commit") {
+    if (this.ticket !== null && !this.#hasFinalTicket && kind !== "commit") {
       this.ticket = null;
       this.unchecked = "write";
     }
@@ -116,9 +116,9 @@ export class Transaction {
   }
 
   /** The ticket query has completed. Without a ticket, nothing was written so far. */
-  checked(ticket: Ticket | null): void {
+  recordTicket(ticket: Ticket | null): void {
     this.ticket = ticket;
-    this.#hasLastingTicket = ticket !== null && this.#hasChangedRows;
+    this.#hasFinalTicket = ticket !== null && this.#hasChangedRows;
     this.unchecked = "read";
     this.uncheckedFrom = this.statements?.length ?? 0;
   }

@@ -4,7 +4,7 @@
  * Source: PostgreSQL 18, "Message Formats".
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
-import { ownName, wholeMaxBytes } from "../protocol/message-cutter.ts";
+import { internalName, wholeMaxBytes } from "../protocol/message-splitter.ts";
 import { nameMaxBytes } from "../text/tokens.ts";
 
 export function wire(type: string, body = ""): string {
@@ -38,14 +38,14 @@ export const closeStatement = (name: string): string => wire("C", `S${name}\0`);
  * Builds the messages that run the edge's internal statements. The first two close a statement and portal that an earlier error may
  * have left. A portal remains usable after its statement is closed.
  */
-export function ownStatement(...statements: readonly string[]): readonly string[] {
-  const close = closeStatement(ownName);
-  const closePortal = wire("C", `P${ownName}\0`);
+export function internalStatement(...statements: readonly string[]): readonly string[] {
+  const close = closeStatement(internalName);
+  const closePortal = wire("C", `P${internalName}\0`);
   const run = (sql: string) => [
-    parse(ownName, sql),
-    bind(ownName, ownName),
+    parse(internalName, sql),
+    bind(internalName, internalName),
     close,
-    execute(ownName),
+    execute(internalName),
     closePortal,
   ];
   return [close, closePortal, ...statements.flatMap(run)];
@@ -84,7 +84,7 @@ export class Framer {
     return this.#rest === "" && this.#tailBytes === 0;
   }
 
-  cut(chunk: string): void {
+  feed(chunk: string): void {
     const text = this.#rest + chunk;
     this.#rest = text;
     if (text.length < this.#needed) return;
@@ -96,7 +96,7 @@ export class Framer {
     while (at + 5 <= text.length) {
       const type = text[at] as string;
       let end = endOf(text, at);
-      if (text.length < end) return this.#keep(type, text.slice(at), end - at);
+      if (text.length < end) return this.#bufferPartial(type, text.slice(at), end - at);
       if (this.#isRow(type))
         while (text[end] === type && endOf(text, end) <= text.length) end = endOf(text, end);
       this.#onFrame(type, text.slice(at, end), "whole");
@@ -105,7 +105,7 @@ export class Framer {
     this.#rest = text.slice(at);
   }
 
-  #keep(type: string, part: string, length: number): void {
+  #bufferPartial(type: string, part: string, length: number): void {
     if (part.length < wholeMaxBytes) {
       this.#rest = part;
       this.#needed = Math.min(length, wholeMaxBytes);

@@ -11,23 +11,23 @@ import type { SpanMs } from "../../../core/model/time.ts";
 const keptForMs: SpanMs = 1000;
 
 export class AbandonedBackends {
-  readonly #kept = new Set<Socket>();
+  readonly #sockets = new Set<Socket>();
 
   keep(server: Socket): void {
     if (server.destroyed) return;
-    this.#kept.add(server);
+    this.#sockets.add(server);
     const timer = setTimeout(() => server.destroy(), keptForMs).unref();
     server
       .once("end", () => server.destroy())
       .once("close", () => {
         clearTimeout(timer);
-        this.#kept.delete(server);
+        this.#sockets.delete(server);
       })
       .resume();
   }
 
   /** After a cancelled switchover, the clients need these connection slots again. */
   close(): void {
-    for (const server of this.#kept) server.destroy();
+    for (const server of this.#sockets) server.destroy();
   }
 }

@@ -16,7 +16,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { calledFunction, valueIn } from "../../../host/postgres-messages.ts";
-import { ownStatement, sync } from "../continuity/wire.ts";
+import { internalStatement, sync } from "../continuity/wire.ts";
 import type { SessionStart } from "../protocol/startup-packet.ts";
 import { warningsSetting } from "../text/effects.ts";
 import { type Catalog, wordsWithoutCatalog } from "./catalog.ts";
@@ -30,19 +30,19 @@ import type { StatementHistory } from "./statement-history.ts";
  */
 const levelValidForMs: SpanMs = 1000;
 /** Another PostgreSQL process delivers a cancel request, so it may hit a later statement. */
-const cancelsWithinMs: SpanMs = 10_000;
+const cancelWindowMs: SpanMs = 10_000;
 /**
  * The timeout of a proof after a cancel request, so that the client does not wait for absent standbys. With a shorter limit, a busy
  * host closes sessions needlessly.
  */
-const provesWithinMs: SpanMs = 3000;
+const proofTimeoutMs: SpanMs = 3000;
 const catalogWaitMaxMs: SpanMs = 100;
 /** insufficient_privilege, undefined_function, read_only_sql_transaction. */
 const notPermitted = ["42501", "42883", "25006"];
 const never = Number.NEGATIVE_INFINITY;
 
 const requestOf = (...statements: readonly string[]): Buffer =>
-  Buffer.from(ownStatement(...statements).join("") + sync, "latin1");
+  Buffer.from(internalStatement(...statements).join("") + sync, "latin1");
 /** A call of `current_setting` leaves the client's last query in `pg_stat_activity`. SHOW needs no privilege. */
 const levelQueries = [calledFunction(2077, warningsSetting), requestOf(`show ${warningsSetting}`)];
 /** A commit waits for standbys only if its transaction has written WAL. After the rollback, logical decoding shows nothing of that. */
@@ -84,7 +84,7 @@ export class CommitProof {
   /** The query variants that PostgreSQL has not yet denied to this role. */
   #levelQueries = levelQueries;
   #proofs = proofs;
-  #isOpen = false;
+  #isInProgress = false;
   /** Whether the gate must hold the next request in order to read the level, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
@@ -94,12 +94,12 @@ export class CommitProof {
   }
 
   /** A response is held, and nothing is forwarded in either direction. */
-  get isOpen(): boolean {
-    return this.#isOpen;
+  get isInProgress(): boolean {
+    return this.#isInProgress;
   }
 
   /** PROOFSQL-2. */
-  get isStrict(): boolean {
+  get forbidsPipelining(): boolean {
     return (
       !this.#start.isReplication &&
       (this.#isCheckOverdue || this.#mayHideWarnings || this.#mayBeCancelled || this.#uses("changesLevel"))
@@ -111,7 +111,7 @@ export class CommitProof {
   }
 
   get #mayBeCancelled(): boolean {
-    return this.#cancelledAt !== never && monotonicNow() < this.#cancelledAt + cancelsWithinMs;
+    return this.#cancelledAt !== never && monotonicNow() < this.#cancelledAt + cancelWindowMs;
   }
 
   #uses(effect: keyof Catalog["words"]): boolean {
@@ -122,7 +122,7 @@ export class CommitProof {
   /** A cancel request for this session is about to reach PostgreSQL. */
   cancelRequested(): void {
     this.#cancelledAt = monotonicNow();
-    if (this.#isOpen) this.#limitWait();
+    if (this.#isInProgress) this.#limitWait();
   }
 
   /** A statement has failed with `query_canceled`, so the request cannot hit a commit any more. */
@@ -140,7 +140,7 @@ export class CommitProof {
     const { catalog, history } = this.#session;
     const isLevelOld = this.#levelReadAt + levelValidForMs <= now;
     const needsCheck =
-      this.isStrict ||
+      this.forbidsPipelining ||
       catalog.isDue(this.#start.user, now) ||
       (isLevelOld && (hasWriteTag || this.#uses("writes")));
     if (needsCheck) void this.#check(hasWriteTag);
@@ -162,11 +162,11 @@ export class CommitProof {
   }
 
   #limitWait(): void {
-    this.#cancelTimer ??= setTimeout(() => this.#session.destroy(), provesWithinMs);
+    this.#cancelTimer ??= setTimeout(() => this.#session.destroy(), proofTimeoutMs);
   }
 
   async #check(hasWriteTag: boolean): Promise<void> {
-    this.#isOpen = true;
+    this.#isInProgress = true;
     this.#isCheckOverdue = false;
     const cancelledAt = this.#cancelledAt;
     if (this.#mayBeCancelled) this.#limitWait();
@@ -175,7 +175,7 @@ export class CommitProof {
     this.#cancelTimer = undefined;
     if (!isConfirmed) return this.#session.destroy();
     if (this.#cancelledAt === cancelledAt) this.#cancelledAt = never;
-    this.#isOpen = false;
+    this.#isInProgress = false;
     this.#session.history.endRound();
     this.#session.release();
   }

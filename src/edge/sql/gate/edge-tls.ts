@@ -37,21 +37,21 @@ export class EdgeTls {
   }
 
   /**
-   * Takes over a connection that began with `first`. Returns false if that is not an edge's TLS greeting, or this gate has
+   * Takes over a connection that began with `firstBytes`. Returns false if that is not an edge's TLS greeting, or this gate has
    * no certificate.
    */
-  tryAccept(socket: Socket, first: Buffer): boolean {
-    const handshake = handshakeIn(first);
+  tryAccept(socket: Socket, firstBytes: Buffer): boolean {
+    const handshake = handshakeIn(firstBytes);
     if (handshake === null || this.#acceptor === null) return false;
     if (this.#handshakesMax <= this.#handshakes.size) {
       reset(socket);
       return true;
     }
     socket.pause().removeAllListeners("data");
-    const name = peerAddressOf(socket);
-    this.#handshakes.set(name, socket);
+    const peerAddress = peerAddressOf(socket);
+    this.#handshakes.set(peerAddress, socket);
     socket.once("close", () => {
-      if (this.#handshakes.get(name) === socket) this.#handshakes.delete(name);
+      if (this.#handshakes.get(peerAddress) === socket) this.#handshakes.delete(peerAddress);
     });
     this.#acceptor.accept(socket, handshake.length > 0 ? handshake : null);
     return true;
@@ -82,18 +82,18 @@ export class EdgeTls {
   }
 
   #verify(client: TLSSocket): void {
-    const name = peerAddressOf(client);
-    const tcpSocket = this.#handshakes.get(name) ?? client;
-    this.#handshakes.delete(name);
+    const peerAddress = peerAddressOf(client);
+    const tcpSocket = this.#handshakes.get(peerAddress) ?? client;
+    this.#handshakes.delete(peerAddress);
     const peer = peerOf(client);
     const topology = this.#trust.credentials?.identity.topology ?? "";
-    const because =
+    const refusal =
       peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, { topology, roles: ["edge"] });
-    if (because === "") return this.#onEdge(client, tcpSocket);
+    if (refusal === "") return this.#onEdge(client, tcpSocket);
     client.on("error", () => undefined);
     client.write(
       fatal(
-        `this gate refuses the process that connects: ${because}`,
+        `this gate refuses the process that connects: ${refusal}`,
         "See: holdfast security tls.",
         "28000",
       ),

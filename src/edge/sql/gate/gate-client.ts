@@ -21,7 +21,7 @@ interface ClientEvents {
 
 export class GateClient {
   /** The TCP connection. */
-  readonly carrier: Socket;
+  readonly tcpSocket: Socket;
   /** The socket that carries the protocol: the TCP connection itself, or TLS over it. */
   socket: Socket;
   readonly opening: ClientOpening;
@@ -31,9 +31,9 @@ export class GateClient {
   readonly #events: ClientEvents;
   readonly #timer: NodeJS.Timeout;
 
-  constructor(socket: Socket, carrier: Socket, tls: SqlTls | null, events: ClientEvents) {
+  constructor(socket: Socket, tcpSocket: Socket, tls: SqlTls | null, events: ClientEvents) {
     this.socket = socket;
-    this.carrier = carrier;
+    this.tcpSocket = tcpSocket;
     this.opening = new ClientOpening(tls !== null);
     this.#tls = tls;
     this.#events = events;
@@ -86,7 +86,7 @@ export class GateClient {
 
   #beginTls(tls: SqlTls, handshake: Buffer | null): void {
     if (handshake === null) this.socket.write(tlsAccepted);
-    this.socket = tls.begin(this.carrier, handshake);
+    this.socket = tls.begin(this.tcpSocket, handshake);
     this.#listen();
     this.#events.negotiating();
   }

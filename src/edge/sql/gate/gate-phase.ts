@@ -1,5 +1,5 @@
 /** The phases of a session at a gate, and the error that its client may get in each. These functions do no I/O. */
-import type { SessionFollower } from "../protocol/postgres-wire.ts";
+import type { ProtocolState } from "../protocol/postgres-wire.ts";
 import { noSession, notExecuted, rolledBack } from "../session-end.ts";
 
 export type GatePhase =
@@ -20,7 +20,7 @@ export function isLoggedIn(phase: GatePhase): boolean {
   return phase === "restoring" || phase === "active";
 }
 
-/** An early login that has its turn at PostgreSQL, or waits for it (`gate-entry.ts`). */
+/** An early login that has its turn at PostgreSQL, or waits for it (`login-queue.ts`). */
 export function takesTurn(phase: GatePhase): boolean {
   return phase === "awaiting-turn" || phase === "restoring";
 }
@@ -28,7 +28,7 @@ export function takesTurn(phase: GatePhase): boolean {
 /** The phase after a response was forwarded. */
 export function phaseAfterResponse(
   phase: GatePhase,
-  { hasStarted, isBusy }: Pick<SessionFollower, "hasStarted" | "isBusy">,
+  { hasStarted, isBusy }: Pick<ProtocolState, "hasStarted" | "isBusy">,
 ): GatePhase {
   switch (phase) {
     case "startup-sent":
@@ -47,7 +47,7 @@ export function phaseAfterResponse(
   }
 }
 
-type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBetweenResponses" | "isAtEnd">;
+type ProtocolStatus = Pick<ProtocolState, "hasAllResponses" | "isInTransaction" | "isBetweenResponses" | "mayBeClosing">;
 
 /**
  * Returns the error for a session that is closed now, or null if the connection must be reset because the
@@ -55,11 +55,11 @@ type Following = Pick<SessionFollower, "isAnswered" | "isInTransaction" | "isBet
  */
 export function finalErrorIn(
   phase: GatePhase,
-  { isAnswered, isInTransaction, isBetweenResponses, isAtEnd }: Following,
+  { hasAllResponses, isInTransaction, isBetweenResponses, mayBeClosing }: ProtocolStatus,
 ): Buffer | null {
   if (isLoggedIn(phase)) {
-    if (!isAnswered) return null;
+    if (!hasAllResponses) return null;
     return isInTransaction ? rolledBack : notExecuted;
   }
-  return phase === "logging-in" && isBetweenResponses && !isAtEnd ? noSession : null;
+  return phase === "logging-in" && isBetweenResponses && !mayBeClosing ? noSession : null;
 }

@@ -31,7 +31,7 @@ import {
   isAuthRequest,
   isPasswordMessage,
   isReady,
-  SessionFollower,
+  ProtocolState,
 } from "../protocol/postgres-wire.ts";
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { originIn, startOf, withApplicationName } from "../protocol/startup-packet.ts";
@@ -59,13 +59,13 @@ export class GateSession implements ReportedSession, RespondingSession {
   #owner: SessionOwner<GateSession>;
   readonly history = new StatementHistory();
   readonly query = new InternalQuery(this);
-  readonly #follower = new SessionFollower({ fromClient: this.history });
+  readonly #protocol = new ProtocolState({ fromClient: this.history });
   proof: CommitProof | null = null;
   #database = "";
   #phase: GatePhase = "opening";
   /** The connection to PostgreSQL, or null before it is opened. A client that is held uses no PostgreSQL connection. */
   #server: Socket | null = null;
-  readonly #requests = new ClientMessageQueue(this.#follower);
+  readonly #requests = new ClientMessageQueue(this.#protocol);
   readonly #responses = new ResponseQueue(this);
   /** Until when a drain waits for the client. The value is infinite while a login waits for PostgreSQL. */
   #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
@@ -89,8 +89,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   get isBusy(): boolean {
-    const { isOpen = false, waitsForCatalog = false } = this.#reporter ?? {};
-    return !this.isOver && (this.#mayFinish || isOpen || waitsForCatalog || this.#isWritePending);
+    const { holdsRequests = false, waitsForCatalog = false } = this.#reporter ?? {};
+    return !this.isClosed && (this.#hasWorkInProgress || holdsRequests || waitsForCatalog || this.#isWritePending);
   }
 
   /** Over TLS a write completes a moment later. If the session were closed before that, the client would miss the response. */
@@ -102,14 +102,14 @@ export class GateSession implements ReportedSession, RespondingSession {
    * Whether a drain waits for the session: it has a transaction or request in progress, or a login that is not stalled at a
    * password prompt.
    */
-  get #mayFinish(): boolean {
-    if (isLoggedIn(this.#phase)) return this.#follower.isBusy;
+  get #hasWorkInProgress(): boolean {
+    if (isLoggedIn(this.#phase)) return this.#protocol.isBusy;
     const isLoggingIn = this.#phase === "logging-in" && this.#reporter !== null;
     return isLoggingIn && monotonicNow() < this.#awaitsClientUntil;
   }
 
   /** A cancel request for this session is about to reach PostgreSQL. */
-  cancels(): void {
+  cancelRequested(): void {
     this.proof?.cancelRequested();
   }
 
@@ -118,7 +118,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.#reporter;
   }
 
-  isOn(clients: ReadonlySet<Socket>): boolean {
+  usesAnyOf(clients: ReadonlySet<Socket>): boolean {
     return clients.has(this.#client.socket);
   }
 
@@ -132,15 +132,15 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   get summary(): SessionInfo {
     // `isEarly` is the released JSON name for a session with asynchronous commits.
-    const early = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
-    return { ...this.identity.summary(this.isBusy), ...early };
+    const asynchronous = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
+    return { ...this.identity.summary(this.isBusy), ...asynchronous };
   }
 
-  /** SESSION-7. Closes the session, and sends nothing after `byAt`. */
-  endBy(byAt: InstantMs, finalError = this.#finalError()): void {
-    if (finalError === null || this.isOver) return this.destroy();
+  /** SESSION-7. Closes the session, and sends nothing after `deadline`. */
+  closeBy(deadline: InstantMs, finalError = this.#finalError()): void {
+    if (finalError === null || this.isClosed) return this.destroy();
     // SESSION-1: nothing may run between this check and the write.
-    const withinMs = Math.min(lingerMs, byAt - monotonicNow());
+    const withinMs = Math.min(lingerMs, deadline - monotonicNow());
     if (withinMs <= 0) return this.destroy();
     this.#client.socket.write(finalError);
     this.#end();
@@ -151,15 +151,15 @@ export class GateSession implements ReportedSession, RespondingSession {
   #finalError(): Buffer | null {
     if (this.#client.socket.readableEnded || (this.#client.isBlocked && !this.#responses.isEmpty))
       return null;
-    return finalErrorIn(this.#phase, this.#follower);
+    return finalErrorIn(this.#phase, this.#protocol);
   }
 
   /** CONTINUITY-14. Returns the notice that an edge gets when PostgreSQL has closed the connection during a request, without an error. */
   #exitNotice(): Buffer | null {
-    const { isBetweenResponses, isAtEnd } = this.#follower;
+    const { isBetweenResponses, mayBeClosing } = this.#protocol;
     const isEdgeWaiting =
       this.#reporter !== null && this.#phase === "active" && !this.#client.socket.readableEnded;
-    return isEdgeWaiting && isBetweenResponses && !isAtEnd ? backendExited : null;
+    return isEdgeWaiting && isBetweenResponses && !mayBeClosing ? backendExited : null;
   }
 
   // --- for the state reporter, the commit proof and the response queue ---
@@ -168,11 +168,11 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.#requests.passedBytes;
   }
 
-  get isQuiet(): boolean {
-    return this.#follower.isQuiet && !this.#client.isBlocked && this.#responses.isEmpty;
+  get isIdle(): boolean {
+    return this.#protocol.isIdle && !this.#client.isBlocked && this.#responses.isEmpty;
   }
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.#phase === "closed";
   }
 
@@ -189,8 +189,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   canQueryAfter(readyCount: number): boolean {
-    const isEnding = this.#follower.hasTerminated || this.#server?.writableEnded;
-    return !isEnding && this.#follower.isAnsweredBy(readyCount);
+    const isEnding = this.#protocol.hasTerminated || this.#server?.writableEnded;
+    return !isEnding && this.#protocol.isCompletedBy(readyCount);
   }
 
   catalogChanged(): void {
@@ -225,20 +225,20 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   close(finalError = this.#finalError()): void {
-    this.endBy(this.#owner.sendDeadline(), finalError);
+    this.closeBy(this.#owner.sendDeadline(), finalError);
   }
 
   /** Resets both connections, which discards what is buffered here and in the kernel (SAFE-4). */
   destroy(): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     this.#end();
-    reset(this.#client.carrier);
+    reset(this.#client.tcpSocket);
     if (this.#server !== null) reset(this.#server);
   }
 
   /** Forwards held bytes as far as that is permitted now. */
   release(): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     if (takesTurn(this.#phase) && this.#owner.verdict() === "pass" && !this.#owner.mayEnter(this)) return;
     this.#flushToServer();
     this.#flushToClient();
@@ -252,17 +252,17 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#owner.ended(this);
   }
 
-  #mayPass(): boolean {
+  #mayForward(): boolean {
     const verdict = this.#owner.verdict();
     if (verdict === "cut") this.destroy();
     // SESSION-8.
     if (this.#isHeld) return false;
-    return verdict === "pass" || (verdict === "finish" && this.#mayFinish);
+    return verdict === "pass" || (verdict === "finish" && this.#hasWorkInProgress);
   }
 
   /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
-    return this.#mayPass() || (this.#follower.isQuiet && !this.#isHeld && this.#owner.verdict() === "finish");
+    return this.#mayForward() || (this.#protocol.isIdle && !this.#isHeld && this.#owner.verdict() === "finish");
   }
 
   /** SESSION-8. */
@@ -272,7 +272,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** The gate is running a query of its own in the session. */
   get #isQueried(): boolean {
-    return this.proof?.isOpen || this.#reporter?.isOpen === true;
+    return this.proof?.isInProgress || this.#reporter?.holdsRequests === true;
   }
 
   /** SESSION-3. After an offer, reading continues up to what an edge can resend, in order to see the edge close its side. */
@@ -294,14 +294,14 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   #fromClient(chunk: Buffer): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     if (this.#phase !== "opening") this.#requests.add(chunk);
     else {
-      this.#client.opening.take(chunk);
+      this.#client.opening.append(chunk);
       const { bytes } = this.#client.opening;
       // Only a PostgreSQL client gets a connection to PostgreSQL. This may be the greeting of an edge.
       if (!this.#client.speaksPostgres) {
-        if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.carrier)) this.#end();
+        if (this.#owner.tryAccept(this.#client.socket, bytes, this.#client.tcpSocket)) this.#end();
         else this.destroy();
         return;
       }
@@ -311,17 +311,17 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #clientEnded(): void {
     // An edge accepts an offer by closing its side.
-    if (this.#reporter?.isReportCurrent && this.#reporter.isToMove) this.#finish(this.#reporter.isLeaving);
+    if (this.#reporter?.isReportCurrent && this.#reporter.shouldMoveNow) this.#finish(this.#reporter.isLeaving);
     else this.#flushToServer();
   }
 
   #flushToServer(): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     if (this.#isRedirecting) return void this.#client.socket.pause();
     const isReady = this.#server !== null && !this.#server.connecting && !this.#server.writableNeedDrain;
-    const mayPass = this.#mayPass();
-    if (this.isOver) return;
-    const mayContinue = mayPass || this.#mayLogIn() || this.#mayCancel();
+    const mayForward = this.#mayForward();
+    if (this.isClosed) return;
+    const mayContinue = mayForward || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
       if (this.#client.opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
       if (mayContinue && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();
@@ -329,13 +329,13 @@ export class GateSession implements ReportedSession, RespondingSession {
     }
     if (this.#phase === "opening" && !this.#forwardFirstPacket()) return;
     // Over TLS, the next request may arrive before the last write has completed. A busy session would then never be queried.
-    if (this.#client.isBlocked && this.#follower.isQuiet && this.#reporter?.isAwaited) {
+    if (this.#client.isBlocked && this.#protocol.isIdle && this.#reporter?.isQueryDue) {
       this.#client.socket.pause();
       return;
     }
     for (let next = this.#requests.next; next !== null; next = this.#requests.next) {
-      const isPassword = !this.#follower.hasStarted && next[0] === passwordMessage;
-      if ((!mayPass && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
+      const isPassword = !this.#protocol.hasStarted && next[0] === passwordMessage;
+      if ((!mayForward && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
         this.#client.socket.pause();
         return;
       }
@@ -355,15 +355,15 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
   get #mustCatchUp(): boolean {
-    if (!this.#reporter?.isBehind || !this.#follower.isBetweenRequests) return false;
-    return !this.#follower.isAnswered || !this.#follower.isInTransaction;
+    if (!this.#reporter?.isBehind || !this.#protocol.isBetweenRequests) return false;
+    return !this.#protocol.hasAllResponses || !this.#protocol.isInTransaction;
   }
 
   /** PROOFSQL-2. */
   get #mustBeProven(): boolean {
-    const follower = this.#follower;
-    if (!follower.isBetweenRequests || follower.isAnswered || follower.isCopying) return false;
-    return !takesTurn(this.#phase) && this.proof?.isStrict === true;
+    const protocol = this.#protocol;
+    if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
+    return !takesTurn(this.#phase) && this.proof?.forbidsPipelining === true;
   }
 
   #connect(): Socket {
@@ -373,15 +373,15 @@ export class GateSession implements ReportedSession, RespondingSession {
       .on("drain", () => this.#flushToServer())
       .on("end", () => {
         // The gate's own query gets no response now. Without a proof, the outcome of the last statement is unknown.
-        if (this.proof?.isOpen) this.destroy();
-        else if (this.#reporter?.isOpen) this.endBy(this.#owner.sendDeadline());
+        if (this.proof?.isInProgress) this.destroy();
+        else if (this.#reporter?.holdsRequests) this.closeBy(this.#owner.sendDeadline());
         else this.#flushToClient();
       })
       .on("error", () => this.close(this.#finalError() ?? this.#exitNotice()));
   }
 
   #fromServer(chunk: Buffer): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     if (this.query.isPending) return this.query.receive(chunk);
     this.#responses.add(chunk);
     this.#flushToClient();
@@ -397,14 +397,14 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#phase = "startup-sent";
     if (first.kind === "cancel") void this.#cancel(first.packet);
     else this.#start(first.packet, first.rest);
-    return first.kind === "start" && !this.isOver;
+    return first.kind === "start" && !this.isClosed;
   }
 
   async #cancel(packet: Buffer): Promise<void> {
     this.#isRedirecting = true;
-    const request = await this.#owner.redirected(packet);
+    const request = await this.#owner.redirectCancel(packet);
     this.#isRedirecting = false;
-    if (request === null || this.isOver) return this.destroy();
+    if (request === null || this.isClosed) return this.destroy();
     this.#server?.write(request);
     this.#owner.awaitsServer(this);
     this.#flushToServer();
@@ -429,7 +429,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #flushToClient(): void {
     let hasSent = false;
     let hasChanged = false;
-    while (!this.isOver && !this.#responses.isEmpty) {
+    while (!this.isClosed && !this.#responses.isEmpty) {
       const chunk = this.#responses.peek();
       if (chunk === null) return;
       // SESSION-1: nothing may run between this check and the write.
@@ -445,12 +445,12 @@ export class GateSession implements ReportedSession, RespondingSession {
       hasSent = true;
       if (this.#client.isBlocked || this.#phase !== "active")
         this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
-      const wasBusy = this.#mayFinish;
-      this.#follower.fromServer(chunk);
+      const wasBusy = this.#hasWorkInProgress;
+      this.#protocol.fromServer(chunk);
       if (this.#phase !== "active") this.#advanceLogin(chunk);
-      hasChanged ||= wasBusy && !this.#mayFinish;
+      hasChanged ||= wasBusy && !this.#hasWorkInProgress;
     }
-    if (this.isOver || this.#client.isBlocked) return;
+    if (this.isClosed || this.#client.isBlocked) return;
     if (hasSent) this.#reporter?.responseSent();
     if (hasChanged) this.#owner.changed();
     // STATEQUERY-2, PROOFSQL-2: the next request may have waited for this response.
@@ -461,7 +461,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #advanceLogin(response: Buffer): void {
     const before = this.#phase;
-    this.#phase = phaseAfterResponse(before, this.#follower);
+    this.#phase = phaseAfterResponse(before, this.#protocol);
     this.identity.backendKey ??= backendKeyIn(response);
     if (this.#phase === "active") this.#owner.entered(this);
     else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);

@@ -19,7 +19,7 @@ import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import { EarlyEntry } from "./early-entry.ts";
+import { EarlyLogins } from "./early-logins.ts";
 import { EdgeTls } from "./edge-tls.ts";
 import type {
   GateConfig,
@@ -29,7 +29,7 @@ import type {
   GateUpdate,
   ReadersOrder,
 } from "./gate-control.ts";
-import { GateSide } from "./gate-side.ts";
+import { SessionGroup } from "./session-group.ts";
 
 /** A session's state is reported after this idle time. A shorter time lets more sessions survive a failover, but adds load. */
 const reportEveryMs = 2000;
@@ -49,9 +49,9 @@ export class MemberGate implements GateControl {
   readonly #server: Server;
   readonly #edges: EdgeLiveness;
   /** The sessions that use the member as a primary. */
-  readonly writers: GateSide;
-  readonly #readers: GateSide;
-  readonly #early: EarlyEntry;
+  readonly writers: SessionGroup;
+  readonly #readers: SessionGroup;
+  readonly #earlyLogins: EarlyLogins;
   readonly #edgeTls: EdgeTls;
   readonly #metrics: Metrics;
   readonly #removeGauges: () => void;
@@ -78,23 +78,23 @@ export class MemberGate implements GateControl {
       trust,
       (client, tcpSocket) => this.admit(client, tcpSocket),
       (clients) => {
-        for (const side of [this.writers, this.#readers]) void side.reconnect(clients);
+        for (const group of [this.writers, this.#readers]) void group.reconnect(clients);
       },
     );
     const edges = {
       recordHeartbeat: (region: RegionName) => this.#edges.recordHeartbeat(region),
-      tryAccept: (socket: Socket, first: Buffer, tcpSocket: Socket) =>
-        edgeTls.tryAccept(socket, first) ||
-        this.#edges.tryAccept(socket, first) ||
-        (!this.#isPrimary && this.#early.tryAccept(socket, first, tcpSocket)),
+      tryAccept: (socket: Socket, firstBytes: Buffer, tcpSocket: Socket) =>
+        edgeTls.tryAccept(socket, firstBytes) ||
+        this.#edges.tryAccept(socket, firstBytes) ||
+        (!this.#isPrimary && this.#earlyLogins.tryAccept(socket, firstBytes, tcpSocket)),
     };
     this.#edgeTls = edgeTls;
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
-    this.#early = new EarlyEntry({ ...common, isForReaders: false, isEarly: true }, (socket, first) =>
-      edgeTls.tryAccept(socket, first),
+    this.#earlyLogins = new EarlyLogins({ ...common, isForReaders: false, isEarly: true }, (socket, firstBytes) =>
+      edgeTls.tryAccept(socket, firstBytes),
     );
-    this.writers = new GateSide({ ...common, isForReaders: false, onState: () => this.#followLogin() });
-    this.#readers = new GateSide({ ...common, isForReaders: true });
+    this.writers = new SessionGroup({ ...common, isForReaders: false, onState: () => this.#updateLoginEpoch() });
+    this.#readers = new SessionGroup({ ...common, isForReaders: true });
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.admit(client));
     const gauges = {
       holdfast_edge_gate_sessions: () => this.writers.sessions.size,
@@ -132,7 +132,7 @@ export class MemberGate implements GateControl {
 
   async listen(): Promise<Address> {
     this.#reportTimer = setInterval(() => {
-      for (const side of [this.writers, this.#readers]) side.reportIdle(reportsAtOnceMax);
+      for (const group of [this.writers, this.#readers]) group.reportIdle(reportsAtOnceMax);
     }, reportEveryMs).unref();
     this.#listensAt = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
     return this.#listensAt;
@@ -147,7 +147,7 @@ export class MemberGate implements GateControl {
   }
 
   follow(epoch: Epoch, isChanging: boolean): void {
-    this.writers.seeEpoch(epoch);
+    this.writers.observeEpoch(epoch);
     // This shortens the pause of the coming switchover.
     if (isChanging) this.writers.warmUpAll();
   }
@@ -160,29 +160,29 @@ export class MemberGate implements GateControl {
     return this.writers.prepareMoves(next);
   }
 
-  /** See `GateSide.cancel`. */
+  /** See `SessionGroup.cancel`. */
   cancel(request: Buffer): Buffer | null {
     return this.writers.cancel(request) ?? this.#readers.cancel(request);
   }
 
   learn(update: GateUpdate): void {
     if (update.kind === "edge-heard") this.#edges.recordLocally(update.region);
-    else for (const side of [this.writers, this.#readers]) side.catalogOf(update.database).invalidate();
+    else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
   }
 
   order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
-    if (this.writers.state.epoch <= command.epoch) this.#endReaders();
+    if (this.writers.state.epoch <= command.epoch) this.#closeReaders();
     const outcome = this.writers.order(command);
     if (outcome.kind === "refused") return outcome.because;
-    if (this.#isPrimary) this.#early.enter(this.writers);
-    this.#endLost(lostRegions);
+    if (this.#isPrimary) this.#earlyLogins.transferTo(this.writers);
+    this.#closeSessionsOfLostRegions(lostRegions);
     return "";
   }
 
   async orderReaders({ epoch, until, leave }: ReadersOrder): Promise<string> {
     if (until <= monotonicNow()) {
-      if (leave && this.#readers.sessions.size > 0) await this.#readers.left(leaveWithinMs);
-      this.#endReaders();
+      if (leave && this.#readers.sessions.size > 0) await this.#readers.untilEmpty(leaveWithinMs);
+      this.#closeReaders();
       return "";
     }
     const { state } = this.writers;
@@ -194,7 +194,7 @@ export class MemberGate implements GateControl {
     return "";
   }
 
-  #endReaders(): void {
+  #closeReaders(): void {
     if (this.#readers.verdict() === "cut") return;
     this.#readers.order({ epoch: 0, mode: "closed", holdAt: 0, cutAt: 0 });
   }
@@ -203,7 +203,7 @@ export class MemberGate implements GateControl {
    * Closes the sessions from lost regions, which would otherwise hold their locks for minutes. A region whose edges still send heartbeats
    * keeps its sessions, even if its agent is down.
    */
-  #endLost(regions: readonly RegionName[]): void {
+  #closeSessionsOfLostRegions(regions: readonly RegionName[]): void {
     const lost = regions.filter((region) => this.#edges.isSilent(region));
     if (lost.length === 0) return;
     for (const session of this.writers.sessions)
@@ -222,7 +222,7 @@ export class MemberGate implements GateControl {
       else resolve();
       this.writers.close();
       this.#readers.close();
-      this.#early.close();
+      this.#earlyLogins.close();
       this.#edgeTls.close();
       this.#edges.close();
     });
@@ -230,20 +230,20 @@ export class MemberGate implements GateControl {
 
   /** A standby that is draining accepts no new readers. `tcpSocket` is the TCP connection below a TLS client. */
   admit(client: Socket, tcpSocket = client): void {
-    const side = this.#isPrimary ? this.writers : this.#readers;
-    if (!this.#isPrimary && side.verdict() !== "pass") return this.#early.await(client, tcpSocket);
-    side.admit(client, tcpSocket);
+    const group = this.#isPrimary ? this.writers : this.#readers;
+    if (!this.#isPrimary && group.verdict() !== "pass") return this.#earlyLogins.awaitGreeting(client, tcpSocket);
+    group.admit(client, tcpSocket);
   }
 
   get #isPrimary(): boolean {
     return this.writers.verdict() !== "cut";
   }
 
-  #followLogin(): void {
+  #updateLoginEpoch(): void {
     const epoch = this.writers.mayLogIn() ? this.writers.state.epoch : null;
     if (epoch === this.#loginEpoch) return;
     this.#loginEpoch = epoch;
-    if (epoch !== null) this.writers.openEntry();
+    if (epoch !== null) this.writers.openLoginQueue();
     this.onLogin?.(epoch);
   }
 }

@@ -20,12 +20,12 @@ export function localGateAt(
 }
 
 export class MemberGates {
-  readonly #make: (config: GateConfig) => GateControl;
+  readonly #createGate: (config: GateConfig) => GateControl;
   readonly #open: Map<MemberName, GateControl>;
 
-  constructor(configs: readonly GateConfig[], make: (config: GateConfig) => GateControl) {
-    this.#make = make;
-    this.#open = new Map(configs.map((config) => [config.member, make(config)]));
+  constructor(configs: readonly GateConfig[], createGate: (config: GateConfig) => GateControl) {
+    this.#createGate = createGate;
+    this.#open = new Map(configs.map((config) => [config.member, createGate(config)]));
   }
 
   get byMember(): ReadonlyMap<MemberName, GateControl> {
@@ -55,7 +55,7 @@ export class MemberGates {
     }
     for (const config of configs) {
       if (this.#open.has(config.member)) continue;
-      const gate = this.#make(config);
+      const gate = this.#createGate(config);
       try {
         await gate.listen();
         this.#open.set(config.member, gate);

@@ -21,7 +21,7 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** The lease's deadline for sending anything to a client. */
   sendDeadline(): InstantMs;
   /** Takes over a connection if it begins with an edge's greeting, and returns whether it did. `tcpSocket` is the underlying connection. */
-  tryAccept(socket: Socket, first: Buffer, tcpSocket: Socket): boolean;
+  tryAccept(socket: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean;
   /** An edge of this region has just connected. */
   edgeConnected(region: RegionName): void;
   /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */
@@ -32,7 +32,7 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** The session's turn is over: it has logged in, or PostgreSQL has no work for it. */
   entered(session: Session): void;
   /** The cancel request with the current key of the session that it names, or null if it must not be forwarded. */
-  redirected(cancelRequest: Buffer): Promise<Buffer | null>;
+  redirectCancel(cancelRequest: Buffer): Promise<Buffer | null>;
   /** A session has moved to another member. The gate must close its connection to PostgreSQL. */
   moved(server: Socket): void;
   ended(session: Session): void;

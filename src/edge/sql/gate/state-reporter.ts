@@ -33,19 +33,19 @@ import type { StatementHistory } from "./statement-history.ts";
 const replayEveryMs: SpanMs = 5;
 const replayWithinMs: SpanMs = 1000;
 /** How long an edge has to move a session that must leave. The gate then closes the session. */
-const leavesWithinMs: SpanMs = 3000;
+const forcedMoveTimeoutMs: SpanMs = 3000;
 /**
  * How long an edge has to accept an offer in a switchover. After a cancelled switchover, sessions that did not move wait
  * up to this long.
  */
-const leavesSoonMs: SpanMs = 1000;
+const offerTimeoutMs: SpanMs = 1000;
 
 export interface ReportedSession {
   /** Bytes of the client that were forwarded to PostgreSQL (OFFER-2). */
   readonly passedBytes: number;
   /** The session is idle, and all responses were sent to the client. */
-  readonly isQuiet: boolean;
-  readonly isOver: boolean;
+  readonly isIdle: boolean;
+  readonly isClosed: boolean;
   readonly history: StatementHistory;
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
@@ -72,10 +72,10 @@ const queryFailed: MoveDecision = { kind: "stays", because: "its state query fai
 export class StateReporter {
   readonly #session: ReportedSession;
   #owner: ReporterOwner;
-  readonly #start: Pick<SessionStart, "user" | "database" | "isEarly">;
+  readonly #start: Pick<SessionStart, "user" | "database" | "isAsynchronous">;
   readonly #startedAt = monotonicNow();
   /** The last result, and `passedBytes` at that time, or null if the session was not queried yet. */
-  #known: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
+  #lastResult: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
   #checkedAtBytes = -1;
@@ -87,13 +87,13 @@ export class StateReporter {
   /** STATEQUERY-3. This timer runs while the edge may still accept a planned offer. */
   #leaveTimer: NodeJS.Timeout | null = null;
   /** EARLY-1. The next primary to announce with the next offer, or null if no switchover is being prepared. */
-  #next: NextPrimary | null = null;
+  #nextPrimary: NextPrimary | null = null;
   #isWarm = false;
 
   constructor(
     session: ReportedSession,
     owner: ReporterOwner,
-    start: Pick<SessionStart, "user" | "database" | "isEarly">,
+    start: Pick<SessionStart, "user" | "database" | "isAsynchronous">,
   ) {
     this.#session = session;
     this.#owner = owner;
@@ -101,7 +101,7 @@ export class StateReporter {
   }
 
   /** STATEQUERY-1. Whether client messages are held. A session that must move is also held while it waits for the catalog. */
-  get isOpen(): boolean {
+  get holdsRequests(): boolean {
     return this.#isBusy || (this.#mustMove && this.#waitsForCatalog);
   }
 
@@ -111,7 +111,7 @@ export class StateReporter {
 
   /** The session's commits do not wait for a standby. */
   get isAsynchronous(): boolean {
-    return this.#session.history.isAsynchronous ?? this.#start.isEarly;
+    return this.#session.history.isAsynchronous ?? this.#start.isAsynchronous;
   }
 
   get waitsForCatalog(): boolean {
@@ -119,23 +119,23 @@ export class StateReporter {
   }
 
   /** The session is to be queried as soon as it is idle. */
-  get isAwaited(): boolean {
-    return this.#isWanted || this.isBehind;
+  get isQueryDue(): boolean {
+    return this.#isReportDue || this.isBehind;
   }
 
-  get #isWanted(): boolean {
+  get #isReportDue(): boolean {
     return (
-      this.#owner.isDraining || this.#next !== null || this.#mustMove || this.#session.history.wantsReport
+      this.#owner.isDraining || this.#nextPrimary !== null || this.#mustMove || this.#session.history.wantsReport
     );
   }
 
   /** No client message was forwarded since the last state query. */
   get isReportCurrent(): boolean {
-    return this.#known?.atBytes === this.#session.passedBytes;
+    return this.#lastResult?.atBytes === this.#session.passedBytes;
   }
 
   /** The edge is to move the session at once. */
-  get isToMove(): boolean {
+  get shouldMoveNow(): boolean {
     return this.#owner.isDraining || this.#mustMove || this.isLeaving;
   }
 
@@ -165,17 +165,17 @@ export class StateReporter {
 
   /** The first state query of a session takes five times as long as later ones, so an early login runs it in advance. */
   warmUp(): void {
-    if (this.isOpen) return;
+    if (this.holdsRequests) return;
     this.#isWarm = true;
     this.#query(sessionStateQuery({ names: [], defaults: [] }), () => undefined);
   }
 
   /** EARLY-1. Announces the next primary to the edge as soon as the session is idle. */
   announceNext(next: NextPrimary): void {
-    this.#next = next;
+    this.#nextPrimary = next;
     // The session's database or role may have got new defaults since it was last queried.
     this.#isWarm = this.isWarm;
-    this.#known = null;
+    this.#lastResult = null;
     this.report();
   }
 
@@ -188,20 +188,20 @@ export class StateReporter {
   /** A response was sent to the client, so the session may be idle. */
   responseSent(): void {
     if (this.#owner.isForReaders) this.#catchUp();
-    if (this.#isWanted) this.report();
+    if (this.#isReportDue) this.report();
   }
 
   /** The session has run a state query before. */
   get isWarm(): boolean {
-    return this.#isWarm || this.#known !== null;
+    return this.#isWarm || this.#lastResult !== null;
   }
 
   /** Sends an offer if the session is idle. Its state is queried again only if the client has sent anything since. */
   report(): void {
-    if (this.#session.isOver || this.#isBusy) return;
+    if (this.#session.isClosed || this.#isBusy) return;
     this.#waitsForCatalog = false;
-    if (!this.#session.isQuiet) return;
-    if (this.#known !== null && this.isReportCurrent) return this.#offer(this.#known.decision);
+    if (!this.#session.isIdle) return;
+    if (this.#lastResult !== null && this.isReportCurrent) return this.#offer(this.#lastResult.decision);
     const { history, catalog } = this.#session;
     if (history.hidesState)
       return this.#decide({
@@ -243,7 +243,7 @@ export class StateReporter {
   }
 
   #resumeIfDone(): void {
-    if (this.isOpen) return;
+    if (this.holdsRequests) return;
     this.#owner.changed();
     this.#session.release();
   }
@@ -251,14 +251,14 @@ export class StateReporter {
   /** STATEQUERY-2. */
   #catchUp(): void {
     // Over TLS, a write completes a moment later, and this is then called again.
-    if (!this.#session.isQuiet || this.isOpen || !this.#session.history.hasNewPosition) return;
+    if (!this.#session.isIdle || this.holdsRequests || !this.#session.history.hasNewPosition) return;
     this.#session.history.hasNewPosition = false;
     this.#queryReplay(monotonicNow() + replayWithinMs);
   }
 
   #queryReplay(until: InstantMs): void {
     this.#query(replayQuery(), (rows) => {
-      if (this.#session.isOver) return;
+      if (this.#session.isClosed) return;
       const replayed = rows?.[0]?.value;
       if (replayed === "true") return this.#owner.isDraining ? this.report() : undefined;
       if (replayed !== "false") return this.#session.close(noPosition);
@@ -279,13 +279,13 @@ export class StateReporter {
     this.#replayTimer = this.#leaveTimer = null;
   }
 
-  /** `more`: state that PostgreSQL does not list. */
-  #evaluate(rows: readonly StateItem[] | null, more: readonly StateItem[]): void {
+  /** `unlisted`: state that PostgreSQL does not list. */
+  #evaluate(rows: readonly StateItem[] | null, unlisted: readonly StateItem[]): void {
     if (rows === null) return this.#decide(queryFailed);
     const rest = rows.filter(({ what }) => what !== temporarySchema);
-    if (rest.length === rows.length) return this.#decide(decideMove([...rows, ...more], this.#start.user));
+    if (rest.length === rows.length) return this.#decide(decideMove([...rows, ...unlisted], this.#start.user));
     this.#query(temporaryObjectsQuery(), (temporary) =>
-      this.#evaluate(temporary === null ? null : [...rest, ...temporary], more),
+      this.#evaluate(temporary === null ? null : [...rest, ...temporary], unlisted),
     );
   }
 
@@ -299,8 +299,8 @@ export class StateReporter {
   }
 
   #decide(decision: MoveDecision): void {
-    if (this.#session.isOver) return;
-    this.#known = { atBytes: this.#session.passedBytes, decision };
+    if (this.#session.isClosed) return;
+    this.#lastResult = { atBytes: this.#session.passedBytes, decision };
     this.#owner.recordDecision(decision);
     this.#offer(decision);
   }
@@ -308,24 +308,24 @@ export class StateReporter {
   #offer(decision: MoveDecision): void {
     this.#session.history.wantsReport = false;
     if (this.isLeaving) return;
-    const next = this.#next;
-    this.#next = null;
+    const next = this.#nextPrimary;
+    this.#nextPrimary = null;
     if (decision.kind !== "moves") {
       if (this.#mustMove) this.#session.close();
       return;
     }
-    const { isToMove: isPlanned } = this;
+    const { shouldMoveNow: isPlanned } = this;
     const { passedBytes } = this.#session;
-    const { remake } = decision;
-    const offer = offerMessage({ isPlanned, passedBytes, remake, ...(next && { next }) });
+    const { remake: restorable } = decision;
+    const offer = offerMessage({ isPlanned, passedBytes, remake: restorable, ...(next && { next }) });
     const isSent = this.#session.offer(offer);
-    if (!isSent) this.#next = next;
+    if (!isSent) this.#nextPrimary = next;
     // If the session stayed, it could read stale data.
-    if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), leavesWithinMs);
-    else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#stay(), leavesSoonMs);
+    if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), forcedMoveTimeoutMs);
+    else if (isSent && isPlanned) this.#leaveTimer = setTimeout(() => this.#offerExpired(), offerTimeoutMs);
   }
 
-  #stay(): void {
+  #offerExpired(): void {
     this.#leaveTimer = null;
     this.#session.release();
   }

@@ -11,11 +11,11 @@ import { parseIn } from "../continuity/wire.ts";
 import {
   code,
   cstringAt,
-  isOwnNameAt,
+  isInternalNameAt,
   type MessageTap,
-  ownName,
+  internalName,
   typeSet,
-} from "../protocol/message-cutter.ts";
+} from "../protocol/message-splitter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
 import { detached } from "../text/cache.ts";
 import {
@@ -36,7 +36,7 @@ const namesMax = 50;
 /** This many words take about 300 KB. */
 const wordsMax = 5000;
 /** The round number of words that count as used in every round, such as those of a named prepared statement. */
-const always = 2 ** 30 - 1;
+const everyRound = 2 ** 30 - 1;
 /** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
 const settingFunctions = [1599, 2078];
 const firstUserOid = 16_384;
@@ -54,11 +54,11 @@ export class StatementHistory implements MessageTap {
   isAsynchronous: boolean | null = null;
   readonly #names = new Set<string>();
   /** The last round in which each word was used. A round lasts until the session is idle. */
-  readonly #words = new Map<string, number>([[anyStatement, always]]);
+  readonly #words = new Map<string, number>([[anyStatement, everyRound]]);
   #round = 0;
   #isRoundOver = false;
   /** Old words were dropped to bound the memory. */
-  #hasForgotten = false;
+  #hasEvictedWords = false;
   /** The body of the Parse message that created the unnamed statement. */
   #unnamed: string | null = null;
   #unnamedEffects: TextEffects | null = null;
@@ -83,12 +83,12 @@ export class StatementHistory implements MessageTap {
 
   /** Whether any statement since the login may have used the word. */
   hasEverUsed(word: string): boolean {
-    return this.#hasForgotten || this.#words.has(word);
+    return this.#hasEvictedWords || this.#words.has(word);
   }
 
   /** Whether a statement of this round, or a prepared statement, uses one of the words. */
   uses(words: ReadonlySet<string>): boolean {
-    const round = this.#isRoundOver ? always : this.#round;
+    const round = this.#isRoundOver ? everyRound : this.#round;
     for (const word of words.size < this.#words.size ? words : this.#words.keys())
       if (round <= (this.#words.get(word) ?? -1) && words.has(word)) return true;
     return false;
@@ -100,10 +100,10 @@ export class StatementHistory implements MessageTap {
   }
 
   message(type: number, bytes: Buffer, from: number, to: number, isWhole: boolean): void {
-    if (this.#isRoundOver) this.#round = (this.#round + 1) % always;
+    if (this.#isRoundOver) this.#round = (this.#round + 1) % everyRound;
     this.#isRoundOver = false;
     // Of the edge's own statements only the report request matters, which is a comment.
-    if (type === parse && isOwnNameAt(bytes, from) && bytes[from + ownName.length + 1] !== code("-")) return;
+    if (type === parse && isInternalNameAt(bytes, from) && bytes[from + internalName.length + 1] !== code("-")) return;
     if (type === query) {
       this.#unnamed = this.#unnamedEffects = null;
       this.#add(
@@ -121,7 +121,7 @@ export class StatementHistory implements MessageTap {
   #parse(body: string, isWhole: boolean): void {
     const { name, text } = parseIn(body);
     if (text === reportComment) this.wantsReport = true;
-    if (name === ownName) return;
+    if (name === internalName) return;
     const effects = isWhole ? cachedEffects.ofStatement(text) : unknownEffects;
     if (name === "") {
       this.#unnamed = isWhole ? body : null;
@@ -154,7 +154,7 @@ export class StatementHistory implements MessageTap {
 
   /** `statement` is the statement name in a Parse message, or null for a simple query. */
   #add({ words, assignments, isStored, changesCatalog }: TextEffects, statement: string | null): void {
-    if (statement || isStored) for (const word of words) this.#use(word, always);
+    if (statement || isStored) for (const word of words) this.#use(word, everyRound);
     else if (statement === null || words === unknownEffects.words)
       for (const word of words) this.#use(word, this.#round);
     this.hasChangedCatalog ||= changesCatalog;
@@ -183,21 +183,21 @@ export class StatementHistory implements MessageTap {
   #use(word: string, round: number): void {
     const last = this.#words.get(word);
     if (last === undefined) {
-      if (wordsMax <= this.#words.size) this.#forgetOldWords();
+      if (wordsMax <= this.#words.size) this.#evictOldWords();
       this.#words.set(detached(word), round);
-    } else if (last !== always) this.#words.set(word, round);
+    } else if (last !== everyRound) this.#words.set(word, round);
   }
 
   /** Evicts words to bound memory. If words that are still in use are evicted too, the session is treated as if they had every effect. */
-  #forgetOldWords(): void {
+  #evictOldWords(): void {
     const words = this.#words;
     const dropBefore = (round: number) => {
       for (const [word, last] of words)
         if (last < round && word !== anyStatement && !unknownEffects.words.has(word)) words.delete(word);
     };
-    this.#hasForgotten = true;
+    this.#hasEvictedWords = true;
     dropBefore(this.#round);
-    for (const round of [this.#round, always]) {
+    for (const round of [this.#round, everyRound]) {
       if (words.size < 0.8 * wordsMax) return;
       dropBefore(round + 1);
       for (const word of [marker.hidesWarnings, marker.writes])

@@ -3,7 +3,7 @@
  *
  * - EARLY-1. Before a switchover, the gate announces the next primary to the edge of each session. A login takes PostgreSQL about 15 ms
  *   of a core, so a hundred logins after the switchover would make its pause a second longer.
- * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`early-entry.ts`). If the early login
+ * - EARLY-2. The next primary is still a standby, and its gate forwards only authentication (`early-logins.ts`). If the early login
  *   fails, the session logs in after the switchover.
  */
 import type { Socket } from "node:net";

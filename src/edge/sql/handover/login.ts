@@ -39,10 +39,10 @@ export class LoginRecorder {
   readonly #server = new MessageReader();
   readonly #client = new MessageReader();
   readonly #settings = new Map<string, string>();
-  readonly #proofs: string[] = [];
+  readonly #saslResponses: string[] = [];
   #challenge = "";
   #key: Buffer | null = null;
-  #isKnown = true;
+  #isRepeatable = true;
   #bytes = 0;
   /** The last message of PostgreSQL, if that was an authentication request. */
   #lastRequest: number | null = null;
@@ -50,16 +50,16 @@ export class LoginRecorder {
 
   /** The stage of the SCRAM exchange, or null if the login cannot continue at another PostgreSQL. */
   get stage(): LoginStage | null {
-    if (!this.#isKnown || this.#hasSentOther || this.#server.rest.length > 0) return null;
+    if (!this.#isRepeatable || this.#hasSentOther || this.#server.rest.length > 0) return null;
     if (this.#lastRequest === request.mechanisms) return "offered";
     if (this.#lastRequest !== request.challenge) return null;
-    return this.#proofs.length < 2 || this.#client.rest.length > 0 ? "challenged" : "proven";
+    return this.#saslResponses.length < 2 || this.#client.rest.length > 0 ? "challenged" : "proven";
   }
 
   fromClient(bytes: Buffer): void {
     if (!this.#mayGrow(bytes)) return;
     for (const { type, body } of this.#client.read(bytes))
-      if (type === "p") this.#proofs.push(body.toString("latin1"));
+      if (type === "p") this.#saslResponses.push(body.toString("latin1"));
       else this.#hasSentOther = true;
   }
 
@@ -69,24 +69,24 @@ export class LoginRecorder {
   }
 
   /** The recorded login, or null if it cannot be repeated. */
-  get seen(): RecordedLogin | null {
-    if (!this.#isKnown) return null;
+  get recorded(): RecordedLogin | null {
+    if (!this.#isRepeatable) return null;
     const common = { key: this.#key, settings: this.#settings };
-    if (this.#proofs.length === 0) return { ...common, scram: null };
-    const [first = "", last = ""] = this.#proofs;
+    if (this.#saslResponses.length === 0) return { ...common, scram: null };
+    const [first = "", last = ""] = this.#saslResponses;
     // SASLInitialResponse has the mechanism, a length, and then the channel binding header, which ends in a second comma.
-    const bare = /^SCRAM-SHA-256\0.{4}[ny],[^,]*,(.*)$/s.exec(first)?.[1];
+    const clientFirstBare = /^SCRAM-SHA-256\0.{4}[ny],[^,]*,(.*)$/s.exec(first)?.[1];
     const [, withoutProof, proof] = /^(.*),p=([A-Za-z0-9+/=]+)$/s.exec(last) ?? [];
-    if (bare === undefined || withoutProof === undefined || proof === undefined || this.#proofs.length !== 2)
+    if (clientFirstBare === undefined || withoutProof === undefined || proof === undefined || this.#saslResponses.length !== 2)
       return null;
-    const authMessage = [bare, this.#challenge, withoutProof].join(",");
+    const authMessage = [clientFirstBare, this.#challenge, withoutProof].join(",");
     return { ...common, scram: { authMessage, proof: Buffer.from(proof, "base64") } };
   }
 
   #mayGrow(bytes: Buffer): boolean {
     this.#bytes += bytes.length;
-    if (loginMaxBytes < this.#bytes) this.#isKnown = false;
-    return this.#isKnown;
+    if (loginMaxBytes < this.#bytes) this.#isRepeatable = false;
+    return this.#isRepeatable;
   }
 
   #record(type: string, body: Buffer): void {
@@ -96,7 +96,7 @@ export class LoginRecorder {
     else if (type === "R") {
       const kind = body.readUInt32BE(0);
       if (kind === request.challenge) this.#challenge = body.toString("latin1", 4);
-      else if (!Object.values<number>(request).includes(kind)) this.#isKnown = false;
+      else if (!Object.values<number>(request).includes(kind)) this.#isRepeatable = false;
     }
   }
 }
@@ -141,14 +141,14 @@ export class Login {
     if (kind === request.ok || kind === request.outcome) return null;
     if (this.#clientKey === null) throw new Error("the server now requires a password");
     if (kind === request.mechanisms && rest.split("\0").includes(mechanism)) {
-      const first = `n,,${this.#bare}`;
+      const first = `n,,${this.#clientFirstBare}`;
       return message("p", `${mechanism}\0`, int32(first.length), first);
     }
     if (kind !== request.challenge) throw new Error("the server now requires another authentication method");
     return message("p", this.#proofFor(this.#clientKey, rest));
   }
 
-  get #bare(): string {
+  get #clientFirstBare(): string {
     return `n=,r=${this.#nonce}`;
   }
 
@@ -158,7 +158,7 @@ export class Login {
     // `biws`: no channel binding, as in the first message.
     const withoutProof = `c=biws,r=${nonce}`;
     const storedKey = createHash("sha256").update(clientKey).digest();
-    const signature = hmac(storedKey, [this.#bare, challenge, withoutProof].join(","));
+    const signature = hmac(storedKey, [this.#clientFirstBare, challenge, withoutProof].join(","));
     return `${withoutProof},p=${xor(clientKey, signature).toString("base64")}`;
   }
 }

@@ -6,7 +6,7 @@
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { parseIn, typesAt } from "../continuity/wire.ts";
-import { cstringAt, isOwnNameAt, type MessageTap, ownName, typeSet } from "../protocol/message-cutter.ts";
+import { cstringAt, isInternalNameAt, type MessageTap, internalName, typeSet } from "../protocol/message-splitter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
 import { nameMaxBytes, tokenize } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
@@ -96,7 +96,7 @@ export class PreparedStatements {
   #isReliable = true;
 
   /** Called when no request is in flight. Discards the entries of messages that PostgreSQL has ignored, such as a Sync during COPY. */
-  allAnswered(): void {
+  clearPending(): void {
     if (this.#pending.length > 0) this.#pending = [];
     this.#next = 0;
   }
@@ -113,7 +113,7 @@ export class PreparedStatements {
     this.#isSkipping = false;
     this.#completed = 0;
     this.#endTransaction(true);
-    this.allAnswered();
+    this.clearPending();
   }
 
   /** `isInterrupted`: for the session that follows a call of `interrupt`. */
@@ -233,7 +233,7 @@ export class PreparedStatements {
 
   #set(name: string, prepared: Prepared | undefined): void {
     if (name === "") this.#unnamed = prepared;
-    if (name === "" || name === ownName) return;
+    if (name === "" || name === internalName) return;
     if (!this.#replaced.has(name)) this.#replaced.set(name, this.#statements.get(name));
     if (prepared === undefined) this.#statements.delete(name);
     else if (this.#statements.size < statementsMax) this.#statements.set(name, prepared);
@@ -246,7 +246,7 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
   let statement: string | null = null;
   let portal: string | null = null;
   let parsed: Prepared | null = null;
-  if (type === "P" && isOwnNameAt(bytes, from)) statement = ownName;
+  if (type === "P" && isInternalNameAt(bytes, from)) statement = internalName;
   else if (type === "P") {
     const source = parseIn(bytes.toString("latin1", from, to));
     statement = source.name;
@@ -270,6 +270,6 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
 }
 
 function preparedOf(source: PreparedStatement | null, effects: TextEffects): Prepared {
-  const matters = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
-  return { source, effects: matters ? effects : null, settingsVersion: 0, parameters: null, columns: null };
+  const hasEffects = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
+  return { source, effects: hasEffects ? effects : null, settingsVersion: 0, parameters: null, columns: null };
 }

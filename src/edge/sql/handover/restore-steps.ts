@@ -3,7 +3,7 @@ import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { errorIn, int32, type Message, message, sized } from "../../../host/postgres-messages.ts";
 import type { Restore } from "../continuity/session-state.ts";
 import { typesAt } from "../continuity/wire.ts";
-import { ownName } from "../protocol/message-cutter.ts";
+import { internalName } from "../protocol/message-splitter.ts";
 import { placeholderFor } from "../protocol/stale-statement.ts";
 import { effectsOf } from "../text/effects.ts";
 import { isPlainName } from "../text/tokens.ts";
@@ -137,7 +137,7 @@ function verified(
  */
 function compareOnly(statement: PreparedStatement & Expectation): RestoreStep {
   return {
-    messages: [parse({ ...statement, name: ownName }), describe(ownName), close(ownName)],
+    messages: [parse({ ...statement, name: internalName }), describe(internalName), close(internalName)],
     check: (response) =>
       errorOf(response) !== null || (!statement.mayChangeMeaning && hasSameShape(response, statement))
         ? done

@@ -7,7 +7,7 @@ export type SuccessorStep =
   | { readonly kind: "continues"; readonly send: Buffer }
   /** `settings`: the ParameterStatus values of the new session. `rest`: later bytes, which are for the client. */
   | { readonly kind: "ready"; readonly settings: ReadonlyMap<string, string>; readonly rest: Buffer }
-  | { readonly kind: "failed"; readonly because: string; readonly mayTryAgain: boolean };
+  | { readonly kind: "failed"; readonly because: string; readonly isRetryable: boolean };
 
 const nothing = Buffer.alloc(0);
 
@@ -37,8 +37,8 @@ export class Successor {
   receive(chunk: Buffer): SuccessorStep {
     const send: Buffer[] = [];
     const messages = this.#reader.read(chunk);
-    for (const [at, one] of messages.entries()) {
-      const step = this.#receiveOne(one);
+    for (const [at, received] of messages.entries()) {
+      const step = this.#receiveOne(received);
       if (step.kind === "ready") {
         const later = messages.slice(at + 1).map(({ type, body }) => message(type, body));
         return { ...step, rest: Buffer.concat([...later, this.#reader.rest]) };
@@ -49,8 +49,8 @@ export class Successor {
     return { kind: "continues", send: Buffer.concat(send) };
   }
 
-  #receiveOne(one: Message): SuccessorStep {
-    const { type, body } = one;
+  #receiveOne(received: Message): SuccessorStep {
+    const { type, body } = received;
     if (type === "E") {
       const { code, message: because } = errorIn(body);
       // The derived key was valid a moment ago.
@@ -58,16 +58,16 @@ export class Successor {
         return {
           kind: "failed",
           because: `${because}: the password has expired or changed`,
-          mayTryAgain: false,
+          isRetryable: false,
         };
       // Class 57: the server is starting or stopping. 53300: it has too many connections.
-      const mayTryAgain = /^57|^53300/.test(code);
-      if (mayTryAgain || this.#steps.length === 0) return { kind: "failed", because, mayTryAgain };
+      const isRetryable = /^57|^53300/.test(code);
+      if (isRetryable || this.#steps.length === 0) return { kind: "failed", because, isRetryable };
     }
     if (type === "S") {
       const [name = "", value = ""] = textsIn(body);
       this.#settings.set(name, value);
-    } else if (type === "R" && !this.#isLoggedIn) return this.#authenticate(one);
+    } else if (type === "R" && !this.#isLoggedIn) return this.#authenticate(received);
     else if (type === "Z") {
       if (this.#isLoggedIn) return this.#endStep();
       this.#isLoggedIn = true;
@@ -75,14 +75,14 @@ export class Successor {
         kind: "continues",
         send: this.#state === null ? nothing : this.#send(restoreSteps(this.#state)),
       };
-    } else if (this.#isLoggedIn) this.#response.push(one);
+    } else if (this.#isLoggedIn) this.#response.push(received);
     return { kind: "continues", send: nothing };
   }
 
   #endStep(): SuccessorStep {
     const result = this.#steps.shift()?.check(this.#response);
     this.#response = [];
-    if (result?.kind === "failed") return { ...result, mayTryAgain: false };
+    if (result?.kind === "failed") return { ...result, isRetryable: false };
     if (result?.kind === "follow-up") return { kind: "continues", send: this.#send([result.step]) };
     if (result === undefined || this.#steps.length > 0) return { kind: "continues", send: nothing };
     return { kind: "ready", settings: this.#settings, rest: nothing };
@@ -97,7 +97,7 @@ export class Successor {
     try {
       return { kind: "continues", send: this.#login.respond(request) ?? nothing };
     } catch (error) {
-      return { kind: "failed", because: (error as Error).message, mayTryAgain: false };
+      return { kind: "failed", because: (error as Error).message, isRetryable: false };
     }
   }
 }

@@ -1,15 +1,15 @@
 /** The bytes that a gate has received from a client and not yet forwarded to PostgreSQL. */
-import type { SessionFollower } from "./postgres-wire.ts";
+import type { ProtocolState } from "./postgres-wire.ts";
 
 export class ClientMessageQueue {
-  readonly #follower: SessionFollower;
+  readonly #protocol: ProtocolState;
   readonly #chunks: Buffer[] = [];
   #bufferedBytes = 0;
   #passedBytes = 0;
 
-  /** `follower`: sees each byte that leaves the queue. */
-  constructor(follower: SessionFollower) {
-    this.#follower = follower;
+  /** `protocol`: sees each byte that leaves the queue. */
+  constructor(protocol: ProtocolState) {
+    this.#protocol = protocol;
   }
 
   get bufferedBytes(): number {
@@ -34,8 +34,8 @@ export class ClientMessageQueue {
   /** Removes the next chunk for PostgreSQL, or its messages up to where `mustStop` is true. */
   take(mustStop: () => boolean): Buffer {
     const chunk = this.#chunks.shift() ?? Buffer.alloc(0);
-    // The follower consumes nothing of an invalid message. PostgreSQL rejects it.
-    const bytes = this.#follower.fromClient(chunk, mustStop) || chunk.length;
+    // `ProtocolState` consumes nothing of an invalid message. PostgreSQL rejects it.
+    const bytes = this.#protocol.fromClient(chunk, mustStop) || chunk.length;
     const isPart = bytes < chunk.length;
     if (isPart) this.#chunks.unshift(chunk.subarray(bytes));
     const taken = isPart ? chunk.subarray(0, bytes) : chunk;

@@ -25,7 +25,7 @@ export class ClientOpening {
   readonly #offersTls: boolean;
   readonly #refused: Encryption[] = [];
   #isSecure = false;
-  #first: Buffer = nothing;
+  #buffered: Buffer = nothing;
 
   constructor(offersTls: boolean) {
     this.#offersTls = offersTls;
@@ -37,17 +37,17 @@ export class ClientOpening {
 
   /** The bytes that were received and not consumed yet. */
   get bytes(): Buffer {
-    return this.#first;
+    return this.#buffered;
   }
 
   /** The next packet, without consuming it. */
   get packet(): FirstPacket {
-    return readFirstPacket(this.#first);
+    return readFirstPacket(this.#buffered);
   }
 
   /** Stores `bytes` without copying them. */
-  take(bytes: Buffer): void {
-    this.#first = this.#first.length === 0 ? bytes : Buffer.concat([this.#first, bytes]);
+  append(bytes: Buffer): void {
+    this.#buffered = this.#buffered.length === 0 ? bytes : Buffer.concat([this.#buffered, bytes]);
   }
 
   next(): OpeningStep {
@@ -57,13 +57,13 @@ export class ClientOpening {
       case "invalid":
         return packet;
       case "handshake":
-        return this.#offersTls && !this.#isSecure ? this.#begin(this.#first) : { kind: "no-tls" };
+        return this.#offersTls && !this.#isSecure ? this.#begin(this.#buffered) : { kind: "no-tls" };
       case "encryption":
-        return this.#negotiate(packet.by, this.#first.subarray(packet.bytes));
+        return this.#negotiate(packet.by, this.#buffered.subarray(packet.bytes));
       case "cancel":
       case "start": {
-        const first = this.#first;
-        this.#first = nothing;
+        const first = this.#buffered;
+        this.#buffered = nothing;
         const [whole, rest] = [first.subarray(0, packet.bytes), first.subarray(packet.bytes)];
         return { kind: packet.kind, packet: whole, rest };
       }
@@ -78,13 +78,13 @@ export class ClientOpening {
     // SQLCLIENT-1.
     if (by === "TLS" && this.#offersTls) return rest.length > 0 ? { kind: "invalid" } : this.#begin(null);
     this.#refused.push(by);
-    this.#first = rest;
+    this.#buffered = rest;
     return { kind: "refused" };
   }
 
   #begin(handshake: Buffer | null): OpeningStep {
     this.#isSecure = true;
-    this.#first = nothing;
+    this.#buffered = nothing;
     return { kind: "tls", handshake };
   }
 }

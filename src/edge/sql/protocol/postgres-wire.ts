@@ -3,7 +3,7 @@
  *
  * Source: PostgreSQL 18, "Frontend/Backend Protocol". ReadyForQuery (Z) carries the transaction status: I idle, T in a block, E failed.
  */
-import { code, MessageCutter, type MessageTap } from "./message-cutter.ts";
+import { code, MessageSplitter, type MessageTap } from "./message-splitter.ts";
 import { startMaxBytes } from "./startup-packet.ts";
 
 /** The first byte of a TLS handshake. No packet of PostgreSQL's begins with it: their lengths begin with zeros. */
@@ -22,9 +22,9 @@ const FLUSH = code("H");
 const [COPY_DATA, COPY_DONE, COPY_FAIL] = [..."dcf"].map(code);
 
 /** The caller must pass in both directions of a session, in the order in which it forwards them. */
-export class SessionFollower {
-  readonly #fromServer: MessageCutter;
-  readonly #fromClient: MessageCutter;
+export class ProtocolState {
+  readonly #fromServer: MessageSplitter;
+  readonly #fromClient: MessageSplitter;
   #started = false;
   #inTransaction = false;
   /** Messages in flight that each produce one ReadyForQuery. */
@@ -41,13 +41,13 @@ export class SessionFollower {
   /** Syncs since CopyDone or CopyFail, which a client may send before the server has begun the COPY, or null if it has sent neither. */
   #syncsAfterCopy: number | null = null;
   /** The server has sent an error and no ReadyForQuery after it, or the client has sent Terminate. */
-  #isAtEnd = false;
+  #mayBeClosing = false;
   /** The server may still respond to what the client sent before its Terminate. */
   #hasTerminated = false;
 
   constructor(taps: { readonly fromClient?: MessageTap; readonly fromServer?: MessageTap } = {}) {
-    this.#fromServer = new MessageCutter((type, first) => this.#onServer(type, first), taps.fromServer);
-    this.#fromClient = new MessageCutter((type) => this.#onClient(type), taps.fromClient);
+    this.#fromServer = new MessageSplitter((type, first) => this.#onServer(type, first), taps.fromServer);
+    this.#fromClient = new MessageSplitter((type) => this.#onClient(type), taps.fromClient);
   }
 
   /** The login is complete. */
@@ -65,13 +65,13 @@ export class SessionFollower {
   }
 
   /** Every request has its complete response, and neither side is closing the session. */
-  get isAnswered(): boolean {
-    return this.#started && !this.#isInFlight && !this.#isAtEnd;
+  get hasAllResponses(): boolean {
+    return this.#started && !this.#isInFlight && !this.#mayBeClosing;
   }
 
   /** The last message was an error that may be fatal, or the client has sent Terminate. */
-  get isAtEnd(): boolean {
-    return this.#isAtEnd;
+  get mayBeClosing(): boolean {
+    return this.#mayBeClosing;
   }
 
   get hasTerminated(): boolean {
@@ -79,8 +79,8 @@ export class SessionFollower {
   }
 
   /** No transaction is open, and no request is in flight. */
-  get isQuiet(): boolean {
-    return this.isAnswered && !this.#inTransaction;
+  get isIdle(): boolean {
+    return this.hasAllResponses && !this.#inTransaction;
   }
 
   /** The client's last request is complete, so the server will respond without further input. */
@@ -88,15 +88,15 @@ export class SessionFollower {
     return this.#fromClient.isBetweenMessages && !this.#unsynced && !this.#isInRequest;
   }
 
-  /** Whether `readies` more ReadyForQuery messages complete all requests. */
-  isAnsweredBy(readies: number): boolean {
-    return this.#started && this.isBetweenRequests && this.#queries + this.#syncs === readies;
+  /** Whether `readyCount` more ReadyForQuery messages complete all requests. */
+  isCompletedBy(readyCount: number): boolean {
+    return this.#started && this.isBetweenRequests && this.#queries + this.#syncs === readyCount;
   }
 
   /** Exactly one complete request is in flight, so an error and one ReadyForQuery would be a valid response. */
   get awaitsOneRequest(): boolean {
     const skipped = 0 < this.#syncs ? this.#queriesBehind : 0;
-    return this.isAnsweredBy(1 + skipped);
+    return this.isCompletedBy(1 + skipped);
   }
 
   /** The server expects COPY data. */
@@ -121,7 +121,7 @@ export class SessionFollower {
 
   /** Returns how many bytes are from PostgreSQL. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): number {
-    return this.#fromServer.cut(chunk);
+    return this.#fromServer.feed(chunk);
   }
 
   /**
@@ -129,7 +129,7 @@ export class SessionFollower {
    * `mustStop` is true.
    */
   fromClient(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
-    return this.#fromClient.cut(chunk, mustStop);
+    return this.#fromClient.feed(chunk, mustStop);
   }
 
   #onServer(type: number, first: number): void {
@@ -141,11 +141,11 @@ export class SessionFollower {
       if (this.#started && 0 < this.#syncs) this.#syncs--;
       else if (this.#started && 0 < this.#queries) this.#queries--;
       this.#started = true;
-      this.#isAtEnd = this.#hasTerminated;
+      this.#mayBeClosing = this.#hasTerminated;
       this.#isCopying = false;
       this.#syncsAfterCopy = null;
       this.#inTransaction = first !== IDLE;
-    } else if (type === ERROR) this.#isAtEnd = this.#hasFailed = true;
+    } else if (type === ERROR) this.#mayBeClosing = this.#hasFailed = true;
     else if (type === COPY_IN || type === COPY_BOTH) {
       this.#isCopying = true;
       if (this.#queries > 0) return;
@@ -179,7 +179,7 @@ export class SessionFollower {
         this.#syncsAfterCopy = 0;
         return;
       case TERMINATE:
-        this.#isAtEnd = this.#hasTerminated = true;
+        this.#mayBeClosing = this.#hasTerminated = true;
         return;
       default:
         // Parse, Bind, Describe, Execute and Close: their request ends with a Sync.

@@ -17,7 +17,7 @@ export class ResendBuffer {
     else this.#pieces = [];
   }
 
-  answered(): void {
+  clear(): void {
     if (this.#bufferedBytes === 0) return;
     this.#pieces = [];
     this.#bufferedBytes = 0;

@@ -3,7 +3,7 @@
  * recognized by SQLSTATE and routine, because their texts follow `lc_messages`.
  */
 
-import { code, MessageCutter, type MessageTap, typeSet } from "./message-cutter.ts";
+import { code, MessageSplitter, type MessageTap, typeSet } from "./message-splitter.ts";
 import { staleMark } from "./stale-statement.ts";
 
 /** What one chunk contains. A position is where an error begins in the chunk, and is negative if it began in an earlier one. */
@@ -43,14 +43,14 @@ function hasField(body: Buffer, field: string): boolean {
 
 export class ServerMessageScanner implements MessageTap {
   readonly types = typeSet("NECZ");
-  readonly #cutter = new MessageCutter((type) => this.#begin(type), this);
+  readonly #splitter = new MessageSplitter((type) => this.#begin(type), this);
   #result = emptyResult();
   #isIdle = false;
   #hasWriteTag = false;
 
   /** PostgreSQL waits for the client, outside a transaction block. */
   get isIdle(): boolean {
-    return this.#isIdle && this.#cutter.isBetweenMessages;
+    return this.#isIdle && this.#splitter.isBetweenMessages;
   }
 
   /** Whether a command other than a read has completed since the last call. */
@@ -63,7 +63,7 @@ export class ServerMessageScanner implements MessageTap {
   /** Must be called with each chunk before it is forwarded. */
   scan(chunk: Buffer): Readonly<ScanResult> {
     this.#result = emptyResult();
-    this.#cutter.cut(chunk);
+    this.#splitter.feed(chunk);
     return this.#result;
   }
 
@@ -90,9 +90,9 @@ export class ServerMessageScanner implements MessageTap {
     const result = this.#result;
     if (hasField(body, "C57014")) result.hasCancelledStatement = true;
     else if (hasField(body, "C55000") && (hasField(body, "Rcurrval_oid") || hasField(body, "Rlastval")))
-      result.noSequenceAt ??= this.#cutter.beganAt;
+      result.noSequenceAt ??= this.#splitter.beganAt;
     else if (hasField(body, "C22P02") && body.includes(staleMark))
-      result.staleAt = [...(result.staleAt ?? []), this.#cutter.beganAt];
+      result.staleAt = [...(result.staleAt ?? []), this.#splitter.beganAt];
   }
 }
 

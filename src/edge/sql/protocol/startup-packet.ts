@@ -48,11 +48,11 @@ function readParameters(packet: Buffer): Parameters | null {
 }
 
 /** Adds or replaces parameters, and removes those that are null. Characters outside ASCII become question marks. */
-function withParameters(packet: Buffer, more: Readonly<Record<string, string | null>>): Buffer {
+function withParameters(packet: Buffer, changes: Readonly<Record<string, string | null>>): Buffer {
   const parameters = readParameters(packet);
   if (parameters === null) return packet;
   const all = new Map(parameters);
-  for (const [name, value] of Object.entries(more))
+  for (const [name, value] of Object.entries(changes))
     if (value === null) all.delete(name);
     else all.set(name, value.replace(/[^ -~]/g, "?"));
   const text = [...all].map(([name, value]) => `${name}\0${value}\0`).join("");
@@ -93,7 +93,7 @@ export interface SessionStart {
   readonly canMove: boolean;
   readonly firstKey: string | null;
   /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. */
-  readonly isEarly: boolean;
+  readonly isAsynchronous: boolean;
   /** A standby may serve the session. */
   readonly onlyReads: boolean;
   /** The client uses the replication protocol, as `pg_basebackup` and consumers of logical slots do. */
@@ -111,7 +111,7 @@ export function startOf(packet: Buffer): SessionStart {
     database: parameters?.get("database") ?? user,
     canMove,
     firstKey: parameters?.get(firstKeyParameter) ?? null,
-    isEarly: isAsynchronousLevel(synchronousCommitIn(parameters)),
+    isAsynchronous: isAsynchronousLevel(synchronousCommitIn(parameters)),
     onlyReads: parameters?.get(readsParameter) === "on",
     isReplication: isReplication(parameters),
     rest: canMove ? withParameters(packet, forGate) : packet,
@@ -130,7 +130,7 @@ export function originIn(packet: Buffer): ClientOrigin | null {
 /** Gives a client without an `application_name` its address and region as one, for `pg_stat_activity`. */
 export function withApplicationName(packet: Buffer, { address, region }: ClientOrigin): Buffer {
   const parameters = readParameters(packet);
-  if (parameters === null || isReplication(parameters) || hasOwnName(parameters)) return packet;
+  if (parameters === null || isReplication(parameters) || hasApplicationName(parameters)) return packet;
   return withParameters(packet, { application_name: region === null ? address : `${address} ${region}` });
 }
 
@@ -139,7 +139,7 @@ function isReplication(parameters: Parameters | null): boolean {
   return !/^(f|of|n|0)/i.test(parameters?.get("replication") ?? "off");
 }
 
-function hasOwnName(parameters: Parameters): boolean {
+function hasApplicationName(parameters: Parameters): boolean {
   return parameters.has("application_name") || /application[_-]name/i.test(parameters.get("options") ?? "");
 }
 

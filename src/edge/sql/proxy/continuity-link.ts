@@ -16,7 +16,7 @@ export interface LinkedSession {
   readonly address: string;
   readonly sequenceUse: SequenceUse;
   /** Whether the edge can log in for the client. */
-  mayLogInAgain(): boolean;
+  canRepeatLogin(): boolean;
   /** `bytes` and `text` hold the same data. */
   toServer(bytes: Buffer, text: string): void;
   toClient(piece: string | Buffer): void;
@@ -42,7 +42,7 @@ interface Loss {
  * How long the edge waits for the rest of a request. With a shorter wait, more writes that arrive in several packets get
  * no commit ticket.
  */
-const restWithinMs: SpanMs = 50;
+const partialRequestTimeoutMs: SpanMs = 50;
 
 export class ContinuityLink {
   readonly #session: LinkedSession;
@@ -51,9 +51,9 @@ export class ContinuityLink {
   #loss: Loss | null = null;
   #isClientPaused = false;
   /** The client has closed its side. The edge passes that on after the last request. */
-  #owesEnd = false;
+  #hasPendingEnd = false;
   #hasLoggedClose = false;
-  #restTimer: NodeJS.Timeout | undefined;
+  #partialRequestTimer: NodeJS.Timeout | undefined;
 
   constructor(session: LinkedSession, host: SessionHost<unknown>) {
     this.#session = session;
@@ -61,7 +61,7 @@ export class ContinuityLink {
     this.#continuity = new Continuity({
       budget: host.journals,
       sequenceUse: session.sequenceUse,
-      isProtected: () => host.hasContinuity && host.isSynchronous && session.mayLogInAgain(),
+      isProtected: () => host.hasContinuity && host.isSynchronous && session.canRepeatLogin(),
       now: monotonicNow,
     });
   }
@@ -74,8 +74,8 @@ export class ContinuityLink {
     return this.#continuity.hasExpired;
   }
 
-  get isFollowing(): boolean {
-    return this.#continuity.isFollowing;
+  get isTracking(): boolean {
+    return this.#continuity.isTracking;
   }
 
   /** Abandons a recovery if the current primary may lack an acknowledged write. Returns true if the recovery was abandoned. */
@@ -102,7 +102,7 @@ export class ContinuityLink {
   }
 
   clientEnded(): void {
-    this.#owesEnd = true;
+    this.#hasPendingEnd = true;
     this.#continuity.sendPartial();
     this.#flush();
   }
@@ -112,8 +112,8 @@ export class ContinuityLink {
   }
 
   /** A request to cancel the client's statement is on its way to PostgreSQL. */
-  cancels(): void {
-    this.#continuity.cancels();
+  cancelRequested(): void {
+    this.#continuity.cancelRequested();
   }
 
   /** Handles a cancel request that arrives while the session has no server connection. */
@@ -171,7 +171,7 @@ export class ContinuityLink {
   /** Releases the timers and memory of a closed session. */
   end(): void {
     clearTimeout(this.#loss?.timer);
-    clearTimeout(this.#restTimer);
+    clearTimeout(this.#partialRequestTimer);
     this.#continuity.close();
   }
 
@@ -201,18 +201,18 @@ export class ContinuityLink {
       );
     this.#isClientPaused = continuity.isFull;
     if (this.#isClientPaused) session.pauseClient();
-    if (!this.#owesEnd || continuity.isWaiting) return;
-    this.#owesEnd = false;
+    if (!this.#hasPendingEnd || continuity.isWaiting) return;
+    this.#hasPendingEnd = false;
     session.endServer();
   }
 
   #awaitRest(): void {
-    clearTimeout(this.#restTimer);
+    clearTimeout(this.#partialRequestTimer);
     if (!this.#continuity.hasPartial) return;
-    this.#restTimer = setTimeout(() => {
+    this.#partialRequestTimer = setTimeout(() => {
       this.#continuity.sendPartial();
       this.#flush();
-    }, restWithinMs);
+    }, partialRequestTimeoutMs);
   }
 
   /** Logs once, although both the gate's final message and its close report the loss. */

@@ -57,9 +57,9 @@ export class GateLink {
   #phase: LinkPhase = { kind: "new" };
   #isCancel = false;
   /** The replica that runs the statement to cancel. It is null for the primary, and undefined if the member is unknown. */
-  #cancelsAt: Replica | null | undefined;
+  #cancelReplica: Replica | null | undefined;
   /** A login at the next primary, before a switchover. */
-  #early: EarlyLogin | null = null;
+  #earlyLogin: EarlyLogin | null = null;
   /** LEFTGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
   #previousGate: Socket | null = null;
 
@@ -109,7 +109,7 @@ export class GateLink {
 
   connectToCancel(replica: Replica | null | undefined): void {
     this.#isCancel = true;
-    this.#cancelsAt = replica;
+    this.#cancelReplica = replica;
     this.connect(null, null);
   }
 
@@ -117,14 +117,14 @@ export class GateLink {
   switchOver({ replica, socket }: GateTarget, move: SessionMove, hasRequestInTransit: boolean): void {
     if (hasRequestInTransit) this.#previousGate = socket;
     const withinMs = hasRequestInTransit ? this.#host.holdMaxMs : undefined;
-    const search = this.#beginSearch(move, replica, (left) => closeInOrder(left, withinMs));
-    const early = this.#early;
+    const search = this.#beginSearch(move, replica, (previous) => closeInOrder(previous, withinMs));
+    const early = this.#earlyLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
     if (!early?.isBegun || !this.#host.route?.changing) {
       this.#dropEarlyLogin();
       return this.#attempt(search);
     }
-    this.#early = null;
+    this.#earlyLogin = null;
     const expected = { ...early.next, epoch: this.#host.route.epoch + 1 };
     const { gate, region, epoch } = expected;
     const target = { socket: early.upstream, gate, region, replica: null, expected, epoch };
@@ -137,7 +137,7 @@ export class GateLink {
     this.#dropEarlyLogin();
     const socket = this.#dial(next.gate, next.region, () => early.begin(startup));
     const early = new EarlyLogin(next, socket, login);
-    this.#early = early;
+    this.#earlyLogin = early;
   }
 
   /**
@@ -146,9 +146,9 @@ export class GateLink {
    */
   writerExpected(): void {
     const next = this.#host.expected;
-    const own = this.target?.expected;
-    const isThere = next !== null && next.member === own?.member && next.epoch === own.epoch;
-    if (this.#search !== null && !isThere) this.#restart(this.#search);
+    const current = this.target?.expected;
+    const isSameTarget = next !== null && next.member === current?.member && next.epoch === current.epoch;
+    if (this.#search !== null && !isSameTarget) this.#restart(this.#search);
   }
 
   /** A routing table names another primary or epoch. Returns the established connection to the old one, if any. */
@@ -193,7 +193,7 @@ export class GateLink {
       this.#owner.writable();
       this.receive(socket, chunk);
     } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
-    else if (socket === this.#early?.upstream && !this.#early.receive(chunk)) this.#dropEarlyLogin();
+    else if (socket === this.#earlyLogin?.upstream && !this.#earlyLogin.receive(chunk)) this.#dropEarlyLogin();
   }
 
   /** Releases the timers and the socket that the next phase does not keep. */
@@ -243,9 +243,9 @@ export class GateLink {
   }
 
   #chooseReplica({ avoided }: Search): Replica | null {
-    const { copies } = this.#host;
-    if (copies === null) return null;
-    return this.#cancelsAt === undefined ? copies.choose(avoided, monotonicNow()) : this.#cancelsAt;
+    const { replicaRouter } = this.#host;
+    if (replicaRouter === null) return null;
+    return this.#cancelReplica === undefined ? replicaRouter.choose(avoided, monotonicNow()) : this.#cancelReplica;
   }
 
   #backOff(search: Search): void {
@@ -278,8 +278,8 @@ export class GateLink {
 
   /** An unused early login would occupy a connection of the next primary for as long as the client stays. */
   #dropEarlyLogin(): void {
-    const early = this.#early;
-    this.#early = null;
+    const early = this.#earlyLogin;
+    this.#earlyLogin = null;
     if (early !== null) reset(early.upstream);
   }
 
@@ -291,7 +291,7 @@ export class GateLink {
         return;
       case "failed":
         // EARLY-2: a primary may accept what it refused as a standby.
-        if (step.mayTryAgain || move.isEarly) return this.#lost(socket);
+        if (step.isRetryable || move.isEarly) return this.#lost(socket);
         return this.#owner.searchFailed(search, step.because);
       case "ready": {
         const resume = () => {
@@ -311,7 +311,7 @@ export class GateLink {
   }
 
   #lost(socket: Socket, isOrderly = false): void {
-    if (socket === this.#early?.upstream) this.#dropEarlyLogin();
+    if (socket === this.#earlyLogin?.upstream) this.#dropEarlyLogin();
     const phase = this.#phase;
     if (!("target" in phase) || socket !== phase.target.socket) return;
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isOrderly);
@@ -319,7 +319,7 @@ export class GateLink {
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
     if (replica === null) return this.#backOff(phase.search);
     // Another replica, or the primary, can be tried at once.
-    this.#host.copies?.refused(replica, monotonicNow());
+    this.#host.replicaRouter?.refused(replica, monotonicNow());
     this.#attempt(phase.search);
   }
 }

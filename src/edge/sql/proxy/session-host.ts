@@ -41,7 +41,7 @@ export interface SessionHost<Session> {
   readonly holdMaxMs: number;
   readonly route: StoreRoute | null;
   /** The replicas of a read-only listener, or null if the listener connects to the primary. */
-  readonly copies: ReplicaRouter | null;
+  readonly replicaRouter: ReplicaRouter | null;
   /** SESSIONMOVE-2. A failover of this data store loses no acknowledged write. */
   readonly isSynchronous: boolean;
   /** Whether sessions are tracked, so that busy ones continue after a failover (ADR 0055). */

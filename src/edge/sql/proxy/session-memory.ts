@@ -16,11 +16,11 @@ import { PreparedStatements } from "../handover/prepared-statements.ts";
 import { unreportedSettings } from "../handover/restore-steps.ts";
 import { SessionMove } from "../handover/session-move.ts";
 import type { MoveOffer } from "../move-offer.ts";
-import { isTerminate, SessionFollower } from "../protocol/postgres-wire.ts";
+import { isTerminate, ProtocolState } from "../protocol/postgres-wire.ts";
 import { ResendBuffer } from "../protocol/resend-buffer.ts";
 import { startOf } from "../protocol/startup-packet.ts";
 
-interface LoginAgain {
+interface LoginCredentials {
   readonly login: RecordedLogin;
   readonly clientKey: Buffer | null;
 }
@@ -31,43 +31,43 @@ const loginLossesMax = 3;
 
 export class SessionMemory {
   readonly #prepared = new PreparedStatements();
-  #follower = new SessionFollower(this.#prepared);
-  readonly unanswered = new ResendBuffer();
+  #protocol = new ProtocolState(this.#prepared);
+  readonly resendBuffer = new ResendBuffer();
   #recorder: LoginRecorder | null = new LoginRecorder();
   /** The recorded login, or null if it cannot be repeated. */
   #login: RecordedLogin | null = null;
   /** The gate's last offer, or null if there is none. */
   #offer: MoveOffer | null = null;
   /** The client has sent Terminate, or has closed its connection. */
-  #isLeaving = false;
+  #isClientClosing = false;
   #loginLosses = 0;
   /** The authentication messages that the client has received. */
   #loginReceived: Buffer = Buffer.alloc(0);
   /** The part of those messages that the next server has yet to send again, and that is not forwarded twice. */
   #repeated: Buffer | null = null;
 
-  get isLeaving(): boolean {
-    return this.#isLeaving;
+  get isClientClosing(): boolean {
+    return this.#isClientClosing;
   }
 
   /** The client has closed its side, so it needs no new session. */
-  leave(): void {
-    this.#isLeaving = true;
+  clientClosed(): void {
+    this.#isClientClosing = true;
   }
 
   /** The login is complete. */
   get hasStarted(): boolean {
-    return this.#follower.hasStarted;
+    return this.#protocol.hasStarted;
   }
 
   /** PostgreSQL has ended the session with an error, or the client has. */
-  get isAtEnd(): boolean {
-    return this.#follower.isAtEnd;
+  get mayBeClosing(): boolean {
+    return this.#protocol.mayBeClosing;
   }
 
   /** No transaction is open, and no request is in flight. */
-  get isQuiet(): boolean {
-    return this.#follower.isQuiet;
+  get isIdle(): boolean {
+    return this.#protocol.isIdle;
   }
 
   /** The cancel key that the client has, or null if unknown. */
@@ -75,34 +75,34 @@ export class SessionMemory {
     return this.#login?.key ?? null;
   }
 
-  /** `mayLeave`: the bytes are forwarded now, so a Terminate takes effect. */
-  fromClient(bytes: Buffer, piece: Piece, mayLeave: boolean): void {
+  /** `isForwarded`: the bytes are forwarded now, so a Terminate takes effect. */
+  fromClient(bytes: Buffer, piece: Piece, isForwarded: boolean): void {
     this.#recorder?.fromClient(bytes);
-    this.#follower.fromClient(bytes);
-    this.unanswered.add(piece);
-    if (mayLeave) this.#isLeaving = isTerminate(bytes);
+    this.#protocol.fromClient(bytes);
+    this.resendBuffer.add(piece);
+    if (isForwarded) this.#isClientClosing = isTerminate(bytes);
   }
 
   /** Exactly one complete request is in flight, and it is buffered. */
-  get keepsOneRequest(): boolean {
-    return this.#follower.awaitsOneRequest && this.unanswered.bufferedBytes > 0;
+  get hasOneBufferedRequest(): boolean {
+    return this.#protocol.awaitsOneRequest && this.resendBuffer.bufferedBytes > 0;
   }
 
   /** Returns the part that is for the client. The rest is an offer of the gate (OFFER-1). */
   fromServer(chunk: Buffer): Buffer {
-    const responseBytes = this.#follower.fromServer(chunk);
+    const responseBytes = this.#protocol.fromServer(chunk);
     const response = responseBytes === chunk.length ? chunk : chunk.subarray(0, responseBytes);
     if (this.#recorder !== null) this.#watchLogin(this.#recorder, response);
-    if (this.#follower.isAnswered) this.#prepared.allAnswered();
-    if (this.#follower.isQuiet) this.unanswered.answered();
+    if (this.#protocol.hasAllResponses) this.#prepared.clearPending();
+    if (this.#protocol.isIdle) this.resendBuffer.clear();
     return response;
   }
 
   #watchLogin(recorder: LoginRecorder, bytes: Buffer): void {
     recorder.fromServer(bytes);
     if (recorder.stage === "offered") this.#loginReceived = Buffer.concat([this.#loginReceived, bytes]);
-    if (!this.#follower.hasStarted) return;
-    this.#login = recorder.seen;
+    if (!this.#protocol.hasStarted) return;
+    this.#login = recorder.recorded;
     this.#recorder = null;
   }
 
@@ -114,8 +114,8 @@ export class SessionMemory {
    * Handles the loss of the server during a login. Returns false if the client is already logged in, or its login
    * cannot continue at another server (LOGIN-2).
    */
-  loseLogin(): boolean {
-    if (this.loginStage === null || this.#isLeaving || loginLossesMax < ++this.#loginLosses) return false;
+  restartLogin(): boolean {
+    if (this.loginStage === null || this.#isClientClosing || loginLossesMax < ++this.#loginLosses) return false;
     this.#repeated = this.loginStage === "offered" ? this.#loginReceived : null;
     return true;
   }
@@ -135,7 +135,7 @@ export class SessionMemory {
    * role's keys are unknown (LOGIN-2).
    */
   moveFromProof(storedKey: Buffer | null, serverKey: Buffer | null): SessionMove | null {
-    const scram = this.#recorder?.seen?.scram;
+    const scram = this.#recorder?.recorded?.scram;
     const clientKey = scram && storedKey && clientKeyOf(scram, storedKey);
     if (!scram || !clientKey || serverKey === null) return null;
     // A cancel key begins with a process ID, which is positive.
@@ -143,35 +143,35 @@ export class SessionMemory {
     key.writeUInt8(key.readUInt8(0) & 0x7f);
     const login = { scram, key, settings: new Map() };
     this.#recorder = null;
-    const remake = { settings: [], statements: [], unnamed: null };
-    return this.moveWith(remake, { login, clientKey }, acceptanceOf(scram, serverKey));
+    const restorable = { settings: [], statements: [], unnamed: null };
+    return this.moveWith(restorable, { login, clientKey }, acceptanceOf(scram, serverKey));
   }
 
-  hold(offer: MoveOffer): void {
+  storeOffer(offer: MoveOffer): void {
     this.#offer = offer;
   }
 
   /** SESSIONMOVE-2. Returns null if the client has sent something since the last offer, or the session cannot move. */
-  moveIdle(start: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
+  moveIdle(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const offer = this.#offer;
-    if (offer === null || !this.#follower.isQuiet || !this.unanswered.isIdleAfter(offer.passedBytes))
+    if (offer === null || !this.#protocol.isIdle || !this.resendBuffer.isIdleAfter(offer.passedBytes))
       return null;
-    return this.move(offer, start, storedKeyOf);
+    return this.move(offer, startup, storedKeyOf);
   }
 
   /** Creates the move for an offer. Returns null, and changes nothing, if the session cannot move. */
   move(
-    { passedBytes, remake }: MoveOffer,
-    start: Buffer,
+    { passedBytes, remake: restorable }: MoveOffer,
+    startup: Buffer,
     storedKeyOf: (role: string) => Buffer | null,
   ): SessionMove | null {
-    const credentials = this.loginAgain(start, storedKeyOf);
-    const state = { ...remake, expected: this.#prepared.expectations(false) };
+    const credentials = this.loginCredentials(startup, storedKeyOf);
+    const state = { ...restorable, expected: this.#prepared.expectations(false) };
     // A gate before 0.5.0 overlooks some spellings of a setting's name.
     if (
       credentials === null ||
       unreportedSettings(state).length > 0 ||
-      !this.unanswered.keepAfter(passedBytes)
+      !this.resendBuffer.keepAfter(passedBytes)
     )
       return null;
     this.#offer = null;
@@ -179,31 +179,31 @@ export class SessionMemory {
   }
 
   /** `hasStoredKey`: whether the edge has the StoredKey of the session's role. */
-  mayLogInAgain(hasStoredKey: boolean): boolean {
+  canRepeatLogin(hasStoredKey: boolean): boolean {
     return this.#login !== null && (this.#login.scram === null || hasStoredKey);
   }
 
   /** Creates the move for a session that `Continuity` recovers: the buffered requests are not sent again. */
-  moveWith(remake: RestorableState, credentials: LoginAgain, acceptance: Buffer | null = null): SessionMove {
+  moveWith(restorable: RestorableState, credentials: LoginCredentials, acceptance: Buffer | null = null): SessionMove {
     this.#offer = null;
     this.#prepared.interrupt();
-    this.#follower = new SessionFollower(this.#prepared);
-    this.#follower.fromServer(idle);
-    this.unanswered.answered();
+    this.#protocol = new ProtocolState(this.#prepared);
+    this.#protocol.fromServer(idle);
+    this.resendBuffer.clear();
     return new SessionMove(
       credentials.login,
       credentials.clientKey,
-      { ...remake, expected: this.#prepared.expectations(true) },
+      { ...restorable, expected: this.#prepared.expectations(true) },
       acceptance,
     );
   }
 
   /** Returns the credentials for repeating the login, or null if that is impossible. `clientKey` is null if no password was required. */
-  loginAgain(start: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginAgain | null {
+  loginCredentials(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): LoginCredentials | null {
     const login = this.#login;
-    const storedKey = storedKeyOf(startOf(start).user);
+    const storedKey = storedKeyOf(startOf(startup).user);
     const clientKey = login?.scram && storedKey ? clientKeyOf(login.scram, storedKey) : null;
-    if (this.#isLeaving || login === null || (login.scram !== null && clientKey === null)) return null;
+    if (this.#isClientClosing || login === null || (login.scram !== null && clientKey === null)) return null;
     return { login, clientKey };
   }
 

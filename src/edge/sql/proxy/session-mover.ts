@@ -40,7 +40,7 @@ export class SessionMover {
     const move = mayMove ? this.#memory.move(offer, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client may run twice.
-      const hasRequestInTransit = this.#host.copies === null && this.#memory.unanswered.bufferedBytes > 0;
+      const hasRequestInTransit = this.#host.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }
@@ -50,8 +50,8 @@ export class SessionMover {
 
   /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
   #logInEarly(next: NextPrimary): void {
-    const credentials = this.#memory.loginAgain(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null || this.#host.copies !== null) return;
+    const credentials = this.#memory.loginCredentials(this.#session.startup, this.#storedKeyOf);
+    if (credentials === null || this.#host.replicaRouter !== null) return;
     const startup = withOrigin(this.#session.startup, this.#session.origin, {
       firstKey: credentials.login.key,
     });
@@ -63,13 +63,13 @@ export class SessionMover {
    * gate's last message (SESSIONMOVE-2).
    */
   failOver({ replica, epoch }: GateTarget, finalMessage: Buffer | null = null): boolean {
-    if (this.#memory.loseLogin()) {
+    if (this.#memory.restartLogin()) {
       this.#link.connect(null, replica);
       return true;
     }
     if (replica === null && !this.#host.isSynchronous) return false;
     const { continuity } = this.#session;
-    return continuity !== null && this.#host.hasContinuity && continuity.isFollowing
+    return continuity !== null && this.#host.hasContinuity && continuity.isTracking
       ? this.#recover(continuity, epoch, finalMessage)
       : this.moveIdle(replica);
   }
@@ -77,9 +77,9 @@ export class SessionMover {
   /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
   #recover(continuity: ContinuityLink, epoch: Epoch, finalMessage: Buffer | null): boolean {
     // A fatal error of PostgreSQL is not a failover.
-    if (this.#memory.isAtEnd && !this.#session.isRecovering && !continuity.hasExpired) return false;
-    const credentials = this.#memory.loginAgain(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null && !this.#memory.isLeaving)
+    if (this.#memory.mayBeClosing && !this.#session.isRecovering && !continuity.hasExpired) return false;
+    const credentials = this.#memory.loginCredentials(this.#session.startup, this.#storedKeyOf);
+    if (credentials === null && !this.#memory.isClientClosing)
       this.logNotMoved("the edge cannot log in for its client");
     const restore = credentials && continuity.interrupt(epoch, finalMessage);
     if (credentials === null || restore === null) return false;

@@ -12,7 +12,7 @@ import { send } from "../send.ts";
 import { closeInOrder, plainRefused } from "../session-end.ts";
 
 /** The timeout for TLS and the startup packet. PostgreSQL gives a client 60 s for these and its password. */
-const opensWithinMs: SpanMs = 10_000;
+const startupTimeoutMs: SpanMs = 10_000;
 
 export interface SqlClientOwner {
   /** `packet`: the startup packet, or a cancel request. */
@@ -48,7 +48,7 @@ export class SqlClient {
     this.#tcp.setKeepAlive(true, 10_000);
     silentPeers.watch(this.#tcp);
     this.#listenTo(this.#tcp);
-    this.#openingTimer = setTimeout(() => this.destroy(), opensWithinMs);
+    this.#openingTimer = setTimeout(() => this.destroy(), startupTimeoutMs);
   }
 
   /** Returns false if the caller must wait for `drained`. */
@@ -96,11 +96,11 @@ export class SqlClient {
   #receive(bytes: Buffer): void {
     if (this.#isClosing) return;
     if (this.#isOpen) return this.#owner.fromClient(bytes);
-    this.#opening.take(copyIfShared(bytes));
-    this.#open();
+    this.#opening.append(copyIfShared(bytes));
+    this.#negotiate();
   }
 
-  #open(): void {
+  #negotiate(): void {
     const step = this.#opening.next();
     switch (step.kind) {
       case "incomplete":
@@ -112,26 +112,26 @@ export class SqlClient {
         return this.closeInOrder();
       case "refused":
         this.#socket.write(encryptionDeclined);
-        return this.#open();
+        return this.#negotiate();
       case "tls":
         if (step.handshake === null) this.#socket.write(tlsAccepted);
-        if (this.#tls !== null) this.#begin(this.#tls, step.handshake);
+        if (this.#tls !== null) this.#beginTls(this.#tls, step.handshake);
         return;
       case "cancel":
       case "start":
-        return this.#enter(step.packet, step.rest, step.kind === "cancel");
+        return this.#startSession(step.packet, step.rest, step.kind === "cancel");
       default:
         return step satisfies never;
     }
   }
 
-  #begin(tls: SqlTls, handshake: Buffer | null): void {
+  #beginTls(tls: SqlTls, handshake: Buffer | null): void {
     const secure = tls.begin(this.#tcp, handshake);
     this.#socket = secure;
     this.#listenTo(secure.on("data", this.#onBytes));
   }
 
-  #enter(packet: Buffer, rest: Buffer, isCancel: boolean): void {
+  #startSession(packet: Buffer, rest: Buffer, isCancel: boolean): void {
     // libpq before 17 sends cancel requests in plain text, even for a TLS session.
     if (this.#tls?.isRequired && !this.#opening.isSecure && !isCancel) {
       this.#socket.write(plainRefused);

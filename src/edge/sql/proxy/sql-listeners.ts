@@ -30,7 +30,7 @@ export class SqlListeners {
   readonly #open = new Map<string, TcpProxy>();
   /** SQLPORT-2. Closed listeners that still have sessions. */
   readonly #retired = new Set<TcpProxy>();
-  readonly #terms = new Map<StoreName, MoveTerms>();
+  readonly #roleKeys = new Map<StoreName, MoveTerms>();
   #table: RoutingTable | null = null;
   /** Why the last change could not open all listeners, or an empty string if it succeeded. */
   listenError = "";
@@ -44,7 +44,7 @@ export class SqlListeners {
     this.#common = common;
     this.#metrics = metrics;
     this.#onLost = onLost;
-    for (const [key, own] of configsOf(addresses)) this.#open.set(key, this.#make(own));
+    for (const [key, desired] of configsOf(addresses)) this.#open.set(key, this.#createListener(desired));
   }
 
   /** Opens the listeners one after the other, because processes that share ports identify them by their order. */
@@ -52,7 +52,7 @@ export class SqlListeners {
     const tcp: Record<StoreName, Address> = {};
     const tcpReads: Record<StoreName, Address> = {};
     for (const listener of this.#open.values())
-      (listener.copies === null ? tcp : tcpReads)[listener.config.store] = await listener.listen();
+      (listener.replicaRouter === null ? tcp : tcpReads)[listener.config.store] = await listener.listen();
     return { tcp, tcpReads };
   }
 
@@ -61,19 +61,19 @@ export class SqlListeners {
     const wanted = configsOf(addresses);
     // Close first, because a new listener may need the port.
     for (const [key, { config }] of this.#open) {
-      const own = wanted.get(key);
-      const isPassedOn = [...wanted.values()].some(({ listen }) => overlaps(listen, config.listen));
-      if (!own || (isPassedOn && !isSame(own.listen, config.listen))) this.#retire(key);
+      const desired = wanted.get(key);
+      const isPortNeeded = [...wanted.values()].some(({ listen }) => overlaps(listen, config.listen));
+      if (!desired || (isPortNeeded && !isSame(desired.listen, config.listen))) this.#retire(key);
     }
     const errors: string[] = [];
-    for (const [key, own] of wanted) {
+    for (const [key, desired] of wanted) {
       const before = this.#open.get(key);
-      if (before && isSame(before.config.listen, own.listen)) {
-        if (own.copies) before.replaceCopies(own.copies, this.#table);
-        before.or = own.or ?? [];
+      if (before && isSame(before.config.listen, desired.listen)) {
+        if (desired.copies) before.replaceReplicas(desired.copies, this.#table);
+        before.fallbackStores = desired.or ?? [];
         continue;
       }
-      const listener = this.#make(own);
+      const listener = this.#createListener(desired);
       try {
         await listener.listen();
       } catch (error) {
@@ -94,12 +94,12 @@ export class SqlListeners {
 
   expectWriter(store: StoreName, expected: ExpectedWriter | null): void {
     for (const listener of this.#all)
-      if (listener.config.store === store && listener.copies === null) listener.expectWriter(expected);
+      if (listener.config.store === store && listener.replicaRouter === null) listener.expectWriter(expected);
   }
 
-  knowRoles(store: StoreName, terms: MoveTerms): void {
-    this.#terms.set(store, terms);
-    for (const listener of this.#all) if (listener.config.store === store) listener.knowRoles(terms);
+  setRoleKeys(store: StoreName, roleKeys: MoveTerms): void {
+    this.#roleKeys.set(store, roleKeys);
+    for (const listener of this.#all) if (listener.config.store === store) listener.setRoleKeys(roleKeys);
   }
 
   /** Notifies the session that a cancel request names. Returns null if that session is not in this process. */
@@ -114,7 +114,7 @@ export class SqlListeners {
   /** The status of the read-write listeners. */
   get stores() {
     return [...this.#open.values()]
-      .filter(({ copies }) => copies === null)
+      .filter(({ replicaRouter }) => replicaRouter === null)
       .map(({ config: { store }, route }) => ({
         name: store,
         sessions: this.#sessionsOf(store, false),
@@ -136,11 +136,11 @@ export class SqlListeners {
     return [...this.#open.values(), ...this.#retired];
   }
 
-  #make(own: ListenerConfig): TcpProxy {
-    const { store, copies } = own;
-    const listener = new TcpProxy({ ...own, ...this.#common }, this.#metrics, () => this.#onLost(store));
-    const terms = this.#terms.get(store);
-    if (terms) listener.knowRoles(terms);
+  #createListener(desired: ListenerConfig): TcpProxy {
+    const { store, copies } = desired;
+    const listener = new TcpProxy({ ...desired, ...this.#common }, this.#metrics, () => this.#onLost(store));
+    const roleKeys = this.#roleKeys.get(store);
+    if (roleKeys) listener.setRoleKeys(roleKeys);
     if (this.#table) listener.follow(this.#table);
     const name = copies ? "holdfast_edge_tcp_readers" : "holdfast_edge_tcp_sessions";
     this.#metrics.gauge(name, { store }, () => this.#sessionsOf(store, copies !== undefined));
@@ -157,7 +157,7 @@ export class SqlListeners {
 
   #sessionsOf(store: StoreName, onlyRead: boolean): number {
     return this.#all
-      .filter(({ config, copies }) => config.store === store && (copies !== null) === onlyRead)
+      .filter(({ config, replicaRouter }) => config.store === store && (replicaRouter !== null) === onlyRead)
       .reduce((sum, { sessions }) => sum + sessions, 0);
   }
 }

@@ -21,7 +21,7 @@ import { journalsMaxBytes } from "../continuity/transaction.ts";
 import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
-import { tooMany } from "../session-end.ts";
+import { tooManyConnections } from "../session-end.ts";
 import { type Replica, ReplicaRouter } from "./read-routing.ts";
 import { type CancelSession, type ExpectedWriter, isWriterOf, type SessionHost } from "./session-host.ts";
 import { TcpSession } from "./tcp-session.ts";
@@ -66,9 +66,9 @@ export class TcpProxy implements SessionHost<TcpSession> {
   readonly #heartbeat: EdgeHeartbeat;
   readonly #metrics: Metrics;
   readonly #unsubscribe: () => void;
-  copies: ReplicaRouter | null;
+  replicaRouter: ReplicaRouter | null;
   /** Fallback data stores for when this one has no primary, nearest first. */
-  or: readonly StoreName[];
+  fallbackStores: readonly StoreName[];
   /** SCRAM keys by role. They are never written to disk (LOGIN-1). */
   #storedKeys: ReadonlyMap<string, Buffer> = new Map();
   #serverKeys: ReadonlyMap<string, Buffer> = new Map();
@@ -94,18 +94,18 @@ export class TcpProxy implements SessionHost<TcpSession> {
       const writer = this.#route?.writer;
       if (!writer || this.#sessions.size === 0) return null;
       // A gate on this host needs no heartbeat. In a lab, several hosts of a region share the loopback interface.
-      const isElsewhere =
+      const isRemote =
         config.hostName === undefined
           ? config.gates.isRemote(writer.gate, writer.region)
-          : !config.gates.isOwn(writer.gate);
-      return isElsewhere ? writer.gate : null;
+          : !config.gates.isInProcess(writer.gate);
+      return isRemote ? writer.gate : null;
     });
     this.#unsubscribe = config.gates.onChange(() => {
       this.#hasMoved = false;
       this.#reconnectOutdated();
     });
-    this.or = config.or ?? [];
-    this.copies = config.copies ? new ReplicaRouter(config.region, config.copies) : null;
+    this.fallbackStores = config.or ?? [];
+    this.replicaRouter = config.copies ? new ReplicaRouter(config.region, config.copies) : null;
   }
 
   get sessions(): number {
@@ -117,7 +117,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   get hasContinuity(): boolean {
-    return this.copies === null && this.#route?.history !== undefined;
+    return this.replicaRouter === null && this.#route?.history !== undefined;
   }
 
   listen(): Promise<Address> {
@@ -126,13 +126,13 @@ export class TcpProxy implements SessionHost<TcpSession> {
 
   follow(table: RoutingTable): void {
     const before = this.#route;
-    const own = table.stores[this.config.store] ?? null;
-    const others = this.or.flatMap((store) => table.stores[store] ?? []);
-    const next = own?.writer ? own : (others.find(({ writer }) => writer !== null) ?? own);
+    const preferred = table.stores[this.config.store] ?? null;
+    const fallbacks = this.fallbackStores.flatMap((store) => table.stores[store] ?? []);
+    const next = preferred?.writer ? preferred : (fallbacks.find(({ writer }) => writer !== null) ?? preferred);
     this.#route = next;
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
-    this.copies?.follow(table, next?.writer?.member);
+    this.replicaRouter?.follow(table, next?.writer?.member);
     if (before && next && isSameWriter(before, next)) {
       if (before.changing && !next.changing)
         for (const session of this.#sessions) session.switchoverCancelled();
@@ -162,9 +162,9 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   /** The members that may serve clients that only read, the nearest first. */
-  replaceCopies(replicas: readonly Replica[], table: RoutingTable | null): void {
-    this.copies = new ReplicaRouter(this.config.region, replicas);
-    if (table) this.copies.follow(table, this.#route?.writer?.member);
+  replaceReplicas(replicas: readonly Replica[], table: RoutingTable | null): void {
+    this.replicaRouter = new ReplicaRouter(this.config.region, replicas);
+    if (table) this.replicaRouter.follow(table, this.#route?.writer?.member);
   }
 
   /** Stops accepting clients. Open sessions continue. */
@@ -173,7 +173,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   /** Replaces the SCRAM keys of the data store's roles, and its replication mode. */
-  knowRoles({ storedKeys, serverKeys = {}, isSynchronous }: MoveTerms): void {
+  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous }: MoveTerms): void {
     this.isSynchronous = isSynchronous;
     // Role names in startup packets are decoded as latin1.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");
@@ -201,7 +201,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
 
   sequenceUseOf(role: string, database: string): SequenceUse {
     const key = `${role}\0${database}`;
-    const use = this.#sequenceUses.get(key) ?? { asks: null };
+    const use = this.#sequenceUses.get(key) ?? { calledFunction: null };
     if (this.#sequenceUses.size < sequenceUsesMax) this.#sequenceUses.set(key, use);
     return use;
   }
@@ -261,12 +261,12 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 
   #admit(client: Socket): void {
-    const beyond = this.#sessions.size - this.config.sessionsMax;
-    if (refusedMax <= beyond) {
+    const excess = this.#sessions.size - this.config.sessionsMax;
+    if (refusedMax <= excess) {
       reset(client);
       return;
     }
-    this.#sessions.add(new TcpSession(client, this, 0 <= beyond ? tooMany : null));
+    this.#sessions.add(new TcpSession(client, this, 0 <= excess ? tooManyConnections : null));
     this.#heartbeat.start();
   }
 }

@@ -14,7 +14,7 @@ import { addressOf, type ClientOrigin, startOf, withOrigin } from "../protocol/s
 import { send } from "../send.ts";
 import {
   cancelled,
-  edgeStops,
+  edgeShuttingDown,
   lossAt,
   noPrimary,
   noSequence,
@@ -82,7 +82,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       this.#cancelWaiting();
       return { kind: "waiting" };
     }
-    this.continuity?.cancels();
+    this.continuity?.cancelRequested();
     return { kind: "sent", copy: this.#link.target?.replica ?? null };
   }
 
@@ -90,7 +90,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   #cancelWaiting(): void {
     if (this.#link.hasRequestInDoubt) return;
     this.continuity?.cancelWaiting();
-    if (!this.isRecovering && this.#memory.keepsOneRequest)
+    if (!this.isRecovering && this.#memory.hasOneBufferedRequest)
       this.#toClient(this.#memory.fromServer(cancelled));
   }
 
@@ -120,8 +120,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
   shutDown(): void {
-    const isIdle = this.#link.established !== null && !this.isRecovering && this.#memory.isQuiet;
-    this.#closeWith(isIdle ? edgeStops : null);
+    const isIdle = this.#link.established !== null && !this.isRecovering && this.#memory.isIdle;
+    this.#closeWith(isIdle ? edgeShuttingDown : null);
   }
 
   // --- Events of the client ---
@@ -150,7 +150,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const { isClosed, established, output } = this.#link;
     if (isClosed) return;
     this.#memory.fromClient(bytes, piece, established !== null);
-    if (established === null && bufferedMaxBytes < this.#memory.unanswered.bufferedBytes)
+    if (established === null && bufferedMaxBytes < this.#memory.resendBuffer.bufferedBytes)
       this.#client.pause();
     if (output !== null && !send(output, bytes)) this.#client.pause();
   }
@@ -160,7 +160,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   ended(): void {
-    this.#memory.leave();
+    this.#memory.clientClosed();
     const { established } = this.#link;
     if (established !== null && !this.isRecovering) {
       if (this.continuity === null) established.socket.end();
@@ -190,7 +190,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   sendStartup(socket: Socket, move: SessionMove | null): void {
-    const onlyReads = this.#host.copies !== null;
+    const onlyReads = this.#host.replicaRouter !== null;
     if (move !== null) {
       move.begin(socket, withOrigin(this.startup, this.origin, { firstKey: move.login.key, onlyReads }));
       return;
@@ -213,10 +213,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Begins the relay on a new connection. `sentBytes`: what the edge itself has sent on it. */
   #sendBuffered(socket: Socket, sentBytes: number): void {
-    const { unanswered } = this.#memory;
+    const { resendBuffer } = this.#memory;
     this.#partialOffer = null;
-    unanswered.restart(sentBytes);
-    for (const piece of unanswered.pieces) send(socket, piece);
+    resendBuffer.restart(sentBytes);
+    for (const piece of resendBuffer.pieces) send(socket, piece);
   }
 
   writable(): void {
@@ -251,7 +251,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   gateLost(target: GateTarget, isOrderly: boolean): void {
-    if (!this.#memory.isLeaving) this.#reportLoss(target);
+    if (!this.#memory.isClientClosing) this.#reportLoss(target);
     if (this.#mover.failOver(target)) return;
     if (isOrderly && !this.isRecovering) this.finish();
     else this.destroy();
@@ -270,13 +270,13 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
-    if (this.continuity !== null || !this.#host.hasContinuity || !this.#memory.isQuiet) return;
+    if (this.continuity !== null || !this.#host.hasContinuity || !this.#memory.isIdle) return;
     const { user, database, isReplication } = startOf(this.startup);
     if (isReplication) return;
     const session: LinkedSession = {
       address: this.origin.address,
       sequenceUse: this.#host.sequenceUseOf(user, database),
-      mayLogInAgain: () => this.#memory.mayLogInAgain(this.#host.storedKeyOf(user) !== null),
+      canRepeatLogin: () => this.#memory.canRepeatLogin(this.#host.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
       toClient: (piece) => void (this.#client.write(piece) || this.#link.established?.socket.pause()),
       pauseClient: () => this.#client.pause(),
@@ -293,7 +293,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     this.#partialOffer = bytes.length < length ? bytes : null;
     if (this.#partialOffer !== null) return;
     const offer = offerIn(bytes.subarray(5, length));
-    this.#memory.hold(offer);
+    this.#memory.storeOffer(offer);
     this.#startTracking();
     this.continuity?.report(offer.remake);
     if (this.#mover.handleOffer(target, offer)) return;

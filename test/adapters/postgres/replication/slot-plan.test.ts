@@ -35,18 +35,18 @@ test("SLOT-1, SLOT-4: a primary creates slots for its standbys, and recreates th
     };
   };
   const first = at(1000, [slot(near, { isActive: true })]);
-  assert.deepEqual(first, { changes: [`make ${far}`], awaited: others, idle: new Map([[far, 1000]]) });
+  assert.deepEqual(first, { changes: [`create ${far}`], awaited: others, idle: new Map([[far, 1000]]) });
   const slots = [slot(near, { isActive: true }), slot(far)];
   const idle = new Map([[far, 1000]]);
   assert.deepEqual(at(21_000, slots, idle), { changes: [], awaited: [near], idle });
-  assert.deepEqual(at(61_001, slots, idle).changes, [`make-again ${far}`]);
-  assert.deepEqual(at(2000, [slot(near), slot(far, { status: "lost" })]).changes, [`make-again ${far}`]);
+  assert.deepEqual(at(61_001, slots, idle).changes, [`recreate ${far}`]);
+  assert.deepEqual(at(2000, [slot(near), slot(far, { status: "lost" })]).changes, [`recreate ${far}`]);
   assert.deepEqual(at(90_000, [slot(near), slot(far, { keepsFrom: null })], idle).changes, []);
 });
 
 test("a standby's physical slots retain no WAL, and are dropped when there is no logical slot", () => {
   assert.deepEqual(planStandbySlots([slot(near), slot(far, { keepsFrom: null })], others), [
-    { kind: "make-again", name: near },
+    { kind: "recreate", name: near },
   ]);
   assert.deepEqual(planSlotCleanup([slot(near), slot(far, { isActive: true }), slot("barman")]), [
     { kind: "drop", name: near },
@@ -55,7 +55,7 @@ test("a standby's physical slots retain no WAL, and are dropped when there is no
 
 test("only a primary or a streaming standby changes slots, and only within an epoch", () => {
   const roles = [slotRoleOf(3, false, false), slotRoleOf(3, true, true), slotRoleOf(3, true, false)];
-  assert.deepEqual([...roles, slotRoleOf(0, false, false)], ["leads", "follows", "waits", "waits"]);
+  assert.deepEqual([...roles, slotRoleOf(0, false, false)], ["primary", "streaming", "detached", "detached"]);
 });
 
 test("slot polling returns to its normal rate when the primary's last logical slot is dropped", async () => {

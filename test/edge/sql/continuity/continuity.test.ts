@@ -8,7 +8,7 @@ import { endings, firstProbes, laterProbes } from "../../../../src/edge/sql/cont
 import type { Failover } from "../../../../src/edge/sql/continuity/replay-rules.ts";
 import type { SequenceUse } from "../../../../src/edge/sql/continuity/sequence-values.ts";
 import { bind, execute, Framer, parse, sync, wire } from "../../../../src/edge/sql/continuity/wire.ts";
-import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-cutter.ts";
+import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
 import { int32, MessageReader, sized } from "../../../../src/host/postgres-messages.ts";
 
 const query = (sql: string) => wire("Q", `${sql}\0`);
@@ -44,7 +44,7 @@ const inserted = wire("1") + wire("2") + complete("INSERT 0 1");
 function start({ freeBytes = 1_000_000, isProtected = true } = {}) {
   const budget = { freeBytes };
   const clock = { now: 0 };
-  const sequenceUse: SequenceUse = { asks: null };
+  const sequenceUse: SequenceUse = { calledFunction: null };
   const session = new Continuity({
     budget,
     sequenceUse,
@@ -164,7 +164,7 @@ test("CONTINUITY-4: a session whose commit has no ticket is not recovered", () =
 test("a statement that its client has cancelled does not run again", () => {
   const { session } = start();
   session.fromClient(query("select 1"));
-  session.cancels();
+  session.cancelRequested();
   assert.ok("because" in session.interrupt());
 });
 
@@ -210,7 +210,7 @@ test("CONTINUITY-7: values are recorded only after a client has asked for one, a
 
 test("CONTINUITY-7: a recorded value replaces lastval only in a later session, and only until the next statement", () => {
   const { session, exchange, sequenceUse } = start();
-  sequenceUse.asks = "lastval";
+  sequenceUse.calledFunction = "lastval";
   const value = wire("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
   session.fromClient(insert);
   session.fromServer(inserted + probed + value + complete("DO") + ready("T") + committed);
@@ -294,7 +294,7 @@ test("the framer passes on every byte once, wherever the chunks end", () => {
       const cuts = [...sizes, 65_536];
       for (let at = 0, n = 0; at < text.length; n++) {
         const end = at + (cuts[n % cuts.length] ?? 1);
-        framer.cut(text.slice(at, end));
+        framer.feed(text.slice(at, end));
         at = end;
       }
       assert.ok(passed === text && !framer.isInMessage);

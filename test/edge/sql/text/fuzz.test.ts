@@ -5,8 +5,8 @@ import fc from "fast-check";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
 import { StatementHistory } from "../../../../src/edge/sql/gate/statement-history.ts";
 import { PreparedStatements } from "../../../../src/edge/sql/handover/prepared-statements.ts";
-import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-cutter.ts";
-import { SessionFollower } from "../../../../src/edge/sql/protocol/postgres-wire.ts";
+import { wholeMaxBytes } from "../../../../src/edge/sql/protocol/message-splitter.ts";
+import { ProtocolState } from "../../../../src/edge/sql/protocol/postgres-wire.ts";
 import { cachedEffects, effectsOf, effectsOfBody } from "../../../../src/edge/sql/text/effects.ts";
 import { tokenize } from "../../../../src/edge/sql/text/tokens.ts";
 import { message } from "../../../../src/host/postgres-messages.ts";
@@ -116,8 +116,8 @@ test("malformed and unexpected messages raise no exception, wherever chunks end"
           new StatementHistory(),
           new PreparedStatements(),
         ];
-        const [gate, edge] = [new SessionFollower({ fromClient: cut }), new SessionFollower(prepared)];
-        new SessionFollower({ fromClient: whole }).fromClient(requests);
+        const [gate, edge] = [new ProtocolState({ fromClient: cut }), new ProtocolState(prepared)];
+        new ProtocolState({ fromClient: whole }).fromClient(requests);
         for (let at = 0; at < requests.length; at += size)
           for (const follower of [gate, edge]) follower.fromClient(requests.subarray(at, at + size));
         for (let at = 0; at < responses.length; at += size)

@@ -76,7 +76,7 @@ test("the same for clients of another region, over TLS", async () => {
   const limits = { holdMaxMs: 20_000, sessionsMax: 10, tls: null, cancel: async () => null };
   const config = { store: "orders-db", region: "north", listen: anyPort, gates, ...limits };
   const proxy = stack.adopt(new TcpProxy(config, metrics, () => undefined), (one) => one.close());
-  proxy.knowRoles(await world.terms());
+  proxy.setRoleKeys(await world.terms());
   const writer = { member: "one", region: "west", gate: await gate.listen() };
   let generation = 0;
   const tell = (changing: boolean): void => {

@@ -190,8 +190,8 @@ async function play(
 }
 
 const budget = { freeBytes: 1_000_000 };
-const continuity = (asks: "currval" | null = null) =>
-  new Continuity({ budget, sequenceUse: { asks }, isProtected: () => true, now: () => 0 });
+const continuity = (calledFunction: "currval" | null = null) =>
+  new Continuity({ budget, sequenceUse: { calledFunction }, isProtected: () => true, now: () => 0 });
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;

@@ -99,7 +99,7 @@ test("a session that is connecting to the next primary keeps that connection whe
     ),
     (listener) => listener.close(),
   );
-  proxy.knowRoles(await world.terms());
+  proxy.setRoleKeys(await world.terms());
   one.order({ epoch: 1, mode: "open", ...forEver });
   proxy.follow(ledBy("one", 1, await one.listen()));
   const next = await two.listen();

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { before, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
-import { EarlyEntry } from "../../../../src/edge/sql/gate/early-entry.ts";
+import { EarlyLogins } from "../../../../src/edge/sql/gate/early-logins.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
 import { MemberGate } from "../../../../src/edge/sql/gate/gate.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
@@ -106,11 +106,11 @@ test("a standby's gate limits the number of early logins", async () => {
   const target = { host: "127.0.0.1", port: postgres.port };
   const edges = { recordHeartbeat: () => undefined, tryAccept: () => false };
   const options = { member: "next", target, tls: null, edges, metrics: new Metrics() };
-  const entry = new EarlyEntry(
+  const entry = new EarlyLogins(
     { ...options, isForReaders: false, isEarly: true, sessionsMax: 1 },
     () => false,
   );
-  using server = await listenFor((socket) => entry.await(socket, socket));
+  using server = await listenFor((socket) => entry.awaitGreeting(socket, socket));
   const logIn = () => startWireClient(server.port, Buffer.concat([earlyGreeting, startup()]));
   using first = logIn();
   await until(() => first.received().startsWith("R"), "it is asked who it is");

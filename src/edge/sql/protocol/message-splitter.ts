@@ -5,7 +5,7 @@ import { headerBytes, lengthAt } from "../../../host/postgres-messages.ts";
 export const wholeMaxBytes = 256 * 1024;
 
 /** The name of the edge's own prepared statement and portal. The unnamed ones belong to the client. */
-export const ownName = "holdfast.own";
+export const internalName = "holdfast.own";
 
 export const code = (letter: string): number => letter.charCodeAt(0);
 
@@ -31,7 +31,7 @@ export interface MessageTap {
 
 type OnMessage = (type: number, firstByte: number) => void;
 
-export class MessageCutter {
+export class MessageSplitter {
   readonly #onMessage: OnMessage;
   readonly #tap: MessageTap | null;
   #type = 0;
@@ -59,7 +59,7 @@ export class MessageCutter {
   }
 
   /** Returns the number of bytes consumed. It stops before a gate's offer, and between two messages if `mustStop` is true. */
-  cut(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
+  feed(chunk: Buffer, mustStop: (() => boolean) | null = null): number {
     let at = 0;
     this.#beganAt = -1;
     while (at < chunk.length) {
@@ -129,11 +129,11 @@ export function cstringAt(bytes: Buffer, from: number, to: number): string {
   let end = from;
   while (end < to && bytes[end] !== 0) end++;
   if (end === from) return "";
-  return isOwnNameAt(bytes, from) ? ownName : bytes.toString("latin1", from, end);
+  return isInternalNameAt(bytes, from) ? internalName : bytes.toString("latin1", from, end);
 }
 
 /** Most messages around a write are the edge's own. Comparing their name is cheaper than decoding it. */
-export function isOwnNameAt(bytes: Buffer, from: number): boolean {
-  for (let at = 0; at < ownName.length; at++) if (bytes[from + at] !== ownName.charCodeAt(at)) return false;
-  return bytes[from + ownName.length] === 0;
+export function isInternalNameAt(bytes: Buffer, from: number): boolean {
+  for (let at = 0; at < internalName.length; at++) if (bytes[from + at] !== internalName.charCodeAt(at)) return false;
+  return bytes[from + internalName.length] === 0;
 }

@@ -8,26 +8,26 @@
 import type { InstantMs } from "../../../core/model/time.ts";
 
 /** After this time from the gate's opening, all sessions are admitted at once. By then a standby streams, or will not soon. */
-const orderlyMs = 500;
+const queueingForMs = 500;
 /** The longest turn, however slow PostgreSQL is. */
 const turnMs = 100;
 /** How long a turn waits for a remote client. Its login takes several round trips, during which PostgreSQL is idle. */
-const farClientMs = 5;
+const remoteClientMs = 5;
 /** How long a turn waits for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
-const nearClientMs = 20;
+const localClientMs = 20;
 
-export interface Entrant {
+export interface QueuedLogin {
   /** The client is on the gate's host, and shares its processors with PostgreSQL. */
-  readonly isNear: boolean;
+  readonly isLocal: boolean;
   /** The session should call `mayEnter` again if it is still waiting. */
   release(): void;
 }
 
-export class GateEntry {
-  readonly #near = new Set<Entrant>();
-  readonly #far = new Set<Entrant>();
+export class LoginQueue {
+  readonly #local = new Set<QueuedLogin>();
+  readonly #remote = new Set<QueuedLogin>();
   #openedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #entering: Entrant | null = null;
+  #current: QueuedLogin | null = null;
   #turnEndsAt: InstantMs = Number.NEGATIVE_INFINITY;
   #turnTimer: NodeJS.Timeout | null = null;
 
@@ -36,46 +36,46 @@ export class GateEntry {
   }
 
   /** Returns false if the session must wait, and is released when its turn comes. */
-  mayEnter(entrant: Entrant, now: InstantMs): boolean {
-    if (this.#openedAt + orderlyMs <= now || this.#entering === entrant) return true;
-    if (this.#entering !== null) {
-      (entrant.isNear ? this.#near : this.#far).add(entrant);
+  mayEnter(login: QueuedLogin, now: InstantMs): boolean {
+    if (this.#openedAt + queueingForMs <= now || this.#current === login) return true;
+    if (this.#current !== null) {
+      (login.isLocal ? this.#local : this.#remote).add(login);
       return false;
     }
-    this.#entering = entrant;
+    this.#current = login;
     this.#turnEndsAt = now + turnMs;
-    this.#endTurnIn(entrant, turnMs);
+    this.#endTurnIn(login, turnMs);
     return true;
   }
 
   /** PostgreSQL has responded, and waits for the client. */
-  awaitsClient(entrant: Entrant): void {
-    if (this.#entering === entrant) this.#endTurnIn(entrant, entrant.isNear ? nearClientMs : farClientMs);
+  awaitsClient(login: QueuedLogin): void {
+    if (this.#current === login) this.#endTurnIn(login, login.isLocal ? localClientMs : remoteClientMs);
   }
 
   /** The client has responded in time, and keeps the rest of its turn. */
-  awaitsServer(entrant: Entrant, now: InstantMs): void {
-    if (this.#entering === entrant) this.#endTurnIn(entrant, Math.max(0, this.#turnEndsAt - now));
+  awaitsServer(login: QueuedLogin, now: InstantMs): void {
+    if (this.#current === login) this.#endTurnIn(login, Math.max(0, this.#turnEndsAt - now));
   }
 
   /** The session has logged in, has closed, or has used up its turn. */
-  leave(entrant: Entrant): void {
-    this.#near.delete(entrant);
-    this.#far.delete(entrant);
-    if (this.#entering !== entrant) return;
+  leave(login: QueuedLogin): void {
+    this.#local.delete(login);
+    this.#remote.delete(login);
+    if (this.#current !== login) return;
     this.#stopTimer();
-    this.#entering = null;
-    for (const waiting of [this.#near, this.#far])
+    this.#current = null;
+    for (const waiting of [this.#local, this.#remote])
       for (const next of waiting) {
-        if (this.#entering !== null) return;
+        if (this.#current !== null) return;
         waiting.delete(next);
         next.release();
       }
   }
 
-  #endTurnIn(entrant: Entrant, ms: number): void {
+  #endTurnIn(login: QueuedLogin, ms: number): void {
     this.#stopTimer();
-    this.#turnTimer = setTimeout(() => this.leave(entrant), ms);
+    this.#turnTimer = setTimeout(() => this.leave(login), ms);
   }
 
   #stopTimer(): void {

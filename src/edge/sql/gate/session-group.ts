@@ -28,7 +28,7 @@ import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
 import { CatalogCache } from "./catalog-cache.ts";
 import type { GateSiblings } from "./gate-control.ts";
-import { GateEntry } from "./gate-entry.ts";
+import { LoginQueue } from "./login-queue.ts";
 import { GateSession } from "./gate-session.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
@@ -36,7 +36,7 @@ import type { SessionOwner } from "./session-owner.ts";
 const defaultSessionsMax = 5000;
 const reasonsMax = 20;
 /** The pause between early logins: twice the time of a state report, a login and its first query, so that clients get CPU time too. */
-const loginTakesMs: SpanMs = 50;
+const earlyLoginEveryMs: SpanMs = 50;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
 /**
@@ -45,18 +45,18 @@ const reconnectEveryMs: SpanMs = 20;
  */
 const prepareWithinMs: SpanMs = 5000;
 
-export interface GateSideOptions {
+export interface SessionGroupOptions {
   readonly member: string;
   readonly target: Address;
   /** The TLS settings, or null if clients are served in plain text. */
   readonly tls: SqlTls | null;
   readonly edges: Pick<EdgeLiveness, "recordHeartbeat"> & {
-    tryAccept(socket: Socket, first: Buffer, tcpSocket: Socket): boolean;
+    tryAccept(socket: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean;
   };
   readonly metrics: Metrics;
   /** Whether this group's clients only read, from a standby. */
   readonly isForReaders: boolean;
-  /** Whether the member is not primary yet (`early-entry.ts`). */
+  /** Whether the member is not primary yet (`early-logins.ts`). */
   readonly isEarly?: boolean;
   readonly sessionsMax?: number;
   readonly siblings?: GateSiblings | undefined;
@@ -64,23 +64,23 @@ export interface GateSideOptions {
   readonly onState?: () => void;
 }
 
-export class GateSide implements SessionOwner<GateSession> {
+export class SessionGroup implements SessionOwner<GateSession> {
   readonly tls: SqlTls | null;
   readonly isForReaders: boolean;
   readonly isEarly: boolean;
   readonly #catalogs = new Map<string, CatalogCache>();
-  readonly #options: GateSideOptions;
+  readonly #options: SessionGroupOptions;
   readonly #sessions = new Set<GateSession>();
-  readonly #entry = new GateEntry();
+  readonly #loginQueue = new LoginQueue();
   readonly #abandoned = new AbandonedBackends();
   readonly #waiters = new Waiters();
   /** Why sessions cannot move in this drain. Each reason is logged once. */
   readonly #reasons = new Set<string>();
   #state: GateState = closedGate;
   /** Closes idle sessions at the deadline. Busy ones are stopped by the check before each write. */
-  #cutTimer: NodeJS.Timeout | null = null;
+  #deadlineTimer: NodeJS.Timeout | null = null;
 
-  constructor(options: GateSideOptions) {
+  constructor(options: SessionGroupOptions) {
     this.#options = options;
     this.tls = options.tls;
     this.isForReaders = options.isForReaders;
@@ -117,7 +117,7 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   /** The sessions of `other` follow this group's orders from now on. */
-  takeOver(other: GateSide): void {
+  takeOver(other: SessionGroup): void {
     for (const session of other.#sessions) {
       other.#sessions.delete(session);
       this.#sessions.add(session);
@@ -131,29 +131,29 @@ export class GateSide implements SessionOwner<GateSession> {
     const outcome = applyCommand(this.#state, command);
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
-    if (!wasOpen && this.verdict() === "pass") this.#entry.open(monotonicNow());
-    if (outcome.cutSessions) this.#cutAll(sendUntil);
-    this.#followState();
+    if (!wasOpen && this.verdict() === "pass") this.#loginQueue.open(monotonicNow());
+    if (outcome.cutSessions) this.#closeAll(sendUntil);
+    this.#applyState();
     return outcome;
   }
 
   /** Adopts the gate state of another process. Call it only while this group has no sessions. */
   restore(state: GateState): void {
     this.#state = state;
-    this.#followState();
+    this.#applyState();
   }
 
-  seeEpoch(epoch: number): void {
+  observeEpoch(epoch: number): void {
     const next = observeEpoch(this.#state, epoch);
     if (next === this.#state) return;
     this.#state = next;
-    this.#cutAll();
-    this.#followState();
+    this.#closeAll();
+    this.#applyState();
   }
 
   /** Starts admitting waiting logins one at a time. */
-  openEntry(): void {
-    this.#entry.open(monotonicNow());
+  openLoginQueue(): void {
+    this.#loginQueue.open(monotonicNow());
   }
 
   /** The first state query of a session takes five times as long as later ones, so it runs before the drain. */
@@ -169,7 +169,7 @@ export class GateSide implements SessionOwner<GateSession> {
   async prepareMoves(next: NextPrimary): Promise<number> {
     const sessions = [...this.#sessions].filter((session) => session.reporter !== null);
     for (const catalog of this.#catalogs.values()) catalog.expire();
-    const pauseMs = Math.min(loginTakesMs, prepareWithinMs / sessions.length);
+    const pauseMs = Math.min(earlyLoginEveryMs, prepareWithinMs / sessions.length);
     for (const session of sessions) {
       if (this.verdict() !== "pass") break;
       session.reporter?.announceNext(next);
@@ -181,7 +181,7 @@ export class GateSide implements SessionOwner<GateSession> {
   /** GATETLS-4. Makes the edges move these sessions to new connections, one after another. */
   async reconnect(clients: ReadonlySet<Socket>): Promise<void> {
     for (const session of [...this.#sessions]) {
-      if (!session.isOn(clients)) continue;
+      if (!session.usesAnyOf(clients)) continue;
       session.reporter?.leave();
       await pause(reconnectEveryMs);
     }
@@ -198,20 +198,20 @@ export class GateSide implements SessionOwner<GateSession> {
   drain(waitMs: SpanMs): Promise<number> {
     if (!this.#state.draining) this.#reasons.clear();
     this.#state = startDrain(this.#state);
-    this.#followState();
+    this.#applyState();
     for (const session of this.#sessions) session.reporter?.report();
     return this.#waiters.until(() => this.busy === 0, waitMs).then(() => this.busy);
   }
 
   /** Resolves when no session is left, or after `waitMs`. */
-  left(waitMs: SpanMs): Promise<void> {
+  untilEmpty(waitMs: SpanMs): Promise<void> {
     return this.#waiters.until(() => this.#sessions.size === 0, waitMs);
   }
 
   close(): void {
-    if (this.#cutTimer) clearTimeout(this.#cutTimer);
+    if (this.#deadlineTimer) clearTimeout(this.#deadlineTimer);
     this.#state = { ...closedGate, epoch: this.#state.epoch };
-    this.#cutAll();
+    this.#closeAll();
     this.#abandoned.close();
   }
 
@@ -230,8 +230,8 @@ export class GateSide implements SessionOwner<GateSession> {
     return mode === "closed" ? Number.NEGATIVE_INFINITY : Math.min(holdAt, cutAt);
   }
 
-  tryAccept(socket: Socket, first: Buffer, tcpSocket: Socket): boolean {
-    return this.#options.edges.tryAccept(socket, first, tcpSocket);
+  tryAccept(socket: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean {
+    return this.#options.edges.tryAccept(socket, firstBytes, tcpSocket);
   }
 
   edgeConnected(region: string): void {
@@ -239,19 +239,19 @@ export class GateSide implements SessionOwner<GateSession> {
   }
 
   mayEnter(session: GateSession): boolean {
-    return this.#entry.mayEnter(session, monotonicNow());
+    return this.#loginQueue.mayEnter(session, monotonicNow());
   }
 
   awaitsClient(session: GateSession): void {
-    this.#entry.awaitsClient(session);
+    this.#loginQueue.awaitsClient(session);
   }
 
   awaitsServer(session: GateSession): void {
-    this.#entry.awaitsServer(session, monotonicNow());
+    this.#loginQueue.awaitsServer(session, monotonicNow());
   }
 
   entered(session: GateSession): void {
-    this.#entry.leave(session);
+    this.#loginQueue.leave(session);
   }
 
   changed(): void {
@@ -285,7 +285,7 @@ export class GateSide implements SessionOwner<GateSession> {
       logEvent({ event: "session-ends", member, because: decision.because });
   }
 
-  async redirected(request: Buffer): Promise<Buffer | null> {
+  async redirectCancel(request: Buffer): Promise<Buffer | null> {
     return this.cancel(request) ?? this.#options.siblings?.redirect(request) ?? request;
   }
 
@@ -298,7 +298,7 @@ export class GateSide implements SessionOwner<GateSession> {
     for (const session of this.#sessions) {
       const redirected = session.identity.redirectCancel(request, requestedKey);
       if (redirected === null) continue;
-      session.cancels();
+      session.cancelRequested();
       return redirected;
     }
     return null;
@@ -311,28 +311,28 @@ export class GateSide implements SessionOwner<GateSession> {
 
   ended(session: GateSession): void {
     this.#sessions.delete(session);
-    this.#entry.leave(session);
+    this.#loginQueue.leave(session);
     this.changed();
   }
 
   /** `sendUntil`: when the lease of these sessions expires. After that they are reset without an error message. */
-  #cutAll(sendUntil = Number.NEGATIVE_INFINITY): void {
-    for (const session of this.#sessions) session.endBy(sendUntil);
+  #closeAll(sendUntil = Number.NEGATIVE_INFINITY): void {
+    for (const session of this.#sessions) session.closeBy(sendUntil);
     this.changed();
   }
 
-  #followState(): void {
+  #applyState(): void {
     this.#options.onState?.();
-    if (this.#cutTimer) clearTimeout(this.#cutTimer);
-    this.#cutTimer = null;
+    if (this.#deadlineTimer) clearTimeout(this.#deadlineTimer);
+    this.#deadlineTimer = null;
     const verdict = this.verdict();
     if (verdict === "cut") {
-      this.#cutAll();
+      this.#closeAll();
       return;
     }
     // setTimeout takes 2^31 ms at most; an infinite deadline needs no timer.
     const inMs = this.#state.cutAt - monotonicNow();
-    if (inMs < 2 ** 31) this.#cutTimer = setTimeout(() => this.#followState(), Math.max(1, Math.ceil(inMs)));
+    if (inMs < 2 ** 31) this.#deadlineTimer = setTimeout(() => this.#applyState(), Math.max(1, Math.ceil(inMs)));
     if (this.mayLogIn()) this.#abandoned.close();
     else if (verdict === "hold") return;
     for (const session of this.#sessions) session.release();

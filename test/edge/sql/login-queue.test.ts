@@ -1,19 +1,19 @@
 /** The order in which sessions connect to PostgreSQL when its gate has just opened. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type Entrant, GateEntry } from "../../../src/edge/sql/gate/gate-entry.ts";
+import { type QueuedLogin, LoginQueue } from "../../../src/edge/sql/gate/login-queue.ts";
 
 /** A gate that opens at 0, and clients who ask as soon as they are released; `inside` are those who may connect. */
 function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   t.mock.timers.enable({ apis: ["setTimeout"] });
-  const entry = new GateEntry();
+  const entry = new LoginQueue();
   entry.open(0);
   const clock = { now: 0 };
   const inside: number[] = [];
   const ask = (n: number) => {
     if (entry.mayEnter(entrants[n]!, clock.now)) inside.push(n);
   };
-  const entrants: Entrant[] = Array.from({ length: size }, (_, n) => ({
+  const entrants: QueuedLogin[] = Array.from({ length: size }, (_, n) => ({
     isNear: near.includes(n),
     release: () => ask(n),
   }));
