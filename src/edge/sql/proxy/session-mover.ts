@@ -1,3 +1,12 @@
+/**
+ * Decides whether a client's session at an edge can continue at another member, and starts that move.
+ *
+ * - SESSIONMOVE-1. Before a switchover the gate may offer the session's state (OFFER-1). The client then keeps its connection, and the bytes
+ *   that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without an offer.
+ * - SESSIONMOVE-2. After a failover, a session continues only if the next primary has all acknowledged writes and the session's state is
+ *   known: its gate has reported it and the client has sent nothing since, or `Continuity` has tracked it.
+ * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one.
+ */
 import type { Epoch } from "../../../core/model/id.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
