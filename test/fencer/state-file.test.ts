@@ -88,7 +88,7 @@ test("a state of a kind that only a newer version knows is unreadable, and the s
   }
 });
 
-test("the longest text fits: a slot never reaches into the other", async () => {
+test("the longest firing reason fits in one slot of the state file", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-memory-"));
   const path = join(folder, "state");
   try {

@@ -39,7 +39,7 @@ async function stand(path: string, answer: ((id: number) => object) | null) {
 const state = { armed: true, epoch: 3, deadline: 1234.5, burntEpoch: 2, fired: 0, lastFiring: "" };
 const yes = (id: number) => ({ id, done: true, because: "", state });
 
-test("nobody there is an error at once, and a fencer that comes later is found by the next question", async (t) => {
+test("a request fails at once without a fencer, and the next request connects to one that has started since", async (t) => {
   const path = join(folder(t), "f.sock");
   const client = new FencerClient({ socketPath: path, timeoutMs: 2000 });
   t.after(() => client.close());
@@ -61,7 +61,7 @@ test("nobody there is an error at once, and a fencer that comes later is found b
   }
 });
 
-test("a fencer that says nothing costs the deadline and no more, and a late answer goes to nobody", async (t) => {
+test("a request to an unresponsive fencer times out, and its late response is discarded", async (t) => {
   const path = join(folder(t), "f.sock");
   const silent = await stand(path, null);
   const client = new FencerClient({ socketPath: path, timeoutMs: 60 });
@@ -84,7 +84,7 @@ test("a fencer that says nothing costs the deadline and no more, and a late answ
   assert.match(String((results[0] as PromiseRejectedResult).reason), /256 requests without an answer/);
 });
 
-test("a refusal is false and keeps its reason; after closing every question is refused", async (t) => {
+test("a refused request returns false with its reason, and a closed client refuses all requests", async (t) => {
   const path = join(folder(t), "f.sock");
   const fencer = await stand(path, (id) => ({ id, done: false, because: "it has fired in epoch 3", state }));
   const client = new FencerClient({ socketPath: path });
@@ -95,7 +95,7 @@ test("a refusal is false and keeps its reason; after closing every question is r
   await fencer.end();
 });
 
-test("what is not a question to the letter is none", () => {
+test("a malformed request is rejected", () => {
   const check = (line: string, expected: object | null) => assert.deepEqual(parseRequest(line), expected);
   check(`{"id":1,"ask":"pet","epoch":2,"deadline":3.5}`, { id: 1, ask: "pet", epoch: 2, deadline: 3.5 });
   check(`{"id":1,"ask":"disarm","epoch":2,"more":1}`, { id: 1, ask: "disarm", epoch: 2 });

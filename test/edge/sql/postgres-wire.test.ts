@@ -144,7 +144,7 @@ test("each kind of first packet is recognized, and an invalid one is rejected at
   assert.equal(readFirstPacket(Buffer.from("GET / HTTP/1.1\r\n")).kind, "invalid");
 });
 
-test("no bytes whatsoever make the follower throw or stall", () => {
+test("no input makes protocol tracking throw or stall", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (chunks) => {
       const follower = new ProtocolState();
@@ -181,7 +181,7 @@ test("authentication messages are recognized only if nothing else is in their ch
     assert.equal(isPasswordMessage(other), false, other.toString("latin1"));
 });
 
-test("a client that sends Terminate during its query has left, also after the response", () => {
+test("a Terminate during a query still counts after the query's response", () => {
   const follower = new ProtocolState();
   follower.fromServer(greeting[1]);
   follower.fromClient(Buffer.concat([query("select pg_sleep(2)"), message("X")]));

@@ -1,4 +1,4 @@
-/** How sessions end when the primary changes: who lost nothing is told so, who cannot know is reset, and nobody waits in vain unheard. */
+/** When the primary changes, a client gets an error if its outcome is known, and a reset otherwise. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";

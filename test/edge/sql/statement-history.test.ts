@@ -80,7 +80,7 @@ for (const text of [
 ])
   test(`may hide state: ${text}`, () => assert.equal(read(text).hidesState, true));
 
-test('a column in quotes is no setting: update "User" set "name" = $1', () => {
+test('a quoted column is not a setting: update "User" set "name" = $1', () => {
   assert.equal(read('update "User" set "name" = $1').hidesState, false);
 });
 
@@ -114,7 +114,7 @@ const waits: Readonly<Record<string, boolean | null>> = {
   "set work_mem = '64MB'": null,
 };
 for (const [text, expected] of Object.entries(waits))
-  test(`whether its commits wait after: ${text}`, () => assert.equal(read(text).isAsynchronous, expected));
+  test(`synchronous_commit is tracked after: ${text}`, () => assert.equal(read(text).isAsynchronous, expected));
 
 test("the next gate recognizes the settings that an edge restores", () => {
   const settings = [
@@ -172,7 +172,7 @@ test("a statement may hide warnings for as long as it can be executed", () => {
   assert.equal(hidesWarnings(`select '${"x".repeat(300_000)}'`), true, "it is too long to analyze");
 });
 
-test("a session with countless different words may have called anything, and still needs no proofs", () => {
+test("a session with too many identifiers is assumed to have called any function, but needs no commit proofs", () => {
   const history = read(...Array.from({ length: 6000 }, (_, n) => [null, `deallocate s${n}`]).flat());
   assert.deepEqual([history.hasEverUsed("s0"), history.uses(new Set(Object.values(marker)))], [true, false]);
 });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { ReplayWatch } from "../../../../src/adapters/postgres/replication/replay.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
 
-test("the first write after a quiet hour is not an hour behind", async () => {
+test("the first write after an idle hour does not report an hour of replay lag", async () => {
   // The server is asked only once replay has been behind for a while.
   const watch = () => new ReplayWatch(null as unknown as Server);
   const quiet = { behindBytes: 0, isPaused: false, replayedMsAgo: 3_600_000 };

@@ -16,6 +16,6 @@ for (const [inserted, end, why] of [
   ["0/3002028", "0/3002028", "a record of the page before ends there"],
   ["0/3002030", "0/3002030", "a record ends there"],
 ] as const)
-  test(`a server that inserts next at ${inserted} has its last record until ${end}: ${why}`, () => {
+  test(`with insert position ${inserted}, the last record ends at ${end}: ${why}`, () => {
     assert.equal(lastRecordEnd(folder, parseLsn(inserted)), parseLsn(end));
   });

@@ -74,7 +74,7 @@ test("CONTINUITY-1: an autocommit write commits after its ticket has arrived, an
   assert.equal(session.takeForClient(), inserted + ready("I"));
 });
 
-test("CONTINUITY-1: a simple query is sent as it is, inside a block of the edge", () => {
+test("CONTINUITY-1: a simple query is sent unchanged, inside a transaction block that the edge opens", () => {
   const { session } = start();
   const write = query("insert into t values (1)");
   session.fromClient(write);
@@ -198,7 +198,7 @@ test("UNLISTEN leaves a session recoverable, unless its last report would make t
   }
 });
 
-test("CONTINUITY-7: values are recorded only after a client has asked for one, and if its role may", () => {
+test("CONTINUITY-7: sequence values are recorded only after a client has queried one, and if its role is permitted", () => {
   const { exchange } = start();
   const records = (response: string) =>
     exchange(insert, inserted + probed + response + committed).includes("lastval");
@@ -263,7 +263,7 @@ test("a long pipeline waits while 8 MB are in flight, and the session is recover
   assert.ok(!("because" in session.interrupt()));
 });
 
-test("open transactions never take more than the budget, and return what they took", () => {
+test("transaction journals stay within the memory budget, and release their memory", () => {
   const { session, exchange, budget } = start({ freeBytes: 5000 });
   exchange(query("begin"), complete("BEGIN") + ready("T"));
   assert.ok(budget.freeBytes < 5000);
@@ -367,7 +367,7 @@ test("CONTINUITY-10: a Query that the edge fails removes the unnamed statement, 
   assert.deepEqual([typesOf(sent), sent[5]], ["PS", "\0"]);
 });
 
-test("CONTINUITY-10: a lost transaction ends with any rollback of all of it", () => {
+test("CONTINUITY-10: any full rollback ends a lost transaction", () => {
   for (const [sql, status] of [
     ["abort", "I"],
     ["rollback and chain", "T"],

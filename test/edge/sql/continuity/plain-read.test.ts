@@ -67,7 +67,7 @@ function play(events: readonly Event[], onShortcut: (() => void) | null): unknow
   return seen;
 }
 
-test("CONTINUITY-9: wherever responses are cut and the session is lost, the shortcut changes nothing", () => {
+test("CONTINUITY-9: the fast path gives the same result wherever responses are split or the session is lost", () => {
   let shortcuts = 0;
   const chosen = fc.array(fc.constantFrom(...scripts), { minLength: 1, maxLength: 4 });
   fc.assert(

@@ -73,7 +73,7 @@ for (const sql of [
   "select 'unterminated",
   "select 1 /* unterminated",
 ])
-  test(`nothing is assumed of: ${sql}`, () => {
+  test(`classified as opaque: ${sql}`, () => {
     assert.deepEqual(
       classify(sql).map(({ kind }) => kind),
       ["opaque"],

@@ -57,7 +57,7 @@ test("continuous writes are executed once, however many switchovers are cancelle
   );
 });
 
-test("the same for clients of another region, over TLS", async () => {
+test("writes from another region, over TLS, are executed once despite cancelled switchovers", async () => {
   await using stack = new AsyncDisposableStack();
   const authority = await makeAuthority("t");
   const trustOf = async (region: string): Promise<LiveTrust> => {

@@ -86,7 +86,7 @@ async function startTap(port: number, passesTls = true) {
   };
 }
 
-test("between regions no statement and no row can be read", async () => {
+test("statements and rows are encrypted between regions", async () => {
   using west = folder();
   using north = folder();
   await using postgres = await startWireServer();
@@ -140,7 +140,7 @@ test("an edge responds only to an agent of its region, and reports why it refuse
   assert.match(await ask(agentOf("t", "west"), Date.now() - 31 * 24 * 3_600_000), /has expired/);
 });
 
-test("a gate tells a process that is no edge why it is refused", async () => {
+test("a gate refuses a process that is not an edge, and sends the reason", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   const target = { host: "127.0.0.1", port: postgres.port };

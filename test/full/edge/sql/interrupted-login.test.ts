@@ -85,7 +85,7 @@ test("the client can cancel a statement with the key that it got", async () => {
   assert.equal(await sleeping, "57014");
 });
 
-test("such sessions survive the next failover too", async () => {
+test("sessions with a resumed login survive the next failover too", async () => {
   const clients = [logins.offered.client, logins.challenged.client];
   assert.deepEqual(await Promise.all([logins.offered.isIn, logins.challenged.isIn]), [true, true]);
   for (const client of clients) await client.query("set app.tenant = 7");

@@ -178,7 +178,7 @@ test("PROOFSQL-2: a role's default is noticed at the first write of a pipeline",
   assert.equal(await outcomeOf(pipeline), "unknown");
 });
 
-test("a level that a reload has changed is noticed after a second", async (t) => {
+test("a change of client_min_messages by a reload is detected after a second", async (t) => {
   const client = await world.connect();
   await client.query(insert("before the reload"));
   await world.observer.query("alter system set client_min_messages = error");

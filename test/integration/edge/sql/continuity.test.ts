@@ -497,7 +497,7 @@ describe("without a failover", () => {
       await client.end();
     });
 
-  test("trap 4: a transaction that has not written gets no ID and writes nothing to the WAL", async () => {
+  test("a transaction that has not written gets no ID and writes nothing to the WAL", async () => {
     const client = await world.connect();
     const nextId = "select pg_snapshot_xmax(pg_current_snapshot())::text";
     const first = await send(client, nextId);
@@ -542,7 +542,7 @@ describe("without a failover", () => {
     await Promise.all([simple.end(), extended.end()]);
   });
 
-  test("trap 7: the client's unnamed statement outlasts the ticket query", async () => {
+  test("the client's unnamed statement survives the ticket query", async () => {
     const client = await world.connect();
     const run = bind("", "") + execute("") + sync;
     await sendRaw(client, parse("", note("unnamed")) + run);
@@ -653,7 +653,7 @@ describe("in a failover", () => {
       assert.equal(rows[0].count, one.rows[1]);
     });
 
-  test("CONTINUITY-5: no client hears of a commit before the next primary has a standby", () => {
+  test("CONTINUITY-5: no commit is acknowledged before the next primary has a standby", () => {
     assert.equal(answeredEarly, 0);
   });
 });

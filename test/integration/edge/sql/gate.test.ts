@@ -57,7 +57,7 @@ test("a gate accepts no client before its first order", async () => {
   assert.equal(postgres.sockets.size, 0);
 });
 
-test("an open gate refuses TLS, so that it can read, and passes everything else on", async () => {
+test("an open gate without a certificate declines TLS, and forwards everything else", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -73,7 +73,7 @@ test("an open gate refuses TLS, so that it can read, and passes everything else 
   await until(() => client.received().includes("SELECT 1"), "the answer arrived");
 });
 
-test("each kind of encryption is refused once: a client that asks again is cut off", async () => {
+test("each kind of encryption is declined once, and a second request closes the connection", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -88,7 +88,7 @@ test("each kind of encryption is refused once: a client that asks again is cut o
   }
 });
 
-test("stopped past its deadline and woken, a gate passes not one byte of an acknowledgement", async () => {
+test("a gate that was suspended past its deadline forwards no byte of an acknowledgement", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startProcess(gateConfig(state.path, postgres.port));
@@ -115,7 +115,7 @@ test("stopped past its deadline and woken, a gate passes not one byte of an ackn
   assert.equal(late.received(), "");
 });
 
-test("stopped past holdAt but not cutAt, a gate holds the acknowledgement until a renewal", async () => {
+test("a gate that was suspended past holdAt but not cutAt holds the acknowledgement until a renewal", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startProcess(gateConfig(state.path, postgres.port));
@@ -142,7 +142,7 @@ test("stopped past holdAt but not cutAt, a gate holds the acknowledgement until 
   assert.equal(client.isClosed, false);
 });
 
-test("an order below the highest epoch seen is refused, a higher one ends the sessions of the lower", async () => {
+test("an order with a lower epoch is refused, and one with a higher epoch closes existing sessions", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -156,7 +156,7 @@ test("an order below the highest epoch seen is refused, a higher one ends the se
   await until(() => client.isClosed, "the session of epoch 4 ended");
 });
 
-test("a routing table with a higher epoch closes the gate of the lower", async () => {
+test("a routing table with a higher epoch closes the gate", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -171,7 +171,7 @@ test("a routing table with a higher epoch closes the gate of the lower", async (
   assert.equal(await gate.order(order("open", 4)), false);
 });
 
-test("a drain lets a transaction finish, holds what is idle, and counts what is left", async () => {
+test("a drain lets a transaction finish, holds idle sessions, and counts busy ones", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));
@@ -247,7 +247,7 @@ test("a drain does not extend the deadline", async () => {
   assert.equal(client.received(), before);
 });
 
-test("clients that a gate holds cost PostgreSQL no connection, until it is open", async () => {
+test("held clients use no PostgreSQL connection until the gate opens", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   await using edge = await startHere(gateConfig(state.path, postgres.port));

@@ -1,4 +1,4 @@
-/** An edge whose sessions leave a gate, played by the test: what was on its way there is executed once, or its outcome is unknown. */
+/** When a session leaves a mock gate, a request in transit is executed once, or its outcome is reported as unknown. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";

@@ -32,7 +32,7 @@ test("only unacknowledged retries of established connections count", () => {
   assert.deepEqual(found, [["5432 10.1.2.3 50000"], ["5432 10.1.2.3 50000"], [], [], []]);
 });
 
-test("peers of IPv6 are named as Node names them", () => {
+test("IPv6 peer addresses are formatted as Node formats them", () => {
   const line = (remote: string) =>
     `   0: 00000000000000000000000001000000:1538 ${remote}:C350 01 00000010:00000000 01:00000014 0000000A     0        0 4711 4`;
   const remotes = ["B80D0120000000000000000001000000", "0000000000000000FFFF00000302010A"];

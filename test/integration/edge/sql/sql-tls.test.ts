@@ -80,7 +80,7 @@ async function run(command: string, args: readonly string[], more: NodeJS.Proces
 const psql = (conninfo: string, sql: string, env?: NodeJS.ProcessEnv) =>
   run(join(programs, "psql"), ["-X", "-A", "-t", "-c", sql, "-d", conninfo], env);
 
-test("psql is let in by SCRAM over TLS, with every sslmode, at edge and gate", { skip }, async () => {
+test("psql authenticates with SCRAM over TLS, with every sslmode, at edge and gate", { skip }, async () => {
   for (const port of [edgePort(), gatePort()]) {
     for (const mode of ["require", "verify-ca", "verify-full"])
       assert.equal(await psql(uri(port, `sslmode=${mode}`), "select 1"), "0\n1\n", mode);

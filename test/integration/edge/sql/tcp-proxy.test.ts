@@ -1,4 +1,4 @@
-/** A data store's TCP listener and the gates behind it: always the current writer, and nobody else. */
+/** A data store's TCP listener routes sessions only to the gate of the current primary. */
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
@@ -46,7 +46,7 @@ function tcpConfig(stateDir: string, tcpHoldMaxMs = 5000) {
 
 const tcpPort = (edge: TestEdge): number => edge.tcp["orders-db"]!.port;
 
-test("sessions go to the writer of the table, and end at once when another takes over", async () => {
+test("sessions go to the routing table's primary, and are closed at once when it changes", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using two = await startWireServer("two");
@@ -87,7 +87,7 @@ test("an edge for SQL only needs no service and no HTTP listener", async () => {
   await until(() => client.received().includes("one"), "the writer answers");
 });
 
-test("a session ends when its writer is given a new epoch", async () => {
+test("a session is closed when its primary gets a new epoch", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));
@@ -251,7 +251,7 @@ test("a slow client receives every byte that the primary sent before it closed",
   assert.equal(client.received().length - before, words.length);
 });
 
-test("through edge and gate, real PostgreSQL serves, drains without an error, and is cut", async () => {
+test("sessions to real PostgreSQL work through edge and gate, drain without an error, and are then closed", async () => {
   using state = folder();
   await using postgres = await startPostgres();
   const gateAddress = { member: "pg-west", dataStore: "orders-db", listen: anyPort };

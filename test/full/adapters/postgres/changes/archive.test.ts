@@ -1,4 +1,4 @@
-/** Commands that people give to recovery, such as one that fetches WAL from an archive: none keeps a copy from taking over. */
+/** User-defined recovery commands, such as `restore_command`, do not block a promotion. */
 import assert from "node:assert/strict";
 import { chmodSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

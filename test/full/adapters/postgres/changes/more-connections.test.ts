@@ -102,7 +102,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   }
 });
 
-test("a host that is too small for what others have starts its standby with less", {
+test("a standby starts with lower settings if its host is too small for those of other members", {
   timeout: 120_000,
 }, async () => {
   await using lab = await Lab.make(first.binDir, ["pg-a", "pg-b"]);

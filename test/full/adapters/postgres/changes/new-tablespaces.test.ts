@@ -1,4 +1,4 @@
-/** A tablespace is made in a folder that the primary's host alone has: its standbys follow all the same. */
+/** Standbys keep replicating after CREATE TABLESPACE in a directory that exists only on the primary's host. */
 import assert from "node:assert/strict";
 import { chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +14,7 @@ import { ok, within } from "../../../../contract/database.ts";
 
 for (const [at, { name, binDir }] of (await installations()).entries()) {
   const isMade = at === 0;
-  test(`${name}: a standby gets the folder of a new tablespace that its host ${isMade ? "has for another user" : "lacks"}`, {
+  test(`${name}: a standby gets the directory of a new tablespace that its host ${isMade ? "has for another user" : "lacks"}`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

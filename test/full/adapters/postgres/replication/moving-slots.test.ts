@@ -6,7 +6,7 @@ import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-test("a slot that a backup tool made moves with the writes, and goes when it is dropped", async () => {
+test("a backup tool's slot exists on each new primary, and is removed when it is dropped", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);

@@ -1,4 +1,4 @@
-/** Replication goes over to TLS while writes wait for a standby, and from then on asks for the certificate of a member. */
+/** Replication switches to TLS under synchronous writes, and then requires member certificates. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ async function credentialsOf(authority: Authority, name: string, revoked = ""): 
   return new Credentials({ leaf: key + certificate, authorities: authority.certificate, revoked });
 }
 
-test("a standby goes over to TLS, another is copied by it, and a revoked one comes back with its next certificate", async () => {
+test("a standby switches to TLS, another is seeded over TLS, and a revoked one reconnects with a new certificate", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b", "pg-c"]);

@@ -1,4 +1,4 @@
-/** What holds up the replay of a standby is told, and is in nobody's way when that standby is to lead or to follow another. */
+/** Replay blockers on a standby are reported, and do not prevent its promotion or a change of upstream. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -12,7 +12,7 @@ import { eventually, ok, within } from "../../../../contract/database.ts";
 
 const onProgress = () => undefined;
 
-test("of a statement that is told no value is left", () => {
+test("literals are redacted from a reported statement", () => {
   assert.equal(
     redactLiterals("select *\n from t -- for Ann\n where mail = 'ann''s@x.org' and n in (1, 2.5) /* 7 */"),
     "select * from t where mail = ? and n in (?, ?)",

@@ -1,4 +1,4 @@
-/** An authority is retired under load: PostgreSQL itself would go on with connections that it let in by certificates of that. */
+/** A CA is retired under load. PostgreSQL itself would keep the connections that use its certificates. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -20,7 +20,7 @@ async function credentialsOf(authorities: readonly [Authority, ...Authority[]], 
   return new Credentials({ leaf: key + certificate, authorities: believed, revoked: "" });
 }
 
-test("standbys that a retired authority let in come back one by one, and one of the new authority stays", {
+test("standbys with certificates of a retired CA reconnect one by one, and one of the new CA stays connected", {
   timeout: 120_000,
 }, async () => {
   const [installation] = await installations();

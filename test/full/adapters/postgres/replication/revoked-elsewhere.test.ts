@@ -1,4 +1,4 @@
-/** Serial numbers are unique for one authority only: what another one has revoked ends no connection. */
+/** Serial numbers are unique only within a CA, so another CA's revocation closes no connection. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";
@@ -13,7 +13,7 @@ import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.t
 import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../lab/demo-process.ts";
 
-test("a connection ends when its own authority has revoked its certificate, and not when another has", async () => {
+test("a connection is closed only if the issuing CA has revoked its certificate", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);

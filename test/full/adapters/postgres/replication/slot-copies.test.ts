@@ -49,7 +49,7 @@ for (const { name, binDir } of old) {
     assert.equal(told.length, 1);
   });
 
-  test(`${name}: a complete copy outlasts inspections during its promotion, and is no slot of the standby's own`, {
+  test(`${name}: a complete slot copy survives inspections during a promotion, and is not reported as a local slot`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

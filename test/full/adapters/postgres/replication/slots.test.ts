@@ -1,4 +1,4 @@
-/** Logical replication slots when the primary changes: kept for their consumers by PostgreSQL, or left behind and told of. */
+/** When the primary changes, logical replication slots are synchronized, or reported as left behind. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
@@ -18,7 +18,7 @@ import { ok, within } from "../../../../contract/database.ts";
 const installed = await allInstallations();
 
 for (const { name, binDir } of installed.filter((one) => majorOf(one) < 17))
-  test(`${name}: a logical slot without a copy stays behind when another leads, and is of use there or gone`, {
+  test(`${name}: an unsynchronized logical slot stays readable on the former primary, or is dropped`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -48,7 +48,7 @@ for (const { name, binDir } of installed.filter((one) => majorOf(one) < 17))
   });
 
 for (const { name, binDir } of installed.filter((one) => majorOf(one) >= 17))
-  test(`${name}: a slot that a client made gets its copies also where plain text is refused`, async () => {
+  test(`${name}: a client's slot is synchronized even if TLS is required`, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const authority = await makeAuthority("lab");
     const identity = { topology: "lab", region: "here", role: "member", name: "pg-a" } as const;

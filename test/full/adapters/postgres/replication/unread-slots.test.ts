@@ -1,11 +1,11 @@
-/** A replication slot that somebody made and forgot is named before its WAL fills the disk. */
+/** A forgotten replication slot is reported before its WAL fills the disk. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberInspection } from "../../../../../src/core/model/inspection.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { eventually, ok, within } from "../../../../contract/database.ts";
 
-test("a slot that nobody reads is named once it keeps more WAL than max_wal_size, until it is dropped", async () => {
+test("an inactive slot is reported once it retains more WAL than max_wal_size, until it is dropped", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);

@@ -1,4 +1,4 @@
-/** What a primary committed alone, and a failover has lost, is named with its tables once the member is back. */
+/** Commits that a failover has lost are reported with their tables when the former primary rejoins. */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { eventually, ok, within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: a returned member names the transactions and tables that were set aside`, {
+  test(`${name}: a rejoined member reports its diverged transactions and their tables`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
