@@ -48,7 +48,8 @@ export function readFencerFile(path: string): FencerFile {
     throw invalid(`"members" must be a list of members, but is ${JSON.stringify(fields.members)}`);
   return {
     members: list.map(readMember),
-    watchdog: fields.watchdog === undefined || fields.watchdog === null ? null : readAbsolutePath(fields, "watchdog"),
+    watchdog:
+      fields.watchdog === undefined || fields.watchdog === null ? null : readAbsolutePath(fields, "watchdog"),
   };
 }
 
@@ -60,7 +61,8 @@ function readMember(fields: Record<string, unknown>): FencerConfig {
     topology: name(fields, "topology"),
     dataStore: name(fields, "dataStore"),
     dataDir,
-    pidFile: fields.pidFile === undefined ? join(dataDir, "postmaster.pid") : readAbsolutePath(fields, "pidFile"),
+    pidFile:
+      fields.pidFile === undefined ? join(dataDir, "postmaster.pid") : readAbsolutePath(fields, "pidFile"),
     socket: socketPath(fields),
     stateFile: readAbsolutePath(fields, "stateFile"),
     graceMs: readDuration(fields, "graceMs", 5_000),

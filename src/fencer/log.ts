@@ -21,7 +21,9 @@ export function createLog(subject: LogSubject): (text: string, traceEpoch?: Epoc
         member,
         text,
         ...resource,
-        ...(traceEpoch !== undefined && dataStore !== "" && failoverFields(topology, dataStore, traceEpoch, region)),
+        ...(traceEpoch !== undefined &&
+          dataStore !== "" &&
+          failoverFields(topology, dataStore, traceEpoch, region)),
         ...(dropped > 0 && { dropped }),
       }),
     );

@@ -112,7 +112,10 @@ export class EdgeLiveness {
 
   recordHeartbeat(region: RegionName): void {
     // Every new session counts as a heartbeat, and there can be thousands in a second.
-    if (monotonicNow() < (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + heartbeatEveryMs / 10)
+    if (
+      monotonicNow() <
+      (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + heartbeatEveryMs / 10
+    )
       return;
     this.recordLocally(region);
     this.#broadcast(region);

@@ -13,7 +13,10 @@ import type { SpanMs } from "../../core/model/time.ts";
 const lingerMs: SpanMs = 50;
 
 /** Returns the first of two connected streams. It emits `connect` when the tunnel is open; earlier writes wait. */
-export function overTunnel<T extends Duplex>([sessionEnd, tunnelEnd]: readonly [T, T], opening: Promise<Socket>): T {
+export function overTunnel<T extends Duplex>(
+  [sessionEnd, tunnelEnd]: readonly [T, T],
+  opening: Promise<Socket>,
+): T {
   const abort = () => void sessionEnd.destroy();
   sessionEnd.on("error", abort);
   tunnelEnd.on("error", abort);

@@ -35,12 +35,24 @@ test("a login ends with ReadyForQuery, and an early login first takes its turn",
 });
 
 test("a session gets a final error only if its outcome is known and its edge will not retry the login", () => {
-  const rests = { isAnswered: true, isInTransaction: false, isBetweenResponses: true, isAtEnd: false };
+  const rests = {
+    hasAllResponses: true,
+    isInTransaction: false,
+    isBetweenResponses: true,
+    mayBeClosing: false,
+  };
   const words = (more: Partial<typeof rests>) =>
     (["opening", "startup-sent", "logging-in", "awaiting-turn", "restoring", "active"] as const).map(
       (phase) => finalErrorIn(phase, { ...rests, ...more }),
     );
   assert.deepEqual(words({}), [null, null, noSession, null, notExecuted, notExecuted]);
   assert.deepEqual(words({ isInTransaction: true }).slice(-2), [rolledBack, rolledBack]);
-  assert.deepEqual(words({ isAnswered: false, isAtEnd: true }), [null, null, null, null, null, null]);
+  assert.deepEqual(words({ hasAllResponses: false, mayBeClosing: true }), [
+    null,
+    null,
+    null,
+    null,
+    null,
+    null,
+  ]);
 });

@@ -1,7 +1,7 @@
 /** The order in which sessions connect to PostgreSQL when its gate has just opened. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type QueuedLogin, LoginQueue } from "../../../src/edge/sql/gate/login-queue.ts";
+import { LoginQueue, type QueuedLogin } from "../../../src/edge/sql/gate/login-queue.ts";
 
 /** A gate that opens at 0, and clients who ask as soon as they are released; `inside` are those who may connect. */
 function crowd(t: TestContext, size: number, near: readonly number[] = []) {
@@ -14,7 +14,7 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
     if (entry.mayEnter(entrants[n]!, clock.now)) inside.push(n);
   };
   const entrants: QueuedLogin[] = Array.from({ length: size }, (_, n) => ({
-    isNear: near.includes(n),
+    isLocal: near.includes(n),
     release: () => ask(n),
   }));
   const pass = (ms: number) => {

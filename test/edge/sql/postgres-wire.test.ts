@@ -5,8 +5,8 @@ import fc from "fast-check";
 import {
   isAuthRequest,
   isPasswordMessage,
-  readFirstPacket,
   ProtocolState,
+  readFirstPacket,
 } from "../../../src/edge/sql/protocol/postgres-wire.ts";
 import { done, message, query, ready, sslRequest, startup } from "../parts/wire-server.ts";
 

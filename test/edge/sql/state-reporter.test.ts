@@ -25,8 +25,8 @@ test("a WAL position is checked even if the response to its SET reaches the clie
   const history = new StatementHistory();
   const session = {
     passedBytes: 0,
-    isQuiet: false,
-    isOver: false,
+    isIdle: false,
+    isClosed: false,
     history,
     query: internal,
     catalog: new CatalogCache(),
@@ -35,11 +35,15 @@ test("a WAL position is checked even if the response to its SET reaches the clie
     close: nothing,
   };
   const owner = { isForReaders: true, isDraining: false, changed: nothing, recordDecision: nothing };
-  const reporter = new StateReporter(session, owner, { user: "app", database: "orders", isAsynchronous: false });
+  const reporter = new StateReporter(session, owner, {
+    user: "app",
+    database: "orders",
+    isAsynchronous: false,
+  });
   new ProtocolState({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
   reporter.responseSent();
   assert.equal(sent.length, 0);
-  session.isQuiet = true;
+  session.isIdle = true;
   reporter.responseSent();
   assert.equal(sent.length, 1);
   assert.ok(reporter.holdsRequests, "the next statement waits");

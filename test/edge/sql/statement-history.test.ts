@@ -114,7 +114,8 @@ const waits: Readonly<Record<string, boolean | null>> = {
   "set work_mem = '64MB'": null,
 };
 for (const [text, expected] of Object.entries(waits))
-  test(`synchronous_commit is tracked after: ${text}`, () => assert.equal(read(text).isAsynchronous, expected));
+  test(`synchronous_commit is tracked after: ${text}`, () =>
+    assert.equal(read(text).isAsynchronous, expected));
 
 test("the next gate recognizes the settings that an edge restores", () => {
   const settings = [

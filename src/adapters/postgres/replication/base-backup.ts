@@ -75,10 +75,14 @@ export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal
     if (error instanceof DatabaseError) throw error;
     const text = error instanceof Error ? error.message : String(error);
     const advice = adviceFor((error as NodeJS.ErrnoException).code);
-    throw new DatabaseError("HOLDFAST_PG_SEED", `the base backup into ${directory} failed: ${text}${advice}`, {
-      retryable: true,
-      cause: error,
-    });
+    throw new DatabaseError(
+      "HOLDFAST_PG_SEED",
+      `the base backup into ${directory} failed: ${text}${advice}`,
+      {
+        retryable: true,
+        cause: error,
+      },
+    );
   }
 }
 

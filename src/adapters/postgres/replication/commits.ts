@@ -266,7 +266,8 @@ export class Commits {
         if (unconfirmedPids.size === 0) return true;
         roundsLeft -= 1;
         if (roundsLeft <= 0)
-          for (const pid of unconfirmedPids) await this.#server.query("select pg_terminate_backend($1)", [pid]);
+          for (const pid of unconfirmedPids)
+            await this.#server.query("select pg_terminate_backend($1)", [pid]);
         return undefined;
       },
       2,

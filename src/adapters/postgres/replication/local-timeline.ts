@@ -148,7 +148,6 @@ export function readWalRange(walDir: string, history: readonly TimelineRange[], 
   return openWalSource(walDir, truncateHistory(history, end).slice(-1)).read(from, end - from);
 }
 
-
 /** A part of the WAL, from `begin` up to but not including `end`, and the timeline that wrote it. */
 export interface TimelineRange {
   readonly timeline: number;

@@ -202,7 +202,6 @@ export async function settingsToRaise(server: Server, timeoutMs: number): Promis
     .join(", ");
 }
 
-
 /** How long replay may lag before the cause is queried, and the interval between such queries. */
 const blockerCheckEveryMs: SpanMs = 900;
 

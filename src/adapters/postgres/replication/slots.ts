@@ -197,7 +197,9 @@ export class Slots {
     if (row === undefined) return;
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.
-    const localSlots = slots.filter(({ isLogical, synced }) => isLogical && (!row.standby || synced !== true));
+    const localSlots = slots.filter(
+      ({ isLogical, synced }) => isLogical && (!row.standby || synced !== true),
+    );
     this.#localNames = localSlots.map(({ name }) => name).slice(0, namesMax);
     if (!row.standby) this.lost = this.#publishedNames = [];
     this.inactiveSlotDiagnostic = row.standby ? null : inactiveSlotDiagnostic(this.#server, slots);

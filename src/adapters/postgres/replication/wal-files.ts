@@ -66,7 +66,6 @@ export function lastRecordEnd(walDir: string, inserted: Lsn): Lsn {
   return offset === (isFirstPage ? longHeaderBytes : shortHeaderBytes) ? inserted - offset : inserted;
 }
 
-
 /** Half a minute, at one inspection every 100 ms. Nothing is published about a replica that is further behind. */
 const endsMax = 300;
 

@@ -219,7 +219,8 @@ export class Continuity {
     if (this.#queued === "") return this.#interruption?.pending.length === 0;
     const queue = new RequestQueue();
     queue.receive(this.#queued);
-    const isSingleRequest = queue.next?.text === this.#queued && "SQ".includes(queue.next.messages.at(-1)?.type ?? "-");
+    const isSingleRequest =
+      queue.next?.text === this.#queued && "SQ".includes(queue.next.messages.at(-1)?.type ?? "-");
     if (!isSingleRequest || this.#interruption?.hasWork) return false;
     this.#queued = "";
     this.#toClient += cancelled.toString("latin1");

@@ -104,7 +104,11 @@ export class Execution {
       const portal = this.#portals.get(nameAt(text, 5));
       for (const statement of portal?.parse?.statements ?? [opaque]) {
         this.#recordExecution(statement);
-        this.#succeeded(statement, response, statement.kind === "setting" && portal ? messagesToRepeat(portal) : "");
+        this.#succeeded(
+          statement,
+          response,
+          statement.kind === "setting" && portal ? messagesToRepeat(portal) : "",
+        );
       }
     }
   }
@@ -123,7 +127,8 @@ export class Execution {
     // Not all effects of a function are rolled back: a session-level advisory lock stays.
     const executed =
       type === "E" ? this.predict([{ type, text, statements }]) : statements.slice(this.#completed);
-    if (type === "E" || type === "Q") for (const one of executed) if (one !== "sync") this.#recordExecution(one);
+    if (type === "E" || type === "Q")
+      for (const one of executed) if (one !== "sync") this.#recordExecution(one);
   }
 
   /** Handles the ReadyForQuery that responds to a client message. */
@@ -135,7 +140,8 @@ export class Execution {
     transaction.isInBlock = status !== "I";
     transaction.isAborted = status === "E";
     if (transaction.isInBlock) return;
-    if (!transaction.hasRolledBack) for (const [key, command] of transaction.settings) state.set(key, command);
+    if (!transaction.hasRolledBack)
+      for (const [key, command] of transaction.settings) state.set(key, command);
     else if (transaction.hasCommitted && transaction.settings.length > 0) state.isKnown = false;
     if (transaction.hasRolledBack) state.sequences = null;
     else if (transaction.sequences !== "unchanged") state.sequences = transaction.sequences;

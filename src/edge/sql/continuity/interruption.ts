@@ -86,7 +86,18 @@ export function assess(tracker: Tracker): Interruption | Obstacle {
   const completed = transaction.statements?.slice(0, tracker.guarded?.statementsBefore);
   const deliveredStatements = completed?.concat(isMidResponse ? pendingStatements : []) ?? null;
   const withheld = tracker.guarded?.held ?? "";
-  return { state, transaction, pending, pendingStatements, deliveredStatements, isMidResponse, withheld, commit, words, hasWork };
+  return {
+    state,
+    transaction,
+    pending,
+    pendingStatements,
+    deliveredStatements,
+    isMidResponse,
+    withheld,
+    commit,
+    words,
+    hasWork,
+  };
 }
 
 function mayCommit(predicted: readonly (Statement | "sync")[], isInBlock: boolean): boolean {
@@ -103,14 +114,21 @@ function commitOf(tracker: Tracker, pendingStatements: readonly Statement[]): Co
   const { ticket, unchecked, uncheckedFrom, statements } = tracker.execution.transaction;
   const { guarded, pending } = tracker;
   if (ticket === null) {
-    if (statements === null || unchecked === "write" || pendingStatements.some(({ kind }) => kind === "write"))
+    if (
+      statements === null ||
+      unchecked === "write" ||
+      pendingStatements.some(({ kind }) => kind === "write")
+    )
       return null;
     return { kind: "reads", words: wordsOf([...statements.slice(uncheckedFrom), ...pendingStatements]) };
   }
   const [request] = pending;
   if (pending.size !== 1 || request === undefined) return null;
   if (guarded !== null) return { kind: "ticket", ticket, response: guarded.held + guarded.tag };
-  const isCommit = pendingStatements.length === 1 && pendingStatements[0]?.kind === "commit" && request.delivered.bytes === 0;
+  const isCommit =
+    pendingStatements.length === 1 &&
+    pendingStatements[0]?.kind === "commit" &&
+    request.delivered.bytes === 0;
   return isCommit ? { kind: "ticket", ticket, response: null } : null;
 }
 

@@ -53,7 +53,12 @@ export class Recovery {
   #onResponse: (text: string) => void = () => undefined;
 
   /** `tracker` follows the new session, and its client output must be passed to `responded`. `toServer` bypasses the tracker. */
-  constructor(interruption: Interruption, tracker: Tracker, failover: Failover, toServer: (text: string) => void) {
+  constructor(
+    interruption: Interruption,
+    tracker: Tracker,
+    failover: Failover,
+    toServer: (text: string) => void,
+  ) {
     this.#interruption = interruption;
     this.#tracker = tracker;
     this.#steps = this.#recover(failover, toServer);

@@ -36,7 +36,10 @@ const lockFreeKinds: readonly StatementKind[] = ["begin", "setting", "rollback-t
 const queryKinds: readonly StatementKind[] = ["read", "call", "write"];
 
 /** CONTINUITY-14. A commit runs deferred triggers, and a Bind runs the planner, but these count only if the crash is certain. */
-export function mayHaveCrashedServer({ pending, pendingStatements }: Interruption, { crash }: Failover): boolean {
+export function mayHaveCrashedServer(
+  { pending, pendingStatements }: Interruption,
+  { crash }: Failover,
+): boolean {
   if (crash === "culprit") return pending.length > 0;
   return crash === "suspect" && pendingStatements.some(({ kind }) => queryKinds.includes(kind));
 }
@@ -74,7 +77,10 @@ export function replayRefusal(
 }
 
 /** Names what depends on a snapshot of the old primary beyond the responses that a replay compares. Returns null if nothing does. */
-function snapshotReader({ transaction, pendingStatements, deliveredStatements }: Interruption, findings: Findings): string | null {
+function snapshotReader(
+  { transaction, pendingStatements, deliveredStatements }: Interruption,
+  findings: Findings,
+): string | null {
   const queries = deliveredStatements?.filter(({ kind }) => queryKinds.includes(kind)) ?? [];
   const copying = queries.find(mayCopyRows);
   if (copying) return summaryOf(copying);

@@ -97,7 +97,8 @@ export class Tracker {
 
   /** The next request, or a commit of the edge, waits for a response of PostgreSQL. */
   get isWaiting(): boolean {
-    if ((this.#awaitsBegin || this.#awaitsPreviousResponse) && this.#isInSync && this.pending.size > 0) return true;
+    if ((this.#awaitsBegin || this.#awaitsPreviousResponse) && this.#isInSync && this.pending.size > 0)
+      return true;
     if (this.#isPipelineFull && this.#isInSync && pendingMaxBytes < this.#pendingBytes) return true;
     return this.#guard !== null;
   }
@@ -391,7 +392,8 @@ export class Tracker {
       if (!this.#isSingleStatement(request)) this.execution.transaction.dropJournal();
       this.#deliver(step, typeof role === "object" ? role.error : (this.#abortError ?? text));
     } else if (guard !== null) this.abort(text);
-    if (!"SQF".includes(message.type)) for (const skipped of this.steps.skipToSync()) this.#finishIfComplete(skipped);
+    if (!"SQF".includes(message.type))
+      for (const skipped of this.steps.skipToSync()) this.#finishIfComplete(skipped);
     if (!hasIgnoredSync) return;
     // CONTINUITY-8. It is too late for a barrier if the client has sent its next request.
     this.#surplus = "possible";

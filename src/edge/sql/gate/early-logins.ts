@@ -43,7 +43,8 @@ export class EarlyLogins {
       .once("close", settle)
       .once("data", (firstBytes: Buffer) => {
         settle();
-        if (!this.tryAccept(client, firstBytes, tcpSocket) && !this.#tryAcceptTls(client, firstBytes)) reset(tcpSocket);
+        if (!this.tryAccept(client, firstBytes, tcpSocket) && !this.#tryAcceptTls(client, firstBytes))
+          reset(tcpSocket);
       });
   }
 

@@ -47,7 +47,10 @@ export function phaseAfterResponse(
   }
 }
 
-type ProtocolStatus = Pick<ProtocolState, "hasAllResponses" | "isInTransaction" | "isBetweenResponses" | "mayBeClosing">;
+type ProtocolStatus = Pick<
+  ProtocolState,
+  "hasAllResponses" | "isInTransaction" | "isBetweenResponses" | "mayBeClosing"
+>;
 
 /**
  * Returns the error for a session that is closed now, or null if the connection must be reset because the

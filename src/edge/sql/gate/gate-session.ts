@@ -53,7 +53,7 @@ const clientRespondsWithinMs: SpanMs = 1000;
 const passwordMessage = "p".charCodeAt(0);
 
 export class GateSession implements ReportedSession, RespondingSession {
-  readonly isNear: boolean;
+  readonly isLocal: boolean;
   readonly #client: GateClient;
   readonly #target: Address;
   #owner: SessionOwner<GateSession>;
@@ -75,7 +75,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #isRedirecting = false;
 
   constructor(client: Socket, target: Address, owner: SessionOwner<GateSession>, tcpSocket = client) {
-    this.isNear = client.remoteAddress === client.localAddress;
+    this.isLocal = client.remoteAddress === client.localAddress;
     this.identity = new SessionIdentity(client);
     this.#target = target;
     this.#owner = owner;
@@ -90,7 +90,9 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   get isBusy(): boolean {
     const { holdsRequests = false, waitsForCatalog = false } = this.#reporter ?? {};
-    return !this.isClosed && (this.#hasWorkInProgress || holdsRequests || waitsForCatalog || this.#isWritePending);
+    return (
+      !this.isClosed && (this.#hasWorkInProgress || holdsRequests || waitsForCatalog || this.#isWritePending)
+    );
   }
 
   /** Over TLS a write completes a moment later. If the session were closed before that, the client would miss the response. */
@@ -262,7 +264,9 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
-    return this.#mayForward() || (this.#protocol.isIdle && !this.#isHeld && this.#owner.verdict() === "finish");
+    return (
+      this.#mayForward() || (this.#protocol.isIdle && !this.#isHeld && this.#owner.verdict() === "finish")
+    );
   }
 
   /** SESSION-8. */
@@ -311,7 +315,8 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #clientEnded(): void {
     // An edge accepts an offer by closing its side.
-    if (this.#reporter?.isReportCurrent && this.#reporter.shouldMoveNow) this.#finish(this.#reporter.isLeaving);
+    if (this.#reporter?.isReportCurrent && this.#reporter.shouldMoveNow)
+      this.#finish(this.#reporter.isLeaving);
     else this.#flushToServer();
   }
 

@@ -90,10 +90,15 @@ export class MemberGate implements GateControl {
     };
     this.#edgeTls = edgeTls;
     const common = { member: config.member, target: config.target, tls, edges, metrics, siblings };
-    this.#earlyLogins = new EarlyLogins({ ...common, isForReaders: false, isEarly: true }, (socket, firstBytes) =>
-      edgeTls.tryAccept(socket, firstBytes),
+    this.#earlyLogins = new EarlyLogins(
+      { ...common, isForReaders: false, isEarly: true },
+      (socket, firstBytes) => edgeTls.tryAccept(socket, firstBytes),
     );
-    this.writers = new SessionGroup({ ...common, isForReaders: false, onState: () => this.#updateLoginEpoch() });
+    this.writers = new SessionGroup({
+      ...common,
+      isForReaders: false,
+      onState: () => this.#updateLoginEpoch(),
+    });
     this.#readers = new SessionGroup({ ...common, isForReaders: true });
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.admit(client));
     const gauges = {
@@ -231,7 +236,8 @@ export class MemberGate implements GateControl {
   /** A standby that is draining accepts no new readers. `tcpSocket` is the TCP connection below a TLS client. */
   admit(client: Socket, tcpSocket = client): void {
     const group = this.#isPrimary ? this.writers : this.#readers;
-    if (!this.#isPrimary && group.verdict() !== "pass") return this.#earlyLogins.awaitGreeting(client, tcpSocket);
+    if (!this.#isPrimary && group.verdict() !== "pass")
+      return this.#earlyLogins.awaitGreeting(client, tcpSocket);
     group.admit(client, tcpSocket);
   }
 

@@ -28,8 +28,8 @@ import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
 import { CatalogCache } from "./catalog-cache.ts";
 import type { GateSiblings } from "./gate-control.ts";
-import { LoginQueue } from "./login-queue.ts";
 import { GateSession } from "./gate-session.ts";
+import { LoginQueue } from "./login-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
 /** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
@@ -332,7 +332,8 @@ export class SessionGroup implements SessionOwner<GateSession> {
     }
     // setTimeout takes 2^31 ms at most; an infinite deadline needs no timer.
     const inMs = this.#state.cutAt - monotonicNow();
-    if (inMs < 2 ** 31) this.#deadlineTimer = setTimeout(() => this.#applyState(), Math.max(1, Math.ceil(inMs)));
+    if (inMs < 2 ** 31)
+      this.#deadlineTimer = setTimeout(() => this.#applyState(), Math.max(1, Math.ceil(inMs)));
     if (this.mayLogIn()) this.#abandoned.close();
     else if (verdict === "hold") return;
     for (const session of this.#sessions) session.release();

@@ -125,7 +125,10 @@ export class StateReporter {
 
   get #isReportDue(): boolean {
     return (
-      this.#owner.isDraining || this.#nextPrimary !== null || this.#mustMove || this.#session.history.wantsReport
+      this.#owner.isDraining ||
+      this.#nextPrimary !== null ||
+      this.#mustMove ||
+      this.#session.history.wantsReport
     );
   }
 
@@ -283,7 +286,8 @@ export class StateReporter {
   #evaluate(rows: readonly StateItem[] | null, unlisted: readonly StateItem[]): void {
     if (rows === null) return this.#decide(queryFailed);
     const rest = rows.filter(({ what }) => what !== temporarySchema);
-    if (rest.length === rows.length) return this.#decide(decideMove([...rows, ...unlisted], this.#start.user));
+    if (rest.length === rows.length)
+      return this.#decide(decideMove([...rows, ...unlisted], this.#start.user));
     this.#query(temporaryObjectsQuery(), (temporary) =>
       this.#evaluate(temporary === null ? null : [...rest, ...temporary], unlisted),
     );

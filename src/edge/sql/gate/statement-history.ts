@@ -11,9 +11,9 @@ import { parseIn } from "../continuity/wire.ts";
 import {
   code,
   cstringAt,
+  internalName,
   isInternalNameAt,
   type MessageTap,
-  internalName,
   typeSet,
 } from "../protocol/message-splitter.ts";
 import { isAsynchronousLevel } from "../protocol/startup-packet.ts";
@@ -103,7 +103,12 @@ export class StatementHistory implements MessageTap {
     if (this.#isRoundOver) this.#round = (this.#round + 1) % everyRound;
     this.#isRoundOver = false;
     // Of the edge's own statements only the report request matters, which is a comment.
-    if (type === parse && isInternalNameAt(bytes, from) && bytes[from + internalName.length + 1] !== code("-")) return;
+    if (
+      type === parse &&
+      isInternalNameAt(bytes, from) &&
+      bytes[from + internalName.length + 1] !== code("-")
+    )
+      return;
     if (type === query) {
       this.#unnamed = this.#unnamedEffects = null;
       this.#add(

@@ -77,7 +77,12 @@ export class LoginRecorder {
     // SASLInitialResponse has the mechanism, a length, and then the channel binding header, which ends in a second comma.
     const clientFirstBare = /^SCRAM-SHA-256\0.{4}[ny],[^,]*,(.*)$/s.exec(first)?.[1];
     const [, withoutProof, proof] = /^(.*),p=([A-Za-z0-9+/=]+)$/s.exec(last) ?? [];
-    if (clientFirstBare === undefined || withoutProof === undefined || proof === undefined || this.#saslResponses.length !== 2)
+    if (
+      clientFirstBare === undefined ||
+      withoutProof === undefined ||
+      proof === undefined ||
+      this.#saslResponses.length !== 2
+    )
       return null;
     const authMessage = [clientFirstBare, this.#challenge, withoutProof].join(",");
     return { ...common, scram: { authMessage, proof: Buffer.from(proof, "base64") } };

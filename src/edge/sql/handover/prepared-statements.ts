@@ -6,7 +6,13 @@
  */
 import type { PreparedStatement } from "../../../core/sql/move.ts";
 import { parseIn, typesAt } from "../continuity/wire.ts";
-import { cstringAt, isInternalNameAt, type MessageTap, internalName, typeSet } from "../protocol/message-splitter.ts";
+import {
+  cstringAt,
+  internalName,
+  isInternalNameAt,
+  type MessageTap,
+  typeSet,
+} from "../protocol/message-splitter.ts";
 import { cachedEffects, type TextEffects, unknownEffects } from "../text/effects.ts";
 import { nameMaxBytes, tokenize } from "../text/tokens.ts";
 import { ParseSettings } from "./parse-settings.ts";
@@ -271,5 +277,11 @@ function pendingOf(type: string, bytes: Buffer, from: number, to: number, isWhol
 
 function preparedOf(source: PreparedStatement | null, effects: TextEffects): Prepared {
   const hasEffects = effects.assignments.length > 0 || effects.commands.some((command) => command !== null);
-  return { source, effects: hasEffects ? effects : null, settingsVersion: 0, parameters: null, columns: null };
+  return {
+    source,
+    effects: hasEffects ? effects : null,
+    settingsVersion: 0,
+    parameters: null,
+    columns: null,
+  };
 }

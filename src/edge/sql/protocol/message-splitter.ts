@@ -134,6 +134,7 @@ export function cstringAt(bytes: Buffer, from: number, to: number): string {
 
 /** Most messages around a write are the edge's own. Comparing their name is cheaper than decoding it. */
 export function isInternalNameAt(bytes: Buffer, from: number): boolean {
-  for (let at = 0; at < internalName.length; at++) if (bytes[from + at] !== internalName.charCodeAt(at)) return false;
+  for (let at = 0; at < internalName.length; at++)
+    if (bytes[from + at] !== internalName.charCodeAt(at)) return false;
   return bytes[from + internalName.length] === 0;
 }

@@ -193,7 +193,8 @@ export class GateLink {
       this.#owner.writable();
       this.receive(socket, chunk);
     } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
-    else if (socket === this.#earlyLogin?.upstream && !this.#earlyLogin.receive(chunk)) this.#dropEarlyLogin();
+    else if (socket === this.#earlyLogin?.upstream && !this.#earlyLogin.receive(chunk))
+      this.#dropEarlyLogin();
   }
 
   /** Releases the timers and the socket that the next phase does not keep. */
@@ -245,7 +246,9 @@ export class GateLink {
   #chooseReplica({ avoided }: Search): Replica | null {
     const { replicaRouter } = this.#host;
     if (replicaRouter === null) return null;
-    return this.#cancelReplica === undefined ? replicaRouter.choose(avoided, monotonicNow()) : this.#cancelReplica;
+    return this.#cancelReplica === undefined
+      ? replicaRouter.choose(avoided, monotonicNow())
+      : this.#cancelReplica;
   }
 
   #backOff(search: Search): void {

@@ -37,7 +37,9 @@ export class ReplicaRouter {
 
   /** Updates the eligible standbys from a routing table. */
   follow({ regions }: RoutingTable, primary: MemberName | undefined): void {
-    const isPrimaryLocal = this.#replicas.some(({ member, region }) => member === primary && region === this.#region);
+    const isPrimaryLocal = this.#replicas.some(
+      ({ member, region }) => member === primary && region === this.#region,
+    );
     // A drained region gets no clients.
     const serves = ({ region }: Replica) => ["active", "standby"].includes(regions[region] ?? "active");
     this.#standbys = isPrimaryLocal
@@ -47,8 +49,11 @@ export class ReplicaRouter {
 
   /** `except`: the standby that a session has just left. Returns null for the primary. */
   choose(except: Replica | null, now: InstantMs): Replica | null {
-    const isAvailable = (replica: Replica) => (this.#refusedUntil.get(replica) ?? Number.NEGATIVE_INFINITY) <= now;
-    return this.#standbys.find((replica) => replica.member !== except?.member && isAvailable(replica)) ?? null;
+    const isAvailable = (replica: Replica) =>
+      (this.#refusedUntil.get(replica) ?? Number.NEGATIVE_INFINITY) <= now;
+    return (
+      this.#standbys.find((replica) => replica.member !== except?.member && isAvailable(replica)) ?? null
+    );
   }
 
   refused(replica: Replica, now: InstantMs): void {

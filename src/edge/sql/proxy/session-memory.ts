@@ -115,7 +115,8 @@ export class SessionMemory {
    * cannot continue at another server (LOGIN-2).
    */
   restartLogin(): boolean {
-    if (this.loginStage === null || this.#isClientClosing || loginLossesMax < ++this.#loginLosses) return false;
+    if (this.loginStage === null || this.#isClientClosing || loginLossesMax < ++this.#loginLosses)
+      return false;
     this.#repeated = this.loginStage === "offered" ? this.#loginReceived : null;
     return true;
   }
@@ -184,7 +185,11 @@ export class SessionMemory {
   }
 
   /** Creates the move for a session that `Continuity` recovers: the buffered requests are not sent again. */
-  moveWith(restorable: RestorableState, credentials: LoginCredentials, acceptance: Buffer | null = null): SessionMove {
+  moveWith(
+    restorable: RestorableState,
+    credentials: LoginCredentials,
+    acceptance: Buffer | null = null,
+  ): SessionMove {
     this.#offer = null;
     this.#prepared.interrupt();
     this.#protocol = new ProtocolState(this.#prepared);

@@ -49,7 +49,8 @@ export class SessionMover {
     const move = mayMove ? this.#memory.move(offer, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client may run twice.
-      const hasRequestInTransit = this.#host.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
+      const hasRequestInTransit =
+        this.#host.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }

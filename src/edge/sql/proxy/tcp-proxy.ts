@@ -128,7 +128,9 @@ export class TcpProxy implements SessionHost<TcpSession> {
     const before = this.#route;
     const preferred = table.stores[this.config.store] ?? null;
     const fallbacks = this.fallbackStores.flatMap((store) => table.stores[store] ?? []);
-    const next = preferred?.writer ? preferred : (fallbacks.find(({ writer }) => writer !== null) ?? preferred);
+    const next = preferred?.writer
+      ? preferred
+      : (fallbacks.find(({ writer }) => writer !== null) ?? preferred);
     this.#route = next;
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);

@@ -44,7 +44,7 @@ type Event = readonly ["client" | "server", string];
 /** Returns all that the session does, up to the first step of a recovery. */
 function play(events: readonly Event[], onShortcut: (() => void) | null): unknown[] {
   const budget = { freeBytes: journalsMaxBytes };
-  const sequenceUse = { asks: null };
+  const sequenceUse = { calledFunction: null };
   const session = new Continuity({ budget, sequenceUse, isProtected: () => true, now: () => 0 });
   const seen: unknown[] = events.map(([from, text]) => {
     if (from === "client" && onShortcut && session.beginRead(text)) {

@@ -268,7 +268,7 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     rows: ["blocked", 1],
   },
-  "trap 1: a lost commit whose ID another transaction has taken runs again": {
+  "a lost commit whose ID another transaction has taken runs again": {
     inFlight: ["lost", note("lost"), "INSERT"],
     rows: ["lost", 1],
   },
@@ -281,7 +281,7 @@ const cases: Readonly<Record<string, Case>> = {
     after: [[["insert into notes (tag) values ($1) returning tag", ["next"], "add"], "next"]],
     rows: ["lost too", 1],
   },
-  "trap 2: a transaction whose client has seen a generated id gets 40001, and its retry succeeds": {
+  "a transaction whose client has seen a generated id gets 40001, and its retry succeeds": {
     before: ["begin", `${note("id")} returning id`, prepared],
     after: [
       ["commit", "40001"],
@@ -334,7 +334,7 @@ const cases: Readonly<Record<string, Case>> = {
     before: ["begin", "select now()::text"],
     after: [["rollback", "ROLLBACK"], isUsable],
   },
-  "trap 3: a commit is lost though its ticket reached the standby": {
+  "a commit is lost though its ticket reached the standby": {
     before: ["begin", note("ticket")],
     inFlight: ["lost", "commit", "COMMIT"],
     rows: ["ticket", 1],
@@ -353,18 +353,18 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["replicated", ["commit", [], "commit"], "COMMIT"],
     rows: ["in block", 1],
   },
-  "trap 4: a transaction that only notifies has no ticket, and is not repeated": {
+  "a transaction that only notifies has no ticket, and is not repeated": {
     before: ["begin", "select pg_notify('news', '')"],
     inFlight: ["blocked", "table locked; commit", "closed"],
   },
-  "trap 5: a read-only transaction is replayed": {
+  "a read-only transaction is replayed": {
     before: ["begin read only", "select abs(-1)"],
     after: [
       ["show transaction_read_only", "on"],
       ["commit", "COMMIT"],
     ],
   },
-  "trap 6: the client of an autocommit write that reached the standby gets its result": {
+  "the client of an autocommit write that reached the standby gets its result": {
     inFlight: [
       "replicated",
       `${note("answer")} returning tag || ' ' || pg_walfile_name('0/1')`,
@@ -380,16 +380,16 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     rows: ["many", 3000],
   },
-  "trap 9: a procedure that commits in parts is not repeated": {
+  "a procedure that commits in parts is not repeated": {
     inFlight: ["replicated", "call in_parts()", "closed"],
     rows: ["part", 1],
   },
-  "trap 11: a SELECT that writes is not repeated": {
+  "a SELECT that writes is not repeated": {
     inFlight: ["replicated", "select claim('once')", "closed"],
     rows: ["once", 1],
   },
   "trap 11, behind a view": { inFlight: ["replicated", "table claiming", "closed"], rows: ["view", 1] },
-  "trap 12: a transaction with an advisory lock is not replayed": {
+  "a transaction with an advisory lock is not replayed": {
     before: ["begin", "select 1 from pg_advisory_xact_lock(7)"],
     after: [["commit", "40001"], isUsable],
   },
@@ -468,12 +468,12 @@ after(() => world[Symbol.asyncDispose]());
 
 describe("without a failover", () => {
   const same: Readonly<Record<string, readonly (readonly [Sql, string])[]>> = {
-    "trap 7: a deferred constraint fails an autocommit write": [
+    "a deferred constraint fails an autocommit write": [
       ["insert into late values (1), (1)", "23505"],
       [["insert into late values ($1), ($1)", [1]], "23505"],
       ["select count(*) from late", "0"],
     ],
-    "trap 8: statements that need a transaction of their own, or a block, behave as ever": [
+    "statements that need a transaction of their own, or a block, behave as ever": [
       ["vacuum late", "VACUUM"],
       ["discard all", "DISCARD"],
       ["lock table late", "25P01"],
@@ -482,7 +482,7 @@ describe("without a failover", () => {
       ["call commits()", "CALL"],
     ],
     "a simple query receives the rows of a rule": [["insert into ruled values (1)", "7"]],
-    "trap 10: SET TRANSACTION follows BEGIN, and the COMMIT of a failed transaction ends it": [
+    "SET TRANSACTION follows BEGIN, and the COMMIT of a failed transaction ends it": [
       ["begin", "BEGIN"],
       ["set transaction isolation level repeatable read", "SET"],
       ["insert into late values (1 / 0)", "22012"],
