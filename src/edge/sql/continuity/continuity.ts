@@ -89,7 +89,7 @@ export class Continuity {
   }
 
   /**
-   * CONTINUITY-14. How the session was lost. A truncated message counts as a backend exit, because the gate cannot append its exit
+   * How the session was lost (CONTINUITY-14). A truncated message counts as a backend exit, because the gate cannot append its exit
    * notice to one.
    */
   get loss(): SessionLoss {

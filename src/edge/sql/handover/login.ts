@@ -29,7 +29,7 @@ export interface RecordedLogin {
 }
 
 /**
- * LOGIN-2. How far a SCRAM login has come. `offered`: the client has the mechanisms. `challenged`: it has the challenge, and has not
+ * The stage of a SCRAM login (LOGIN-2). `offered`: the client has the mechanisms. `challenged`: it has the challenge, and has not
  * sent its proof.
  */
 export type LoginStage = "offered" | "challenged" | "proven";

@@ -12,7 +12,7 @@ const verdicts: Readonly<Record<string, readonly [TicketFacts, Verdict]>> = {
     { status: "committed", timeline: 2, forks: [first(1000)] },
     "committed",
   ],
-  "trap 1: another transaction has its ID": [
+  "another transaction has its ID": [
     { status: "committed", timeline: 2, forks: [first(999)] },
     "not-committed",
   ],
@@ -20,10 +20,7 @@ const verdicts: Readonly<Record<string, readonly [TicketFacts, Verdict]>> = {
     { status: "in progress", timeline: 2, forks: [first(999)] },
     "not-committed",
   ],
-  "trap 3: only its ticket was replayed": [
-    { status: "aborted", timeline: 2, forks: [first(2000)] },
-    "not-committed",
-  ],
+  "only its ticket was replayed": [{ status: "aborted", timeline: 2, forks: [first(2000)] }, "not-committed"],
   "its ID was not reached": [{ status: "future", timeline: 2, forks: null }, "not-committed"],
   "it survived two failovers": [
     { status: "committed", timeline: 3, forks: [first(1000), second(3000)] },

@@ -272,7 +272,7 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["lost", note("lost"), "INSERT"],
     rows: ["lost", 1],
   },
-  "trap 1, in the extended protocol": {
+  "a lost commit with a reused ID, in the extended protocol": {
     inFlight: [
       "lost",
       ["insert into notes (tag) values ($1) returning tag", ["lost too"], "add"],
@@ -372,7 +372,7 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     rows: ["answer", 1],
   },
-  "trap 6, with a result that is too long to hold": {
+  "a replicated autocommit write, with a result that is too long to hold": {
     inFlight: [
       "replicated",
       "insert into notes (tag) select 'many' from generate_series(1, 3000) returning tag, repeat('x', 100)",
@@ -388,7 +388,10 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["replicated", "select claim('once')", "closed"],
     rows: ["once", 1],
   },
-  "trap 11, behind a view": { inFlight: ["replicated", "table claiming", "closed"], rows: ["view", 1] },
+  "a SELECT that writes, behind a view": {
+    inFlight: ["replicated", "table claiming", "closed"],
+    rows: ["view", 1],
+  },
   "a transaction with an advisory lock is not replayed": {
     before: ["begin", "select 1 from pg_advisory_xact_lock(7)"],
     after: [["commit", "40001"], isUsable],
