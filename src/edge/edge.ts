@@ -62,7 +62,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     config.processes === "auto" ? Math.min(processesMax, availableParallelism()) : config.processes;
   // Each of several processes loads its own certificates.
   const sqlTls = processes === 1 ? sqlTlsOf(config, metrics) : null;
-  const front: Frontend =
+  const frontend: Frontend =
     processes === 1
       ? new Serving({
           config,
@@ -80,21 +80,21 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   const relay = new Relay(config.region, certificate.live, relayFile, config.connectionsMax, metrics);
   const client = new RelayClient(certificate.live);
   const monitor = new LinkMonitor(config.region, client, (view) => {
-    front.updatePaths(view, trust.linkKey);
+    frontend.updatePaths(view, trust.linkKey);
     withdrawal.wake();
   });
   client.linkKey = trust.linkKey;
   trust.onKeys = (keys) => {
     holder.setKeys(keys);
     client.linkKey = trust.linkKey;
-    front.updatePaths(monitor.view, trust.linkKey);
+    frontend.updatePaths(monitor.view, trust.linkKey);
   };
   const withdrawal: WithdrawalLoop = new WithdrawalLoop({
     monitor,
     client,
-    checkServices: () => front.checkServices(),
+    checkServices: () => frontend.checkServices(),
     withdraw: (services) => dnsServer?.withdraw(config.region, services),
-    refuseClients: (isRefusing) => front.refuseClients(isRefusing),
+    refuseClients: (isRefusing) => frontend.refuseClients(isRefusing),
   });
   metrics.gauge("holdfast_edge_links_up", {}, () => Object.keys(monitor.reaches).length);
   metrics.gauge("holdfast_edge_second_paths", {}, () => Object.keys(monitor.view.detours).length);
@@ -105,15 +105,15 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   };
   const gates = new MemberGates(config.gates, (gateConfig) => {
     const gate =
-      front instanceof Workers
-        ? front.shareGate(gateConfig)
+      frontend instanceof Workers
+        ? frontend.shareGate(gateConfig)
         : new MemberGate(gateConfig, metrics, sqlTls, certificate.live);
     const { member, dataStore } = gateConfig;
     if (holder.table) applyTableToGate(gate, holder.table);
     if (dataStore !== null)
       gate.onLogin = (epoch) => {
         const at = gate.listensAt;
-        front.expectWriter(dataStore, epoch !== null && at !== null ? { member, epoch, gate: at } : null);
+        frontend.expectWriter(dataStore, epoch !== null && at !== null ? { member, epoch, gate: at } : null);
       };
     return gate;
   });
@@ -129,9 +129,9 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   const logPrimaryChanges = ({ stores }: RoutingTable): void => {
     const topology = config.processTls?.topology;
     for (const [dataStore, { epoch, writer }] of Object.entries(stores)) {
-      const before = epochs.get(dataStore) ?? epoch;
+      const previousEpoch = epochs.get(dataStore) ?? epoch;
       epochs.set(dataStore, epoch);
-      if (epoch <= before) continue;
+      if (epoch <= previousEpoch) continue;
       // The ids derive from the topology's name, and the table has only its digest.
       const ids = topology === undefined ? {} : failoverFields(topology, dataStore, epoch, config.region);
       logEvent({ event: "writer-changed", dataStore, epoch, writer: writer?.member ?? null, ...ids });
@@ -144,25 +144,25 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     // Sessions to the old primary close before any request reaches the new one (SAFE-4).
     for (const gate of gates.byMember.values()) applyTableToGate(gate, table);
     routes.follow(table);
-    front.follow(table, bytes);
+    frontend.follow(table, bytes);
     relay.follow(table);
     monitor.follow(table);
     dnsServer?.follow(table);
   };
   holder.onApplied(applyTable);
-  holder.describeLag = async () => front.describeLag();
+  holder.describeLag = async () => frontend.describeLag();
   applyTable();
   metrics.gauge("holdfast_edge_build_info", { version: ownVersionInfo.version }, () => 1);
-  metrics.gauge("holdfast_edge_table_generation", {}, () => front.served?.generation ?? 0);
-  metrics.gauge("holdfast_edge_table_epoch", {}, () => front.served?.epoch ?? 0);
+  metrics.gauge("holdfast_edge_table_generation", {}, () => frontend.served?.generation ?? 0);
+  metrics.gauge("holdfast_edge_table_epoch", {}, () => frontend.served?.epoch ?? 0);
 
   const liveConfig =
     file === null
       ? null
-      : new LiveConfig(file, initialConfig, async ({ tcp, tcpReads, tcpRoutes, gates: wanted }) => {
+      : new LiveConfig(file, initialConfig, async ({ tcp, tcpReads, tcpRoutes, gates: gateConfigs }) => {
           const problems = [
-            await front.changeSql({ tcp, tcpReads }),
-            ...(await gates.change(wanted)),
+            await frontend.changeSql({ tcp, tcpReads }),
+            ...(await gates.change(gateConfigs)),
             ...(await routes.change(tcpRoutes)),
           ];
           return problems.filter((problem) => problem !== "").join("; ");
@@ -174,8 +174,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       ...gate.state,
       ...(await gate.counts()),
     }));
-    const { held, writersFailing, services, upstreams, stores, certificates } = await front.state();
-    const { served } = front;
+    const { held, writersFailing, services, upstreams, stores, certificates } = await frontend.state();
+    const { served } = frontend;
     return {
       edge: config.name,
       region: config.region,
@@ -189,7 +189,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         digest: served.digest,
         because: served.because,
       },
-      processes: front.serving,
+      processes: frontend.serving,
       held,
       writersFailing,
       services,
@@ -206,7 +206,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   };
   const notReadyReason = (): string => {
     if (holder.table === null) return "no routing table yet";
-    return front.serving.length === 0 ? "none of the edge's processes serves requests" : "";
+    return frontend.serving.length === 0 ? "none of the edge's processes serves requests" : "";
   };
   const admin = new AdminServer({
     holder,
@@ -216,21 +216,21 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     relay,
     reaches: () => monitor.reaches,
     serving: async () =>
-      (await front.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),
+      (await frontend.checkServices()).flatMap(({ service, canServe }) => (canServe ? service : [])),
     state,
-    traffic: async () => ({ services: await front.traffic() }),
-    setRoles: (store, terms) => front.setRoles(store, terms),
-    inject: (fault) => front.inject(fault),
-    metrics: async () => front.metrics(),
+    traffic: async () => ({ services: await frontend.traffic() }),
+    setRoles: (store, terms) => frontend.setRoles(store, terms),
+    inject: (fault) => frontend.inject(fault),
+    metrics: async () => frontend.metrics(),
     countOrder: (member, outcome) => metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     notReadyReason,
   });
 
-  const reloadCertificates = () => Promise.all([front.reload(), sqlTls?.reload()]);
-  const orders = new CertificateOrders(config, metrics, reloadCertificates);
+  const reloadCertificates = () => Promise.all([frontend.reload(), sqlTls?.reload()]);
+  const acmeOrders = new CertificateOrders(config, metrics, reloadCertificates);
   const reload = async (): Promise<void> => {
     dnsServer?.reload();
-    orders.retry();
+    acmeOrders.retry();
     await Promise.all([reloadCertificates(), lines?.reopen(), certificate.reload(), liveConfig?.reload()]);
   };
   const certificateTimer = setInterval(() => void certificate.reload(), certificateCheckEveryMs).unref();
@@ -240,7 +240,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         url: config.metrics.collector,
         everyMs: config.metrics.everyMs,
         resource: { ...logResource("edge", version, config.region), "service.instance.id": config.name },
-        read: async () => front.metrics(),
+        read: async () => frontend.metrics(),
       })
     : null;
 
@@ -249,10 +249,10 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     monitor.close();
     withdrawal.close();
     liveConfig?.close();
-    await orders.close();
+    await acmeOrders.close();
     await exporter?.close(metricsFlushTimeoutMs);
     routes.close();
-    await front.close();
+    await frontend.close();
     sqlTls?.close();
     await lines?.end(logFlushTimeoutMs);
     await gates.close();
@@ -265,7 +265,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   try {
     const addresses = {
       admin: await admin.listen(config.admin),
-      ...(await front.listen()),
+      ...(await frontend.listen()),
       ...(dnsServer && { dns: await dnsServer.listen() }),
       gates: await gates.listen(),
     };
@@ -273,7 +273,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     // retries every second.
     for (const problem of await routes.change(config.tcpRoutes)) logError(problem);
     liveConfig?.start();
-    void orders.start();
+    void acmeOrders.start();
     return { ...addresses, reload, close };
   } catch (error) {
     await close();

@@ -69,10 +69,10 @@ export class ServiceLevel {
       turnedAway: this.#rejected,
     };
     this.#requests = this.#rejected = 0;
-    const before = this.current.level;
+    const previous = this.current.level;
     this.#automatic = nextAutomaticLevel(this.#automatic, route.levels, load, now);
     this.#current = null;
-    return this.current.level !== before;
+    return this.current.level !== previous;
   }
 }
 
@@ -98,8 +98,8 @@ export class EdgeLevels {
   }
 
   of(plan: ServicePlan): ServiceLevel {
-    const known = this.#levels.get(plan);
-    if (known) return known;
+    const existing = this.#levels.get(plan);
+    if (existing) return existing;
     const created = new ServiceLevel(plan);
     this.#levels.set(plan, created);
     return created;
@@ -124,11 +124,14 @@ export class EdgeLevels {
       const level = this.of(plan);
       const { name: service } = plan;
       this.#exportMetrics(service, level);
-      const before = level.current.level;
+      const previous = level.current.level;
       if (!level.sample(now, tookMs, this.otherWorkersRps[service] ?? 0)) continue;
       hasChanged = true;
       const to = level.current.level;
-      this.#metrics.count("holdfast_edge_level_changes_total", { service, to: before < to ? "up" : "down" });
+      this.#metrics.count("holdfast_edge_level_changes_total", {
+        service,
+        to: previous < to ? "up" : "down",
+      });
     }
     if (hasChanged) this.#onChanged();
   }

@@ -10,15 +10,15 @@ export class ListenError extends Error {
 }
 
 /** Resolves with the address in use, because port 0 selects any free port. */
-export function listen(server: Server, address: Address, what: string): Promise<Address> {
+export function listen(server: Server, address: Address, purpose: string): Promise<Address> {
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => {
       const where = `${localHost(address.host)}:${address.port}`;
-      const why =
+      const reason =
         error.code === "EADDRINUSE"
           ? "another process uses this port; stop it, or choose another port"
           : error.message;
-      reject(new ListenError(`cannot listen on ${where} for ${what}: ${why}`, { cause: error }));
+      reject(new ListenError(`cannot listen on ${where} for ${purpose}: ${reason}`, { cause: error }));
     };
     server.once("error", fail);
     // The backlog is large because all clients reconnect at once after a failover. The kernel's own limit (somaxconn) applies too.

@@ -75,17 +75,17 @@ export class OwnCertificate {
   }
 
   static async open(directory: string, config: CertificateConfig | null): Promise<OwnCertificate> {
-    const own = new OwnCertificate(directory, config);
-    if (config === null) return own;
+    const certificate = new OwnCertificate(directory, config);
+    if (config === null) return certificate;
     const bytes = await readIfExists(join(directory, file));
     const stored = bytes && storedSchema.safeParse(jsonIfAny(textOf(bytes))).data;
     // The configured certificate is newer than the stored one if the edge was down for a long time.
     const prefersStored = stored && (!config.first || expiryOf(config.first) <= expiryOf(stored));
     const texts = prefersStored ? stored : config.first;
-    if (texts) own.#use(texts, stored?.isRequired ?? false);
-    if (prefersStored) own.#number = stored.number;
-    await own.reload();
-    return own;
+    if (texts) certificate.#use(texts, stored?.isRequired ?? false);
+    if (prefersStored) certificate.#number = stored.number;
+    await certificate.reload();
+    return certificate;
   }
 
   /** The data that an agent needs to issue the next certificate. */

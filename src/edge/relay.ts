@@ -53,14 +53,14 @@ export class Relay {
   follow(table: RoutingTable): void {
     this.#table = table;
     this.#destinations = null;
-    const own = Object.values(table.services)
+    const localEndpoints = Object.values(table.services)
       .flatMap(({ relayed = [] }) => relayed)
       .filter(({ region }) => region === this.#region);
-    this.#groups = new Map(own.map((group) => [relayPathOf(group), group]));
+    this.#groups = new Map(localEndpoints.map((group) => [relayPathOf(group), group]));
     this.#allowed = null;
     const discovered = Object.values(table.services).flatMap(({ targets }) => targets.filter(isDiscovered));
-    this.#discovery.keepOnly([...own, ...discovered]);
-    for (const group of own) this.#discovery.find(group);
+    this.#discovery.keepOnly([...localEndpoints, ...discovered]);
+    for (const group of localEndpoints) this.#discovery.find(group);
   }
 
   async list({ socket, url = "" }: IncomingMessage): Promise<{ status: number; body: unknown }> {

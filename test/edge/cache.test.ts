@@ -95,7 +95,7 @@ test("HTTP and HTTPS responses are cached separately, and a write invalidates bo
   const location = ["cache-control", "max-age=60", "location", "https://orders.example/"];
   const told = (scheme: string) => {
     const reused = store.reuse(by(scheme));
-    return reused?.kind === "answer" ? reused.response.status : null;
+    return reused?.kind === "hit" ? reused.response.status : null;
   };
   store.store(by("http"), { status: 301, headers: location, body: null }, "west", 60_000);
   assert.deepEqual(["http", "https"].map(told), [301, null]);

@@ -127,22 +127,22 @@ class AcmeClient {
    */
   async #orderOnce(newOrder: string, names: readonly string[], key: KeyObject): Promise<string | null> {
     this.#deadline = performance.now() + orderTimeoutMs;
-    const placed = await this.#post(newOrder, {
+    const created = await this.#post(newOrder, {
       identifiers: names.map((value) => ({ type: "dns", value })),
     });
-    const { authorizations, finalize } = parsed<Resource>(placed);
+    const { authorizations, finalize } = parsed<Resource>(created);
     for (const url of authorizations) await this.#authorize(url);
-    if ((await this.#pollUntil(placed.location, "ready")).status === "valid") return null;
+    if ((await this.#pollUntil(created.location, "ready")).status === "valid") return null;
     try {
       await this.#post(finalize, { csr: certificateRequest(names, key).toString("base64url") });
     } catch (error) {
       if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
-      const { status } = parsed<Resource>(await this.#post(placed.location, null));
+      const { status } = parsed<Resource>(await this.#post(created.location, null));
       if (status !== "processing" && status !== "valid") throw error;
-      await this.#pollUntil(placed.location, "valid");
+      await this.#pollUntil(created.location, "valid");
       return null;
     }
-    const { certificate } = await this.#pollUntil(placed.location, "valid");
+    const { certificate } = await this.#pollUntil(created.location, "valid");
     const chain = (await this.#post(certificate, null)).text;
     return new X509Certificate(chain).checkPrivateKey(key) ? chain : null;
   }
@@ -161,20 +161,22 @@ class AcmeClient {
       if (!(error instanceof AcmeError) || error.retryAfterMs > 0) throw error;
       const current = parsed<Resource>(await this.#post(url, null));
       const isStarted =
-        current.status !== "pending" || current.challenges.some((one) => one.status === "processing");
+        current.status !== "pending" ||
+        current.challenges.some((candidate) => candidate.status === "processing");
       if (!isStarted && error.type !== "conflict") throw error;
     }
     await this.#pollUntil(url, "valid");
   }
 
   /** Polls until the resource has the wanted status, or can no longer reach it. */
-  async #pollUntil(url: string, wanted: "ready" | "valid"): Promise<Resource> {
+  async #pollUntil(url: string, expected: "ready" | "valid"): Promise<Resource> {
     for (let pauseMs = firstPollAfterMs; ; pauseMs = Math.min(2 * pauseMs, pauseMaxMs)) {
       const response = await this.#post(url, null);
       const resource = parsed<Resource>(response);
-      if (resource.status === wanted || resource.status === "valid") return resource;
+      if (resource.status === expected || resource.status === "valid") return resource;
       // Some CAs leave a challenge pending after a failure, so that a client can request a retry.
-      const error = resource.error ?? resource.challenges?.find((one) => one.error !== undefined)?.error;
+      const error =
+        resource.error ?? resource.challenges?.find((candidate) => candidate.error !== undefined)?.error;
       if (error !== undefined) throw AcmeError.from(error, resource.identifier?.value);
       if (resource.status === "invalid")
         throw new AcmeError("the CA refused the order and gave no reason", "");
@@ -193,15 +195,19 @@ class AcmeClient {
     if (this.#nonce === "") await this.#send("HEAD", this.#newNonce);
     const keyHeader =
       this.#accountUrl === "" ? { jwk: publicJwk(this.#options.account) } : { kid: this.#accountUrl };
-    const head = encoded({ alg: "ES256", nonce: this.#nonce, url, ...keyHeader });
+    const protectedHeader = encoded({ alg: "ES256", nonce: this.#nonce, url, ...keyHeader });
     this.#nonce = "";
     const body = payload === null ? "" : encoded(payload);
-    const signature = sign("sha256", Buffer.from(`${head}.${body}`), {
+    const signature = sign("sha256", Buffer.from(`${protectedHeader}.${body}`), {
       key: this.#key,
       dsaEncoding: "ieee-p1363",
     }).toString("base64url");
     try {
-      return await this.#send("POST", url, JSON.stringify({ protected: head, payload: body, signature }));
+      return await this.#send(
+        "POST",
+        url,
+        JSON.stringify({ protected: protectedHeader, payload: body, signature }),
+      );
     } catch (error) {
       if (!(error instanceof AcmeError && error.type === "badNonce" && tries < triesMax)) throw error;
       return this.#post(url, payload, tries + 1);

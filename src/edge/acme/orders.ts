@@ -97,8 +97,8 @@ export class CertificateOrders {
     if (this.#orders.length === 0) return;
     this.#timer = setInterval(() => void this.#check(), checkEveryMs).unref();
     for (const order of this.#orders) {
-      const tried = await stat(attemptMarkerOf(order)).catch(() => null);
-      order.nextAt = tried === null ? 0 : Math.min(tried.mtimeMs, Date.now()) + afterStartPauseMs;
+      const marker = await stat(attemptMarkerOf(order)).catch(() => null);
+      order.nextAt = marker === null ? 0 : Math.min(marker.mtimeMs, Date.now()) + afterStartPauseMs;
     }
     // Import now, not at renewal weeks later: an upgrade may have replaced this edge's files by then.
     await import("./acme-client.ts").catch(() => undefined);

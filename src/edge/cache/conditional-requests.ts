@@ -66,10 +66,10 @@ export function applyConditions(hit: CacheHit, request: readonly string[], metho
 
 /** `If-None-Match` comes before `If-Modified-Since` (RFC 9110 section 13.2.2). */
 function isNotModified(headers: readonly string[], request: readonly string[]): boolean {
-  const wanted = valuesOf(request, "if-none-match");
-  if (wanted.length > 0) {
+  const ifNoneMatch = valuesOf(request, "if-none-match");
+  if (ifNoneMatch.length > 0) {
     const tag = valuesOf(headers, "etag")[0];
-    const tags = wanted.flatMap((value) => value.split(",").map((each) => stripWeakPrefix(each.trim())));
+    const tags = ifNoneMatch.flatMap((value) => value.split(",").map((each) => stripWeakPrefix(each.trim())));
     return tags.includes("*") || (tag !== undefined && tags.includes(stripWeakPrefix(tag)));
   }
   const [since] = valuesOf(request, "if-modified-since");

@@ -73,7 +73,7 @@ interface UpstreamResponse {
 
 export type CacheLookup =
   | {
-      readonly kind: "answer";
+      readonly kind: "hit";
       readonly region: string;
       readonly response: CacheHit;
       /** If this is not null, the caller refreshes the response in the background with these conditions. */
@@ -124,11 +124,11 @@ export class ResponseCache {
     const key = keyOf(request);
     // The response may be older than a write that was made meanwhile.
     if (request.since < (this.#invalidatedAt[slotOf(key)] as number)) return;
-    const others = (this.#entries.get(key) ?? []).filter((entry) => !matchesVary(entry, request));
+    const otherVariants = (this.#entries.get(key) ?? []).filter((entry) => !matchesVary(entry, request));
     const entry = this.#createEntry(key, request, response, region, staleMaxMs);
     // A response to an authorized request says nothing about the response for others.
     if (entry === null && hasAuthorization(request)) return;
-    this.#put(key, entry === null ? others : [entry, ...others.slice(0, variantsMax - 1)]);
+    this.#put(key, entry === null ? otherVariants : [entry, ...otherVariants.slice(0, variantsMax - 1)]);
   }
 
   #createEntry(
@@ -204,7 +204,7 @@ export class ResponseCache {
       if (response === null) return null;
       const refreshes = reuse.refresh && request.method === "GET" && !isConditional(request.headers);
       return {
-        kind: "answer",
+        kind: "hit",
         region: entry.region,
         response,
         refresh: refreshes ? { entry, conditions } : null,
@@ -268,36 +268,36 @@ export class ResponseCache {
   #lookUp(request: CacheRequest): CacheEntry | null {
     if (request.method !== "GET" && request.method !== "HEAD") return null;
     const key = keyOf(request);
-    const all = this.#entries.get(key);
-    const entry = all?.find(
+    const variants = this.#entries.get(key);
+    const entry = variants?.find(
       (each) => matchesVary(each, request) && (each.isShared || !hasAuthorization(request)),
     );
-    if (!all || !entry) return null;
+    if (!variants || !entry) return null;
     // Moves the entry to the end, as the most recently used.
     this.#entries.delete(key);
-    this.#entries.set(key, all);
+    this.#entries.set(key, variants);
     return entry;
   }
 
-  /** `how` and `more` are parts of `Cache-Status` (RFC 9211). */
+  /** `outcome` and `detail` are parts of `Cache-Status` (RFC 9211). */
   #toHit(
     entry: CacheEntry,
     { ageMs, ttlMs }: { ageMs: number; ttlMs: number },
-    how: string,
-    more = "",
+    outcome: string,
+    detail = "",
   ): CacheHit {
     const { status, body, region } = entry;
-    const cacheStatus = `${this.#edge}; ${how}; ttl=${Math.round(ttlMs / 1000)}${more}`;
+    const cacheStatus = `${this.#edge}; ${outcome}; ttl=${Math.round(ttlMs / 1000)}${detail}`;
     const headers = [...entry.headers, "age", String(Math.floor(ageMs / 1000)), "cache-status", cacheStatus];
     return { status, headers, body, region };
   }
 
-  #put(key: string, all: readonly CacheEntry[]): void {
+  #put(key: string, variants: readonly CacheEntry[]): void {
     for (const { bytes } of this.#entries.get(key) ?? []) this.#bytes -= bytes;
     this.#entries.delete(key);
-    if (all.length === 0) return;
-    this.#entries.set(key, all);
-    for (const { bytes } of all) this.#bytes += bytes;
+    if (variants.length === 0) return;
+    this.#entries.set(key, variants);
+    for (const { bytes } of variants) this.#bytes += bytes;
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= this.#bytesMax) break;
       this.#put(oldest, []);

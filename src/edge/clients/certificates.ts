@@ -77,11 +77,11 @@ export class Certificates {
       }
     });
     this.#rejectedDigests = this.#files.map(() => "");
-    for (const [at, { certFile }] of certificates.entries())
+    for (const [index, { certFile }] of certificates.entries())
       metrics.gauge("holdfast_edge_certificate_refused", { certificate: certFile }, () =>
-        this.#rejectedDigests[at] === "" ? 0 : 1,
+        this.#rejectedDigests[index] === "" ? 0 : 1,
       );
-    for (const at of this.#files.keys()) this.#exportExpiry(at);
+    for (const index of this.#files.keys()) this.#exportExpiry(index);
     this.#timer = setInterval(() => void this.reload(), options.reloadEveryMs);
     this.#timer.unref();
   }
@@ -113,7 +113,7 @@ export class Certificates {
 
   /** Reads the files again. Does nothing if their bytes are the same. */
   async reload(): Promise<void> {
-    const changed = await Promise.all(this.#files.map((files, at) => this.#reloadFiles(files, at)));
+    const changed = await Promise.all(this.#files.map((files, index) => this.#reloadFiles(files, index)));
     // Clear the cache even without a change, because a certificate may have expired.
     this.#byName.clear();
     if (changed.includes(true)) this.onChange();
@@ -125,51 +125,51 @@ export class Certificates {
 
   /** The state for operators. */
   get state(): readonly unknown[] {
-    return this.#files.map(({ certFile }, at) => {
-      const { certificate } = this.#loaded[at] ?? {};
+    return this.#files.map(({ certFile }, index) => {
+      const { certificate } = this.#loaded[index] ?? {};
       return {
         certFile,
         names: certificate?.subjectAltName ?? certificate?.subject ?? null,
         notAfter: certificate?.validTo ?? null,
-        isOnDisk: certificate !== undefined && this.#rejectedDigests[at] === "",
+        isOnDisk: certificate !== undefined && this.#rejectedDigests[index] === "",
       };
     });
   }
 
-  async #reloadFiles({ certFile, keyFile }: CertificateFiles, at: number): Promise<boolean> {
-    const before = this.#loaded[at] ?? null;
+  async #reloadFiles({ certFile, keyFile }: CertificateFiles, index: number): Promise<boolean> {
+    const current = this.#loaded[index] ?? null;
     let digest = "unreadable";
     try {
       const [cert, key] = await Promise.all([loadBounded(certFile), loadBounded(keyFile)]);
       digest = digestOf(cert, key);
-      const isUnchanged = digest === before?.digest;
+      const isUnchanged = digest === current?.digest;
       if (!isUnchanged) {
         const next = loadCertificate(cert, key, this.#options.minVersion);
         const { validFrom, validTo } = next.certificate;
-        if (before !== null && isValid(before) && !isValid(next))
+        if (current !== null && isValid(current) && !isValid(next))
           throw new Error(
             hasExpired(next)
               ? `it has expired, on ${validTo}`
               : `the edge will load it when it becomes valid, at ${validFrom}`,
           );
-        this.#loaded[at] = next;
-        this.#exportExpiry(at);
+        this.#loaded[index] = next;
+        this.#exportExpiry(index);
         logWarnings(certFile, next);
       }
-      this.#rejectedDigests[at] = "";
+      this.#rejectedDigests[index] = "";
       if (!isUnchanged) this.#count("taken");
       return !isUnchanged;
     } catch (error) {
-      if (before === null) return false;
+      if (current === null) return false;
       // CERTIFICATE-2. Reported once per content, although the files are read again and again.
-      if (this.#rejectedDigests[at] !== digest) {
+      if (this.#rejectedDigests[index] !== digest) {
         this.#count("refused");
         logError(
           `${code}: cannot use ${certFile} with ${keyFile}, so the edge keeps serving the old certificate ` +
-            `until ${before.certificate.validTo}: ${reasonOf(error)}`,
+            `until ${current.certificate.validTo}: ${reasonOf(error)}`,
         );
       }
-      this.#rejectedDigests[at] = digest;
+      this.#rejectedDigests[index] = digest;
       return false;
     }
   }
@@ -192,12 +192,12 @@ export class Certificates {
     return this.#loaded.filter((loaded) => loaded !== null);
   }
 
-  #exportExpiry(at: number): void {
-    const loaded = this.#loaded[at];
-    const labels = { certificate: this.#files[at]?.certFile ?? "" };
+  #exportExpiry(index: number): void {
+    const loaded = this.#loaded[index];
+    const labels = { certificate: this.#files[index]?.certFile ?? "" };
     if (!loaded) return;
     this.#metrics.gauge("holdfast_edge_certificate_not_after_seconds", labels, () =>
-      notAfterS(this.#loaded[at] ?? loaded),
+      notAfterS(this.#loaded[index] ?? loaded),
     );
   }
 }
@@ -210,8 +210,9 @@ function loadCertificate(cert: Buffer, key: Buffer, minVersion: SecureVersion): 
 }
 
 /** Logs warnings about a certificate. The edge still uses it, because some clients accept it. */
-function logWarnings(certFile: string, { doubts }: LoadedCertificate): void {
-  for (const { message, hint } of doubts(Date.now())) logError(`${code}: ${certFile}: ${message}; ${hint}`);
+function logWarnings(certFile: string, { doubts: warningsAt }: LoadedCertificate): void {
+  for (const { message, hint } of warningsAt(Date.now()))
+    logError(`${code}: ${certFile}: ${message}; ${hint}`);
 }
 
 /**
@@ -234,7 +235,7 @@ function reasonOf(error: unknown): string {
 
 function describeUser(): string {
   const uid = process.getuid?.();
-  return `the edge's user, ${readAccounts().find((one) => one.uid === uid)?.name ?? uid},`;
+  return `the edge's user, ${readAccounts().find((account) => account.uid === uid)?.name ?? uid},`;
 }
 
 function isValid(loaded: LoadedCertificate): boolean {

@@ -8,7 +8,7 @@ const sizeLine = /^([0-9A-Fa-f]{1,13})[\t ]*(?:;[^\r\n]*)?$/;
 export type ChunkedOutcome = "more" | "end" | "error";
 
 export class ChunkedReader {
-  #phase: "size" | "data" | "data-end" | "trailer" | "over" = "size";
+  #phase: "size" | "data" | "data-end" | "trailer" | "done" = "size";
   #remainingBytes = 0;
   #line = "";
   /** Number of bytes in the last piece after the end of the body. */
@@ -57,7 +57,7 @@ export class ChunkedReader {
       case "trailer":
         // The edge reads trailers and does not forward them.
         if (line !== "") return "more";
-        this.#phase = "over";
+        this.#phase = "done";
         return "end";
       default:
         return "error";

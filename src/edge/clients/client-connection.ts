@@ -51,7 +51,7 @@ export interface RequestOwner extends RequestHandler {
   readonly isClosing: boolean;
 }
 
-type Phase = "head" | "body" | "stream" | "answer" | "over";
+type Phase = "head" | "body" | "stream" | "response" | "closed";
 
 export class ClientConnection implements Responder {
   /** Called once if the client goes away before its response is complete. */
@@ -99,13 +99,13 @@ export class ClientConnection implements Responder {
     // TLS delivers its own buffers, and `node:http2` accepts no socket with `onread`.
     const isPlain = peer.scheme === "http" && !owner.acceptsPriorKnowledge;
     this.#awaitsSlab = peer.scheme === "http" && !isPlain;
-    this.#socket = this.#watch(
+    this.#socket = this.#attachListeners(
       isPlain ? acceptWithSlab(accepted, true, onBytes) : accepted.on("data", onBytes),
     );
     this.deadline = owner.coarseNow + owner.limits.headWithinMs;
   }
 
-  #watch(socket: Socket): Socket {
+  #attachListeners(socket: Socket): Socket {
     socket
       .on("drain", () => this.#onSocketDrain())
       // A half-closed connection looks like a closed one. Half-closing is rare, and a client that left must free its resources.
@@ -121,7 +121,7 @@ export class ClientConnection implements Responder {
     const accepted = this.#socket;
     if (accepted.readableLength > 0) return;
     for (const event of ["data", "drain", "end", "close"]) accepted.removeAllListeners(event);
-    this.#socket = this.#watch(acceptWithSlab(accepted, true, (bytes) => this.#read(bytes)));
+    this.#socket = this.#attachListeners(acceptWithSlab(accepted, true, (bytes) => this.#read(bytes)));
   }
 
   get protocol(): "HTTP/1.1" {
@@ -133,8 +133,8 @@ export class ClientConnection implements Responder {
   }
 
   destroy(): void {
-    if (this.#phase === "over") return;
-    this.#phase = "over";
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
     this.flush();
     // A normal close would make a truncated response look complete.
     const isTruncated =
@@ -196,7 +196,7 @@ export class ClientConnection implements Responder {
       this.#readBody();
     }
     // CLIENT-1. Not paused for a few bytes, because the end of a paused connection is not noticed.
-    else if (this.#phase === "answer" || this.#socket.writableNeedDrain) {
+    else if (this.#phase === "response" || this.#socket.writableNeedDrain) {
       if (headMaxBytes < this.#unread.length) this.#socket.pause();
     } else this.#readHead();
     if (this.#unread !== null) this.#unread = copyIfShared(this.#unread);
@@ -210,18 +210,19 @@ export class ClientConnection implements Responder {
       !this.#readProxyHeader()
     )
       return;
-    let all = this.#unread as Buffer;
+    let buffered = this.#unread as Buffer;
     // RFC 9112 section 2.2: one empty line before a request is ignored.
-    if (all.length >= 2 && all[0] === 13 && all[1] === 10) all = all.subarray(2);
-    const end = all.indexOf(headEnd);
+    if (buffered.length >= 2 && buffered[0] === 13 && buffered[1] === 10) buffered = buffered.subarray(2);
+    const end = buffered.indexOf(headEnd);
     if (end < 0 || headMaxBytes < end) {
       // The deadline of a head counts from its first byte; later bytes do not extend it.
       this.deadline = Math.min(this.deadline, this.#owner.coarseNow + this.#owner.limits.headWithinMs);
-      if (hasBareLineFeed(all)) this.#refuse(400, "a line that ends without a carriage return");
-      else if (headMaxBytes < all.length) this.#refuse(431, `headers of more than ${headMaxBytes} bytes`);
+      if (hasBareLineFeed(buffered)) this.#refuse(400, "a line that ends without a carriage return");
+      else if (headMaxBytes < buffered.length)
+        this.#refuse(431, `headers of more than ${headMaxBytes} bytes`);
       return;
     }
-    const text = all.toString("latin1", 0, end);
+    const text = buffered.toString("latin1", 0, end);
     const head = parseRequestHead(text, this.peer, "1.1", this.#localAuthority);
     if ("status" in head) {
       if (this.#isFirstRequest && text === http2Preface && this.#owner.acceptsPriorKnowledge)
@@ -232,7 +233,7 @@ export class ClientConnection implements Responder {
     this.#isFirstRequest = false;
     if (this.#awaitsSlab) this.#switchToSlab();
     const next = end + 4;
-    this.#unread = next < all.length ? all.subarray(next) : null;
+    this.#unread = next < buffered.length ? buffered.subarray(next) : null;
     this.#head = head;
     if (!head.chunked && (head.contentLength ?? 0) === 0) {
       this.#serve(null);
@@ -251,11 +252,11 @@ export class ClientConnection implements Responder {
 
   /** Reads a load balancer's optional PROXY protocol header. Returns false if more bytes are needed. */
   #readProxyHeader(): boolean {
-    const all = this.#unread as Buffer;
-    const header = parseProxyHeader(all);
-    if (header.kind !== "named") return header.kind === "none";
+    const buffered = this.#unread as Buffer;
+    const header = parseProxyHeader(buffered);
+    if (header.kind !== "parsed") return header.kind === "none";
     if (header.client !== null) this.peer = this.#owner.networks.peer(header.client, this.peer.scheme);
-    this.#unread = header.bytes < all.length ? all.subarray(header.bytes) : null;
+    this.#unread = header.bytes < buffered.length ? buffered.subarray(header.bytes) : null;
     return this.#unread !== null;
   }
 
@@ -267,9 +268,10 @@ export class ClientConnection implements Responder {
     if (body === null) return;
     if (body.length > 0) this.#chunks.push(body);
     if (this.#isReadToEnd) {
-      const whole = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
+      const completeBody =
+        this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
       this.#chunks = [];
-      this.#serve(whole);
+      this.#serve(completeBody);
     } else if (bufferedBodyMaxBytes < (this.#body?.bytes ?? 0)) this.#startStream();
   }
 
@@ -310,7 +312,7 @@ export class ClientConnection implements Responder {
     if (!this.#isReadToEnd) return;
     stream.end();
     this.#stream = null;
-    this.#phase = "answer";
+    this.#phase = "response";
     // The body timeout no longer applies, but the timeout for a client that does not read still does.
     if (!this.#socket.writableNeedDrain)
       this.deadline = Math.max(this.deadline, this.#owner.coarseNow + this.#owner.limits.quietForMs);
@@ -318,7 +320,7 @@ export class ClientConnection implements Responder {
   }
 
   #serve(body: Buffer | null): void {
-    this.#phase = "answer";
+    this.#phase = "response";
     this.#isResponding = true;
     this.deadline = Number.POSITIVE_INFINITY;
     this.#owner.serve(this.#head as RequestHead, body, this);
@@ -331,7 +333,7 @@ export class ClientConnection implements Responder {
       return;
     }
     this.#isReadToEnd = false;
-    this.#phase = "answer";
+    this.#phase = "response";
     this.#isResponding = true;
     this.#owner.refuse(status, because, this);
   }
@@ -425,7 +427,7 @@ export class ClientConnection implements Responder {
   #releaseSocket(): Buffer | null {
     const unread = this.#unread;
     this.#isResponding = false;
-    this.#phase = "over";
+    this.#phase = "closed";
     this.#unread = null;
     this.onAbort = this.onDrain = null;
     this.#owner.closed(this);
@@ -489,7 +491,7 @@ export class ClientConnection implements Responder {
     this.#unread = null;
     this.#stream?.destroy();
     this.#stream = null;
-    this.#phase = "answer";
+    this.#phase = "response";
     this.deadline =
       this.#owner.coarseNow +
       lingerMs +

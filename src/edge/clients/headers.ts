@@ -11,7 +11,7 @@ const stripped: ReadonlySet<string> = new Set([
   "http2-settings",
 ]);
 
-const ownResponseFields: ReadonlySet<string> = new Set([
+const edgeResponseFields: ReadonlySet<string> = new Set([
   "x-holdfast-region",
   "x-holdfast-edge",
   "x-holdfast-generation",
@@ -59,8 +59,8 @@ const kinds: ReadonlyMap<string, FieldKind> = new Map([
  */
 function isUnderscoreAlias(lower: string): boolean {
   if (!lower.includes("_")) return false;
-  const plain = lower.replaceAll("_", "-");
-  return kinds.has(plain) || stripped.has(plain) || /^x-(holdfast|forwarded)-/.test(plain);
+  const hyphenated = lower.replaceAll("_", "-");
+  return kinds.has(hyphenated) || stripped.has(hyphenated) || /^x-(holdfast|forwarded)-/.test(hyphenated);
 }
 
 /** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
@@ -83,16 +83,16 @@ export function kindOf(name: string): FieldKind | null {
 /** Whether a field of a response is the service's own, such as `x-holdfast-epoch`, and not one that the edge sets. */
 export function isServiceField(name: string): boolean {
   const lower = name.toLowerCase();
-  return lower.startsWith("x-holdfast-") && !ownResponseFields.has(lower);
+  return lower.startsWith("x-holdfast-") && !edgeResponseFields.has(lower);
 }
 
 /** Removes the fields that `Connection` names. Fields for framing and routing stay. */
-export function removeConnectionFields(headers: string[], named: ReadonlySet<string>): void {
+export function removeConnectionFields(headers: string[], connectionOptions: ReadonlySet<string>): void {
   for (let at = headers.length - 2; at >= 0; at -= 2) {
     const name = headers[at] as string;
     const kind = kindOf(name);
     const isRemovable = kind === "pass" || kind === "key" || kind === "trace" || kind === "strip";
-    if (isRemovable && named.has(name.toLowerCase())) headers.splice(at, 2);
+    if (isRemovable && connectionOptions.has(name.toLowerCase())) headers.splice(at, 2);
   }
 }
 

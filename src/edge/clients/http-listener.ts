@@ -114,8 +114,8 @@ export class HttpListener implements RequestOwner, SessionOwner {
     return this.#listen(server, address, "https");
   }
 
-  async #listen(server: Server, address: Address, what: string): Promise<Address> {
-    const bound = await listen(server, address, what);
+  async #listen(server: Server, address: Address, purpose: string): Promise<Address> {
+    const bound = await listen(server, address, purpose);
     this.#addresses.set(server, bound);
     return bound;
   }

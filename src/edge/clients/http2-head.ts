@@ -69,15 +69,16 @@ export function headTextOf(fields: readonly string[]): string | RefusedHead {
 }
 
 /** Names in lower case. Fields with the same name become one, except `set-cookie` (RFC 9110 section 5.3) and the metadata of gRPC calls. */
-export function fieldsOf(headers: readonly string[], isCall = false): OutgoingHttpHeaders {
+export function fieldsOf(headers: readonly string[], isGrpc = false): OutgoingHttpHeaders {
   const fields: Record<string, string | string[]> = Object.create(null);
   for (let at = 0; at < headers.length; at += 2) {
     const name = (headers[at] as string).toLowerCase();
     const value = headers[at + 1] as string;
-    const before = fields[name];
-    if (name === "set-cookie") fields[name] = [...(before ?? []), value];
-    else if (before === undefined) fields[name] = value;
-    else fields[name] = isCall && !singleValued.test(name) ? [before, value].flat() : `${before}, ${value}`;
+    const existing = fields[name];
+    if (name === "set-cookie") fields[name] = [...(existing ?? []), value];
+    else if (existing === undefined) fields[name] = value;
+    else
+      fields[name] = isGrpc && !singleValued.test(name) ? [existing, value].flat() : `${existing}, ${value}`;
   }
   return fields;
 }

@@ -17,7 +17,7 @@ const addressBytes: Readonly<Record<number, number>> = { 1: 4, 2: 16 };
 
 export type ProxyHeader =
   /** `client` is null for the load balancer's own connections, such as health checks. */
-  | { readonly kind: "named"; readonly client: string | null; readonly bytes: number }
+  | { readonly kind: "parsed"; readonly client: string | null; readonly bytes: number }
   | { readonly kind: "none" }
   | { readonly kind: "more" };
 
@@ -29,24 +29,24 @@ export function parseProxyHeader(bytes: Buffer): ProxyHeader {
 /** Reads an optional PROXY header, and calls `onClient` with the client's address or null. Later bytes go back to the socket. */
 export function readProxyHeader(
   socket: Socket,
-  withinMs: number,
+  timeoutMs: number,
   onClient: (client: string | null) => void,
 ): void {
-  let read = Buffer.alloc(0);
+  let buffered = Buffer.alloc(0);
   const onReadable = (): void => {
     for (let bytes = socket.read() as Buffer | null; bytes; bytes = socket.read() as Buffer | null)
-      read = Buffer.concat([read, bytes]);
-    const header: ProxyHeader = read.length === 0 ? { kind: "more" } : parseProxyHeader(read);
+      buffered = Buffer.concat([buffered, bytes]);
+    const header: ProxyHeader = buffered.length === 0 ? { kind: "more" } : parseProxyHeader(buffered);
     if (header.kind === "more") return;
     socket.off("readable", onReadable).setTimeout(0).removeAllListeners("timeout");
-    const rest = header.kind === "named" ? read.subarray(header.bytes) : read;
+    const rest = header.kind === "parsed" ? buffered.subarray(header.bytes) : buffered;
     if (rest.length > 0) socket.unshift(rest);
-    onClient(header.kind === "named" ? header.client : null);
+    onClient(header.kind === "parsed" ? header.client : null);
   };
   socket
     .on("error", () => undefined)
     .on("readable", onReadable)
-    .setTimeout(withinMs, () => socket.destroy());
+    .setTimeout(timeoutMs, () => socket.destroy());
 }
 
 function matchesPrefix(bytes: Buffer, signature: Buffer): boolean {
@@ -58,7 +58,7 @@ function parseV1(bytes: Buffer): ProxyHeader {
   const end = bytes.indexOf("\r\n");
   if (end < 0) return { kind: bytes.length < v1MaxBytes ? "more" : "none" };
   const line = v1Line.exec(bytes.toString("latin1", 0, end));
-  return line === null ? { kind: "none" } : { kind: "named", client: line[1] ?? null, bytes: end + 2 };
+  return line === null ? { kind: "none" } : { kind: "parsed", client: line[1] ?? null, bytes: end + 2 };
 }
 
 function parseV2(bytes: Buffer): ProxyHeader {
@@ -69,7 +69,7 @@ function parseV2(bytes: Buffer): ProxyHeader {
   const length = addressBytes[family >> 4] ?? 0;
   const isProxied = command === 0x21 && length > 0 && v2HeaderBytes + length <= end;
   const address = bytes.subarray(v2HeaderBytes, v2HeaderBytes + length);
-  return { kind: "named", client: isProxied ? formatAddress(address) : null, bytes: end };
+  return { kind: "parsed", client: isProxied ? formatAddress(address) : null, bytes: end };
 }
 
 function formatAddress(address: Buffer): string {

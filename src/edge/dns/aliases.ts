@@ -21,7 +21,7 @@ export class Aliases {
   readonly #resolver: Resolver;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
-  readonly #found = new Map<WireName, readonly ZoneRecord[]>();
+  readonly #recordsByName = new Map<WireName, readonly ZoneRecord[]>();
   /** Whether all hosts were found, or looked up often enough. */
   isReady = false;
   #lookups = 0;
@@ -44,25 +44,25 @@ export class Aliases {
   }
 
   get records(): readonly ZoneRecord[] {
-    return [...this.#found.values()].flat();
+    return [...this.#recordsByName.values()].flat();
   }
 
   /** Looks up all hosts now, and then periodically. */
   async refresh(): Promise<void> {
-    const before = JSON.stringify(this.records);
+    const previous = JSON.stringify(this.records);
     await Promise.all(this.#names.map(([name, host]) => this.#lookUp(name, host)));
-    const isComplete = this.#found.size === this.#names.length;
+    const isComplete = this.#recordsByName.size === this.#names.length;
     // The resolver may start after this edge, and secondaries would then get a zone without the aliases.
     const becameReady = !this.isReady && (isComplete || initialLookupsMax <= ++this.#lookups);
     this.isReady ||= becameReady;
-    if (becameReady || JSON.stringify(this.records) !== before) this.#onChange();
+    if (becameReady || JSON.stringify(this.records) !== previous) this.#onChange();
     if (this.#timer) clearTimeout(this.#timer);
     if (!this.#isClosed)
       this.#timer = setTimeout(() => void this.refresh(), isComplete ? refreshEveryMs : initialRetryMs);
   }
 
   async #lookUp(name: WireName, host: string): Promise<void> {
-    const before = this.#found.get(name) ?? [];
+    const previous = this.#recordsByName.get(name) ?? [];
     const [ipv4, ipv6] = await Promise.all([
       this.#resolver
         .resolve4(host)
@@ -72,10 +72,10 @@ export class Aliases {
         .catch((error: NodeJS.ErrnoException) => (isNoRecordError(error) ? [] : null)),
     ]);
     const records = [
-      ...(ipv4 ? recordsOf(name, types.A, ipv4) : before.filter(({ type }) => type === types.A)),
-      ...(ipv6 ? recordsOf(name, types.AAAA, ipv6) : before.filter(({ type }) => type === types.AAAA)),
+      ...(ipv4 ? recordsOf(name, types.A, ipv4) : previous.filter(({ type }) => type === types.A)),
+      ...(ipv6 ? recordsOf(name, types.AAAA, ipv6) : previous.filter(({ type }) => type === types.AAAA)),
     ];
-    if (records.length > 0) this.#found.set(name, records);
+    if (records.length > 0) this.#recordsByName.set(name, records);
   }
 }
 

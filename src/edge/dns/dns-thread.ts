@@ -122,10 +122,10 @@ function* respondOverTcp(message: string, address: string): Iterable<string> {
     if (response !== null) yield response;
     return;
   }
-  let before = { mac: verification.mac, isFollowing: false };
+  let tsigState = { mac: verification.mac, isFollowing: false };
   for (const part of zone.history.answer(query)) {
-    const signed = signMessage(part, verification.key, wallSeconds(), hmac, before);
-    before = { mac: signed.mac, isFollowing: true };
+    const signed = signMessage(part, verification.key, wallSeconds(), hmac, tsigState);
+    tsigState = { mac: signed.mac, isFollowing: true };
     yield signed.message;
   }
 }

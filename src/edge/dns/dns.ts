@@ -42,7 +42,7 @@ export class DnsServer {
   #hasListened = false;
   #table: RoutingTable | null = null;
   #restart: NodeJS.Timeout | null = null;
-  #counted: DnsCounts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
+  #lastCounts: DnsCounts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
   #isClosing = false;
   #withdrawn: readonly string[] = [];
   zones: readonly ZoneState[] = [];
@@ -61,10 +61,12 @@ export class DnsServer {
   }
 
   follow(table: RoutingTable): void {
-    const named = new Set(
+    const zoneServices = new Set(
       this.#options.zones.flatMap(({ names }) => Object.values(names).map(({ service }) => service)),
     );
-    const services = Object.fromEntries(Object.entries(table.services).filter(([name]) => named.has(name)));
+    const services = Object.fromEntries(
+      Object.entries(table.services).filter(([name]) => zoneServices.has(name)),
+    );
     this.#table = { ...table, stores: {}, services };
     this.#send({ kind: "table", table: this.#table });
   }
@@ -95,7 +97,7 @@ export class DnsServer {
       workerData: { ...this.#options, listen } satisfies DnsThreadOptions,
     });
     this.#worker = worker;
-    this.#counted = { answered: 0, refused: 0, malformed: 0, limited: 0 };
+    this.#lastCounts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
     worker.on("message", (message: FromDnsThread) => this.#onMessage(message));
     worker.on("error", (error) => logError(`the DNS thread exited: ${String(error)}`));
     worker.on("exit", () => this.#scheduleRestart());
@@ -144,8 +146,8 @@ export class DnsServer {
   #count(counts: DnsCounts): void {
     for (const [outcome, total] of Object.entries(counts) as [keyof DnsCounts, number][]) {
       const counter = this.#metrics.counter("holdfast_edge_dns_answers_total", { outcome });
-      counter.add(total - this.#counted[outcome]);
+      counter.add(total - this.#lastCounts[outcome]);
     }
-    this.#counted = counts;
+    this.#lastCounts = counts;
   }
 }

@@ -28,7 +28,7 @@ export interface DynamicUpdatesOptions {
   readonly names: readonly WireName[];
 }
 
-const exchangeWithinMs = 3000;
+const queryTimeoutMs = 3000;
 const concurrentQueriesMax = 16;
 /** Attempts per update. Other edges write the same zone, and the edge that loses a race checks again. */
 const roundsMax = 8;
@@ -86,11 +86,11 @@ export class DynamicUpdates implements UpdateTarget {
         (id) => writeQuestion(id, markNameOf(from.origin), types.TXT),
         false,
       );
-      const before = readMark(reply.answers);
-      const ahead = before === null ? -1 : compareMarks(before, mark);
-      if (0 < ahead || (ahead === 0 && !before?.isUnfinished && !force)) return;
+      const serverMark = readMark(reply.answers);
+      const comparison = serverMark === null ? -1 : compareMarks(serverMark, mark);
+      if (0 < comparison || (comparison === 0 && !serverMark?.isUnfinished && !force)) return;
       let code: number = updateCodes.ok;
-      for (const part of writeUpdates({ id: 0, zone, names, from, mark, before }))
+      for (const part of writeUpdates({ id: 0, zone, names, from, mark, before: serverMark }))
         if (code === updateCodes.ok) code = (await this.#exchange((id) => writeUpdate({ ...part, id }))).code;
       if (code === updateCodes.ok) return;
       if (code !== updateCodes.exists && code !== updateCodes.absent)
@@ -104,15 +104,15 @@ export class DynamicUpdates implements UpdateTarget {
     const { server, key } = this.#options;
     const id = this.#nextId++ & 0xffff;
     const { message, mac } = signMessage(write(id), key, Math.floor(Date.now() / 1000), hmac);
-    const from = this.server;
-    const response = await queryOverTcp(server, message, exchangeWithinMs).catch((error: Error) => {
-      throw new Error(`${from} does not answer: ${error.message}`, { cause: error });
+    const serverName = this.server;
+    const response = await queryOverTcp(server, message, queryTimeoutMs).catch((error: Error) => {
+      throw new Error(`${serverName} does not answer: ${error.message}`, { cause: error });
     });
     const reply = readReply(response);
-    if (reply === null || reply.id !== id) throw new Error(`the answer of ${from} cannot be read`);
+    if (reply === null || reply.id !== id) throw new Error(`the answer of ${serverName} cannot be read`);
     if (!requiresSignature) return reply;
     if (!reply.tsig || !hasValidSignature(response, reply.tsig, key, mac, hmac))
-      throw new Error(`${from} does not know the key, or its clock is wrong (code ${reply.code})`);
+      throw new Error(`${serverName} does not know the key, or its clock is wrong (code ${reply.code})`);
     return reply;
   }
 }

@@ -13,18 +13,21 @@ import type { DnsConfig } from "./dns-config.ts";
 type EdgeAddress = DnsConfig["entrances"][string][number];
 
 const everyMs = 1000;
-const withinMs = 900;
+const timeoutMs = 900;
 
 export class EdgeHealth {
   /** Region -> its edges, with the results of the checks. */
-  readonly #regions: ReadonlyMap<RegionName, { readonly at: EdgeAddress; window: Window }[]>;
+  readonly #regions: ReadonlyMap<RegionName, { readonly address: EdgeAddress; window: Window }[]>;
   readonly #onChange: (downRegions: ReadonlySet<RegionName>) => void;
   #lastReported = "";
 
   /** `onChange`: called with the regions whose edges are all down, whenever they change. */
   constructor(edges: DnsConfig["entrances"], onChange: (downRegions: ReadonlySet<RegionName>) => void) {
     this.#regions = new Map(
-      Object.entries(edges).map(([region, all]) => [region, all.map((at) => ({ at, window: emptyWindow }))]),
+      Object.entries(edges).map(([region, regionEdges]) => [
+        region,
+        regionEdges.map((address) => ({ address, window: emptyWindow })),
+      ]),
     );
     this.#onChange = onChange;
   }
@@ -36,11 +39,11 @@ export class EdgeHealth {
   async #checkAll(): Promise<void> {
     await Promise.all(
       [...this.#regions.values()].flat().map(async (edge) => {
-        edge.window = observe(edge.window, await acceptsClients(edge.at));
+        edge.window = observe(edge.window, await acceptsClients(edge.address));
       }),
     );
     const downRegions = [...this.#regions]
-      .filter(([, all]) => all.every(({ window }) => window.sight === "down"))
+      .filter(([, regionEdges]) => regionEdges.every(({ window }) => window.sight === "down"))
       .map(([region]) => region);
     if (downRegions.join() === this.#lastReported) return;
     this.#lastReported = downRegions.join();
@@ -57,7 +60,7 @@ function acceptsClients({ host, port, isPlain }: EdgeAddress): Promise<boolean> 
           finish(response.statusCode === 200);
         })
       : connect({ host, port }, () => finish(true));
-    const timer = setTimeout(() => finish(false), withinMs);
+    const timer = setTimeout(() => finish(false), timeoutMs);
     const finish = (isUp: boolean): void => {
       clearTimeout(timer);
       probe.destroy();

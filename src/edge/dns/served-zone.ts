@@ -79,7 +79,7 @@ export class ServedZone {
     const names = serviceNamesOf(this.config);
     const signingPeriod = signingPeriodAt(nowSeconds);
     try {
-      const before = this.#files;
+      const previous = this.#files;
       this.#files = {
         records: this.#readRecords(),
         signer: dnssec ? new ZoneSigner(readSigner(dnssec.keyFiles, signingPeriod)) : null,
@@ -98,7 +98,7 @@ export class ServedZone {
         ].map((target) => new Updater(target)),
         signingPeriod,
       };
-      for (const updater of before?.updaters ?? []) updater.close();
+      for (const updater of previous?.updaters ?? []) updater.close();
       this.#fileError = "";
     } catch (error) {
       this.#fileError = (error as Error).message;

@@ -19,7 +19,7 @@ const checkEveryMs = 30_000;
 
 export class Updater {
   readonly #target: UpdateTarget;
-  #wanted: { readonly zone: Zone; readonly mark: TableMark } | null = null;
+  #desired: { readonly zone: Zone; readonly mark: TableMark } | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isSyncing = false;
   #isClosed = false;
@@ -41,7 +41,7 @@ export class Updater {
   }
 
   follow(zone: Zone, mark: TableMark): void {
-    this.#wanted = { zone, mark };
+    this.#desired = { zone, mark };
     this.#failures = 0;
     this.#reconcile();
   }
@@ -51,7 +51,7 @@ export class Updater {
     this.#timer = null;
     if (this.#isSyncing) return;
     this.#isSyncing = true;
-    const wanted = this.#wanted;
+    const desired = this.#desired;
     this.#sync()
       .then(
         () => {
@@ -66,13 +66,13 @@ export class Updater {
       .finally(() => {
         this.#isSyncing = false;
         if (this.#isClosed) return;
-        if (this.#wanted !== wanted) return this.#reconcile();
+        if (this.#desired !== desired) return this.#reconcile();
         const pauseMs = Math.min(retryMaxMs, retryAfterMs * 2 ** this.#failures);
         this.#timer = setTimeout(() => this.#reconcile(), this.#failures > 0 ? pauseMs : checkEveryMs);
       });
   }
 
   async #sync(): Promise<void> {
-    if (this.#wanted) await this.#target.sync(this.#wanted.zone, this.#wanted.mark);
+    if (this.#desired) await this.#target.sync(this.#desired.zone, this.#desired.mark);
   }
 }

@@ -46,15 +46,15 @@ export class LinkMonitor {
     const sites = (table.sites ?? []).filter(({ region }) => region !== this.region);
     if (isSameJson(sites, this.sites)) return;
     this.sites = sites;
-    const before = this.#probes;
+    const previous = this.#probes;
     this.#probes = sites.flatMap(({ region, edges }) =>
       edges.map(
         (admin) =>
-          before.find((probe) => probe.region === region && isSameJson(probe.admin, admin)) ??
+          previous.find((probe) => probe.region === region && isSameJson(probe.admin, admin)) ??
           new LinkProbe({ region, admin }, this.#client),
       ),
     );
-    for (const probe of before) if (!this.#probes.includes(probe)) probe.close();
+    for (const probe of previous) if (!this.#probes.includes(probe)) probe.close();
     // `setImmediate` lets responses be read first that arrived while this process was busy.
     this.#timer ??= setInterval(() => setImmediate(() => this.#probeAll()), probeEveryMs).unref();
   }

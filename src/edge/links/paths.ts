@@ -38,11 +38,11 @@ export class Paths {
 
   update(view: PathsView, linkKey: string): void {
     this.#client.linkKey = linkKey;
-    const before = this.#view;
+    const previous = this.#view;
     this.#view = view;
     const now = monotonicNow();
     this.#silentSince = new Map(view.silent.map((region) => [region, this.silentSince(region) ?? now]));
-    if (!isSameJson([before.cut, before.detours], [view.cut, view.detours])) this.#notify();
+    if (!isSameJson([previous.cut, previous.detours], [view.cut, view.detours])) this.#notify();
   }
 
   hasDetourTo(region: string): boolean {

@@ -20,7 +20,7 @@ import { isUnreachable } from "./link-probe.ts";
 
 const everyMs: SpanMs = 1000;
 const turnCheckEveryMs: SpanMs = 50;
-const connectWithinMs: SpanMs = 900;
+const connectTimeoutMs: SpanMs = 900;
 const servingShape = z.object({ services: z.array(z.string()) });
 
 export interface WithdrawalOptions {
@@ -57,11 +57,11 @@ export class WithdrawalLoop {
 
   async #round(): Promise<void> {
     const beganAt = monotonicNow();
-    const before = this.current;
+    const previous = this.current;
     this.current = await this.#decide(beganAt);
     if (this.#isClosed) return;
     const { services, isRefusing } = this.current;
-    if (isRefusing !== before.isRefusing || services.join() !== before.services.join()) {
+    if (isRefusing !== previous.isRefusing || services.join() !== previous.services.join()) {
       logEvent({ event: "withdrawal-changed", services, isRefusing });
       this.#options.withdraw(services);
     }
@@ -74,8 +74,8 @@ export class WithdrawalLoop {
     const { monitor } = this.#options;
     const { isRefusing, isConfirmed } = this.current;
     const takesTurns = isRefusing && !isConfirmed;
-    const others = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
-    const areClosed = takesTurns ? !isTurnToListen(monitor.region, others, Date.now()) : isRefusing;
+    const otherRegions = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
+    const areClosed = takesTurns ? !isTurnToListen(monitor.region, otherRegions, Date.now()) : isRefusing;
     if (areClosed !== this.#areListenersClosed) this.#options.refuseClients(areClosed);
     this.#areListenersClosed = areClosed;
     clearTimeout(this.#turnTimer);
@@ -122,7 +122,7 @@ function isHostReachable({ host, port }: Address): Promise<boolean> {
       socket.destroy();
       resolve(isReachable);
     };
-    const socket = connect({ host, port, timeout: connectWithinMs })
+    const socket = connect({ host, port, timeout: connectTimeoutMs })
       .on("connect", () => finish(true))
       .on("timeout", () => finish(false))
       .on("error", (error) => finish(!isUnreachable(error)));

@@ -37,14 +37,14 @@ export interface ServingState {
 /** Merges the workers' states: sums the counts, and takes the worst of the values that each worker determines separately. */
 export function mergeStates(states: readonly ServingState[]): ServingState {
   const groupsOf = <T>(
-    of: (state: ServingState) => readonly T[],
-    key: (one: T) => string,
+    select: (state: ServingState) => readonly T[],
+    key: (item: T) => string,
   ): readonly T[][] => {
-    const groups = groupBy(states.flatMap(of), key);
+    const groups = groupBy(states.flatMap(select), key);
     return [...groups.values()];
   };
-  const sum = <T>(group: readonly T[], of: (one: T) => number) =>
-    group.reduce((total, one) => total + of(one), 0);
+  const sum = <T>(group: readonly T[], select: (item: T) => number) =>
+    group.reduce((total, item) => total + select(item), 0);
   return {
     held: sum(states, ({ held }) => held),
     writersFailing: [...new Set(states.flatMap(({ writersFailing }) => writersFailing))],
@@ -71,7 +71,7 @@ export function mergeStates(states: readonly ServingState[]): ServingState {
       ({ stores }) => stores,
       ({ name }) => name,
     ).map((group) => ({
-      ...group.reduce((oldest, one) => (one.epoch < oldest.epoch ? one : oldest)),
+      ...group.reduce((oldest, item) => (item.epoch < oldest.epoch ? item : oldest)),
       sessions: sum(group, ({ sessions }) => sessions),
     })),
     sqlTrouble: states.find((state) => state.sqlTrouble !== "")?.sqlTrouble ?? "",

@@ -3,7 +3,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { WorkerProcess } from "./worker-process.ts";
 
 /** Timeout for a worker's response. A shorter one would drop cancel requests on a busy host. */
-const respondsWithinMs: SpanMs = 3000;
+const responseTimeoutMs: SpanMs = 3000;
 
 /**
  * Resolves as soon as a worker has found the session, because a delayed request could cancel a later statement. The result
@@ -11,11 +11,11 @@ const respondsWithinMs: SpanMs = 3000;
  */
 export function findSession(
   workers: readonly WorkerProcess[],
-  query: (worker: WorkerProcess, withinMs: SpanMs) => Promise<unknown>,
+  query: (worker: WorkerProcess, timeoutMs: SpanMs) => Promise<unknown>,
 ): Promise<unknown> {
   return new Promise((resolve) => {
     const responses = workers.map(async (worker) => {
-      const found = await query(worker, respondsWithinMs);
+      const found = await query(worker, responseTimeoutMs);
       if (found) resolve(found);
       return found;
     });

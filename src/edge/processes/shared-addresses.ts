@@ -18,28 +18,28 @@ export async function bindableAddresses(
 ): Promise<SqlAddresses & { problems: string[] }> {
   const problems: string[] = [];
   const testServers: ReturnType<typeof createServer>[] = [];
-  const all = [...Object.values(next.tcp), ...Object.values(next.tcpReads).map(({ listen: at }) => at)];
-  const isRequested = (address: Address) => all.some((listener) => overlaps(listener, address));
+  const requested = [...Object.values(next.tcp), ...Object.values(next.tcpReads).map(({ listen: at }) => at)];
+  const isRequested = (address: Address) => requested.some((listener) => overlaps(listener, address));
   const choose = async <T>(
     before: Readonly<Record<string, T>>,
     after: typeof before,
-    at: (listener: T) => Address,
+    addressOf: (listener: T) => Address,
   ) => {
     const chosen: Record<string, T> = {};
     for (const [store, listener] of Object.entries(after)) {
       const old = before[store];
-      const isOpen = old !== undefined && isSame(at(old), at(listener));
+      const isOpen = old !== undefined && isSame(addressOf(old), addressOf(listener));
       const server = createServer((client) => client.destroy());
       try {
         if (!isOpen) {
-          await listen(server, at(listener), `data store ${store}`);
+          await listen(server, addressOf(listener), `data store ${store}`);
           testServers.push(server);
         }
         chosen[store] = listener;
       } catch (error) {
         problems.push((error as Error).message);
         // Two listeners may swap addresses, in which case both are closed first.
-        if (old !== undefined && !isRequested(at(old))) chosen[store] = old;
+        if (old !== undefined && !isRequested(addressOf(old))) chosen[store] = old;
       }
     }
     return chosen;
@@ -53,14 +53,14 @@ export async function bindableAddresses(
 /** Replaces port 0 by a free port, because workers that start later must listen on the same one. `chosen`: earlier choices. */
 export async function assignFreePorts(config: Config, chosen: Map<string, Address>): Promise<Config> {
   const testServers: ReturnType<typeof createServer>[] = [];
-  const assignPort = async (address: Address, what: string): Promise<Address> => {
+  const assignPort = async (address: Address, listenerName: string): Promise<Address> => {
     if (address.port !== 0) return address;
-    const before = chosen.get(what);
-    if (before) return before;
+    const assigned = chosen.get(listenerName);
+    if (assigned) return assigned;
     const server = createServer();
     testServers.push(server);
     const free = await listen(server, address, "any free port");
-    chosen.set(what, free);
+    chosen.set(listenerName, free);
     return free;
   };
   const http = config.http && (await assignPort(config.http, "http"));

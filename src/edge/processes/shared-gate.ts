@@ -33,16 +33,16 @@ type Args<M extends GateMethod> = Parameters<MemberGate[M]>;
 type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
 
 /** Less than the 500 ms that an agent waits for its gate. */
-const respondsWithinMs: SpanMs = 400;
+const responseTimeoutMs: SpanMs = 400;
 /** Longer than a gate needs to prepare session moves, and shorter than the agent's timeout. */
-const preparesWithinMs: SpanMs = 8000;
+const prepareTimeoutMs: SpanMs = 8000;
 
 export class SharedGate implements GateControl {
   readonly config: GateConfig;
   listensAt: Address | null = null;
   onLogin: GateControl["onLogin"] = null;
   /** Has no listener and no sessions. It gets the same orders as the workers' gates, and so has their state. */
-  readonly #model: MemberGate;
+  readonly #mirror: MemberGate;
   readonly #workers: () => readonly WorkerProcess[];
   /** Resolves once the port could be bound. Until then, a stopped worker of an earlier main process may hold it and have sessions. */
   readonly #hasPort = deferred<void>();
@@ -53,12 +53,12 @@ export class SharedGate implements GateControl {
   constructor(config: GateConfig, metrics: Metrics, workers: () => readonly WorkerProcess[]) {
     this.config = config;
     this.#workers = workers;
-    this.#model = new MemberGate(config, metrics);
-    this.#model.onLogin = (epoch) => this.onLogin?.(epoch);
+    this.#mirror = new MemberGate(config, metrics);
+    this.#mirror.onLogin = (epoch) => this.onLogin?.(epoch);
   }
 
   get state(): GateControl["state"] {
-    return this.#model.state;
+    return this.#mirror.state;
   }
 
   /** Tries the address first: a worker that cannot listen exits. */
@@ -76,22 +76,22 @@ export class SharedGate implements GateControl {
   async openIn(worker: WorkerProcess): Promise<void> {
     if (this.listensAt === null) return;
     const config = { ...this.config, listen: this.listensAt };
-    worker.send({ kind: "gate-add", config, orders: this.#model.orders });
-    await worker.callGate({ member: config.member, method: "listen", args: [] }, preparesWithinMs);
+    worker.send({ kind: "gate-add", config, orders: this.#mirror.orders });
+    await worker.callGate({ member: config.member, method: "listen", args: [] }, prepareTimeoutMs);
   }
 
   async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
     // Send to the workers first, because `onLogin` sends clients to their gates.
     if (isRenewal(this.state, command, monotonicNow())) this.#broadcast("order", [command, lostRegions]);
     else this.#applied = this.#enforce("order", [command, lostRegions]);
-    const refusal = this.#model.order(command);
+    const refusal = this.#mirror.order(command);
     await this.#applied;
     return refusal;
   }
 
   async orderReaders(order: ReadersOrder): Promise<string> {
     const [refusal] = await Promise.all([
-      this.#model.orderReaders(order),
+      this.#mirror.orderReaders(order),
       this.#enforce("orderReaders", [order]),
     ]);
     return refusal;
@@ -100,44 +100,44 @@ export class SharedGate implements GateControl {
   /** A worker gets this before the table, so confirming the table confirms this too (WORKER-1). */
   follow(epoch: Epoch, isChanging: boolean): void {
     this.#broadcast("follow", [epoch, isChanging]);
-    this.#model.follow(epoch, isChanging);
+    this.#mirror.follow(epoch, isChanging);
   }
 
   /** A worker that does not respond counts as a busy session. */
   async drain(waitMs: SpanMs): Promise<number> {
-    void this.#model.drain(0);
-    return sum(await this.#callAll("drain", [waitMs], waitMs + respondsWithinMs), (busy) => busy ?? 1);
+    void this.#mirror.drain(0);
+    return sum(await this.#callAll("drain", [waitMs], waitMs + responseTimeoutMs), (busy) => busy ?? 1);
   }
 
   async prepareMoves(next: NextPrimary): Promise<number> {
-    return sum(await this.#callAll("prepareMoves", [next], preparesWithinMs), (prepared) => prepared ?? 0);
+    return sum(await this.#callAll("prepareMoves", [next], prepareTimeoutMs), (prepared) => prepared ?? 0);
   }
 
   async counts(): Promise<GateCounts> {
-    const all = await this.#callAll("counts", [], respondsWithinMs);
-    const total = (name: keyof GateCounts) => sum(all, (one) => one?.[name] ?? 0);
+    const all = await this.#callAll("counts", [], responseTimeoutMs);
+    const total = (name: keyof GateCounts) => sum(all, (item) => item?.[name] ?? 0);
     return { sessions: total("sessions"), busy: total("busy"), readers: total("readers") };
   }
 
   async sessions(): Promise<readonly SessionInfo[]> {
-    return (await this.#callAll("sessions", [], respondsWithinMs)).flatMap((some) => some ?? []);
+    return (await this.#callAll("sessions", [], responseTimeoutMs)).flatMap((sessions) => sessions ?? []);
   }
 
-  share(from: WorkerProcess, news: GateUpdate): void {
-    this.#broadcast("learn", [news], from);
+  share(from: WorkerProcess, update: GateUpdate): void {
+    this.#broadcast("learn", [update], from);
   }
 
   /** SHAREDGATE-3. Resolves with the cancel request to forward, or null if it must be dropped. */
   async redirect(request: Buffer): Promise<Buffer | null> {
     const call = { member: this.config.member, method: "cancel", args: [request] } as const;
-    const found = await findSession(this.#workers(), (worker, withinMs) => worker.callGate(call, withinMs));
+    const found = await findSession(this.#workers(), (worker, timeoutMs) => worker.callGate(call, timeoutMs));
     return found === undefined ? null : ((found as Buffer | null) ?? request);
   }
 
   async close(): Promise<void> {
     const wasOpen = this.listensAt !== null;
     this.listensAt = null;
-    await this.#model.close();
+    await this.#mirror.close();
     if (wasOpen) await this.#enforce("close", []);
   }
 
@@ -148,10 +148,10 @@ export class SharedGate implements GateControl {
   }
 
   /** Calls every worker. A worker's result is undefined if it has not responded. */
-  #callAll<M extends GateMethod>(method: M, args: Args<M>, withinMs: SpanMs) {
+  #callAll<M extends GateMethod>(method: M, args: Args<M>, timeoutMs: SpanMs) {
     const call = { member: this.config.member, method, args };
     return Promise.all(
-      this.#workers().map((worker) => worker.callGate(call, withinMs) as Promise<Result<M> | undefined>),
+      this.#workers().map((worker) => worker.callGate(call, timeoutMs) as Promise<Result<M> | undefined>),
     );
   }
 
@@ -162,6 +162,6 @@ export class SharedGate implements GateControl {
   }
 }
 
-function sum<T>(all: readonly T[], count: (one: T) => number): number {
-  return all.reduce((total, one) => total + count(one), 0);
+function sum<T>(all: readonly T[], count: (item: T) => number): number {
+  return all.reduce((total, item) => total + count(item), 0);
 }

@@ -30,10 +30,10 @@ export class WorkerProcess {
   readonly pid: number;
   readonly startedAt: number;
   readonly #worker: Worker;
-  readonly #waiting = new Map<number, (value?: unknown) => void>();
+  readonly #pendingRequests = new Map<number, (value?: unknown) => void>();
   /** Gate orders that it has not confirmed, oldest first, each with the number of checks since it was sent. */
   readonly #unconfirmed = new Set<{ checks: number }>();
-  #ids = 0;
+  #lastRequestId = 0;
   #silentChecks = 0;
   /**
    * The sequence number of the newest table that the worker uses. It is 0 if the worker has no table, and null if the
@@ -58,8 +58,8 @@ export class WorkerProcess {
     const finishIfExited = (): void => {
       if (exitReason === "" || !isDisconnected || this.hasExited) return;
       this.hasExited = true;
-      for (const settle of this.#waiting.values()) settle();
-      this.#waiting.clear();
+      for (const settle of this.#pendingRequests.values()) settle();
+      this.#pendingRequests.clear();
       owner.exited(this, exitReason);
     };
     worker.on("error", ({ message }) => {
@@ -95,23 +95,23 @@ export class WorkerProcess {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
-  /** Resolves when the worker has responded, or after `withinMs`. */
-  async request(kind: "tell" | "reload", withinMs: number): Promise<void> {
-    if (this.isListening) await this.#request((id) => ({ kind, id }), withinMs);
+  /** Resolves when the worker has responded, or after `timeoutMs`. */
+  async request(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
+    if (this.isListening) await this.#request((id) => ({ kind, id }), timeoutMs);
   }
 
   /** Resolves with undefined on timeout. */
-  callGate(call: GateCall, withinMs: number): Promise<unknown> {
-    return this.#request((id) => ({ kind: "gate-call", id, ...call }), withinMs);
+  callGate(call: GateCall, timeoutMs: number): Promise<unknown> {
+    return this.#request((id) => ({ kind: "gate-call", id, ...call }), timeoutMs);
   }
 
   /** Resolves with a `CancelTarget`, with null if the worker has no such session, or with undefined on timeout. */
-  cancel(request: Buffer, withinMs: number): Promise<unknown> {
-    return this.#request((id) => ({ kind: "cancel", id, request }), withinMs);
+  cancel(request: Buffer, timeoutMs: number): Promise<unknown> {
+    return this.#request((id) => ({ kind: "cancel", id, request }), timeoutMs);
   }
 
-  async checkServices(withinMs: number): Promise<readonly ServiceCheck[]> {
-    const checks = await this.#request((id) => ({ kind: "check-services", id }), withinMs);
+  async checkServices(timeoutMs: number): Promise<readonly ServiceCheck[]> {
+    const checks = await this.#request((id) => ({ kind: "check-services", id }), timeoutMs);
     return (checks as readonly ServiceCheck[] | undefined) ?? [];
   }
 
@@ -125,18 +125,18 @@ export class WorkerProcess {
 
   #request(
     message: (id: number) => ToWorker | ToGates | CancelMessage,
-    withinMs: number | null,
+    timeoutMs: number | null,
   ): Promise<unknown> {
     if (this.hasExited) return Promise.resolve();
-    const id = ++this.#ids;
+    const id = ++this.#lastRequestId;
     return new Promise((resolve) => {
       const settle = (value?: unknown): void => {
         clearTimeout(timer);
-        this.#waiting.delete(id);
+        this.#pendingRequests.delete(id);
         resolve(value);
       };
-      const timer = withinMs === null ? undefined : setTimeout(settle, withinMs);
-      this.#waiting.set(id, settle);
+      const timer = timeoutMs === null ? undefined : setTimeout(settle, timeoutMs);
+      this.#pendingRequests.set(id, settle);
       this.send(message(id));
     });
   }
@@ -161,13 +161,13 @@ export class WorkerProcess {
         return owner.tableApplied(this);
       case "told":
         this.lastReport = message.told;
-        if (message.id !== null) this.#waiting.get(message.id)?.();
+        if (message.id !== null) this.#pendingRequests.get(message.id)?.();
         return;
       case "reloaded":
-        this.#waiting.get(message.id)?.();
+        this.#pendingRequests.get(message.id)?.();
         return;
       case "result":
-        return this.#waiting.get(message.id)?.(message.value);
+        return this.#pendingRequests.get(message.id)?.(message.value);
       case "gate-news":
       case "find-session":
         return owner.relayToSiblings(this, message);

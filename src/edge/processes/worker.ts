@@ -148,12 +148,12 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
   }, loadReportEveryMs).unref();
 }
 
-async function applyTable({ bytes, order }: SequencedTable): Promise<void> {
-  const read = await tableLoader.read(bytes);
-  if (read.kind === "misfit") throw new Error(`the first process sent an invalid table: ${read.because}`);
-  read.adopt();
-  serving?.follow(read.signed.table);
-  send({ kind: "goes-by", order });
+async function applyTable({ bytes, order: sequence }: SequencedTable): Promise<void> {
+  const loaded = await tableLoader.read(bytes);
+  if (loaded.kind === "misfit") throw new Error(`the first process sent an invalid table: ${loaded.because}`);
+  loaded.adopt();
+  serving?.follow(loaded.signed.table);
+  send({ kind: "goes-by", order: sequence });
 }
 
 function createReport(): WorkerReport {

@@ -59,8 +59,8 @@ const tableConfirmTimeoutMs = 1000;
 const killLaggingAfterMs = 3000;
 /** Timeout for a worker to report metrics and state. After it, the worker's previous report is used. */
 const reportTimeoutMs = 500;
-const checkedWithinMs = 3000;
-const reloadedWithinMs = 5000;
+const serviceCheckTimeoutMs = 3000;
+const reloadTimeoutMs = 5000;
 /** WORKER-4. */
 const checkEveryMs = 1000;
 const silentChecksMax = 10;
@@ -88,7 +88,7 @@ export interface WorkersOptions {
 export class Workers implements Frontend, WorkerOwner {
   readonly #processes: number;
   readonly #trust: LiveTrust;
-  readonly #lines: LineSink | null;
+  readonly #accessLog: LineSink | null;
   readonly #metrics: Metrics;
   readonly #sum = new MetricsSum();
   readonly #running = new Map<number, WorkerProcess>();
@@ -118,7 +118,7 @@ export class Workers implements Frontend, WorkerOwner {
     this.#config = config;
     this.#processes = processes;
     this.#metrics = metrics;
-    this.#lines = lines;
+    this.#accessLog = lines;
     this.#failures = Array.from({ length: processes }, () => 0);
     metrics.gauge("holdfast_edge_processes", {}, () => this.serving.length);
     metrics.counter("holdfast_edge_process_restarts_total");
@@ -159,11 +159,11 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   follow(table: RoutingTable, bytes: Uint8Array): void {
-    const order = this.#newestSequence + 1;
-    this.#table = { bytes, order };
-    this.#tables.set(order, table);
-    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, order });
-    this.#killIfLagging(order);
+    const sequence = this.#newestSequence + 1;
+    this.#table = { bytes, order: sequence };
+    this.#tables.set(sequence, table);
+    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, order: sequence });
+    this.#killIfLagging(sequence);
   }
 
   /** Sent without confirmation. A worker that receives it too late follows the routing table. */
@@ -183,7 +183,7 @@ export class Workers implements Frontend, WorkerOwner {
 
   async checkServices(): Promise<readonly ServiceCheck[]> {
     const checks = await Promise.all(
-      this.#initialized.map((worker) => worker.checkServices(checkedWithinMs)),
+      this.#initialized.map((worker) => worker.checkServices(serviceCheckTimeoutMs)),
     );
     return mergeChecks(checks.flat());
   }
@@ -209,7 +209,7 @@ export class Workers implements Frontend, WorkerOwner {
     this.#config = { ...this.#config, tcp, tcpReads };
     for (const worker of this.#initialized) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker responds only after it has applied the change.
-    await this.#requestAll("tell", reloadedWithinMs);
+    await this.#requestAll("tell", reloadTimeoutMs);
     return [...problems, this.#mergedState().sqlTrouble].filter((problem) => problem !== "").join("; ");
   }
 
@@ -224,11 +224,11 @@ export class Workers implements Frontend, WorkerOwner {
 
   /** The oldest table that any worker uses. */
   get served(): RoutingTable | null {
-    const orders = [...this.#running.values()].map(
+    const sequences = [...this.#running.values()].map(
       ({ tableSequence }) => tableSequence ?? this.#newestSequence,
     );
-    const oldest = Math.min(this.#newestSequence, ...orders);
-    for (const order of this.#tables.keys()) if (order < oldest) this.#tables.delete(order);
+    const oldest = Math.min(this.#newestSequence, ...sequences);
+    for (const sequence of this.#tables.keys()) if (sequence < oldest) this.#tables.delete(sequence);
     return this.#tables.get(oldest) ?? null;
   }
 
@@ -256,7 +256,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   async reload(): Promise<void> {
-    await this.#requestAll("reload", reloadedWithinMs);
+    await this.#requestAll("reload", reloadTimeoutMs);
   }
 
   async close(): Promise<void> {
@@ -323,13 +323,13 @@ export class Workers implements Frontend, WorkerOwner {
     const { id, member, request } = message;
     const found =
       member === null
-        ? findSession(this.#initialized, (other, withinMs) => other.cancel(request, withinMs))
+        ? findSession(this.#initialized, (other, timeoutMs) => other.cancel(request, timeoutMs))
         : this.#gates.get(member)?.redirect(request);
     void found?.then((value) => worker.send({ kind: "found", id, value: value ?? null }));
   }
 
   lines(text: string, lines: number): void {
-    this.#lines?.push(text, lines);
+    this.#accessLog?.push(text, lines);
   }
 
   exited(worker: WorkerProcess, exitReason: string): void {
@@ -384,12 +384,12 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   /** WORKER-1. Kills the workers that lag now and still do after `killLaggingAfterMs`. */
-  #killIfLagging(order: number): void {
-    const lagging = [...this.#running.values()].filter((worker) => lags(worker, order));
+  #killIfLagging(sequence: number): void {
+    const lagging = [...this.#running.values()].filter((worker) => lags(worker, sequence));
     if (lagging.length === 0) return;
     setTimeout(() => {
       for (const worker of lagging) {
-        if (worker.hasExited || !lags(worker, order)) continue;
+        if (worker.hasExited || !lags(worker, sequence)) continue;
         this.#kill(worker, `did not confirm the newest routing table within ${killLaggingAfterMs} ms`);
       }
     }, killLaggingAfterMs).unref();
@@ -409,8 +409,8 @@ export class Workers implements Frontend, WorkerOwner {
     worker.kill();
   }
 
-  async #requestAll(kind: "tell" | "reload", withinMs: number): Promise<void> {
-    await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, withinMs)));
+  async #requestAll(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
+    await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, timeoutMs)));
   }
 
   #describe({ index, pid }: WorkerProcess): string {
@@ -419,8 +419,8 @@ export class Workers implements Frontend, WorkerOwner {
 }
 
 /** A worker without `begin` does not lag, because it serves no clients. */
-function lags({ tableSequence }: WorkerProcess, order: number): boolean {
-  return tableSequence !== null && tableSequence < order;
+function lags({ tableSequence }: WorkerProcess, sequence: number): boolean {
+  return tableSequence !== null && tableSequence < sequence;
 }
 
 function errorOf({ name, message }: WorkerFailure): Error {

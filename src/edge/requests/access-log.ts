@@ -102,7 +102,7 @@ export class AccessLog {
   #host: string | null = null;
   #hostText = ',"host":null';
   #second = -1;
-  #text = "";
+  #timestampPrefix = "";
 
   /** `query`: also log query strings, which contain user input and sometimes tokens. */
   constructor(region: string, query: boolean, networks: TrustedNetworks, sink: LineSink) {
@@ -117,8 +117,8 @@ export class AccessLog {
   }
 
   serviceFields(service: string, table: LoggedTable, trafficClass: LoggedClass): string {
-    const known = this.#serviceFieldCache.get(trafficClass);
-    if (known?.table === table) return known.text;
+    const cached = this.#serviceFieldCache.get(trafficClass);
+    if (cached?.table === table) return cached.text;
     const { generation, epoch } = table;
     const text = `,"service":${quoted(service)},"generation":${generation},"epoch":${epoch},"class":${quoted(trafficClass.name)},"priority":${quoted(trafficClass.priority)}`;
     this.#serviceFieldCache.set(trafficClass, { table, text });
@@ -140,9 +140,9 @@ export class AccessLog {
     const second = Math.floor(now / 1000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#text = new Date(now).toISOString().slice(0, 20);
+      this.#timestampPrefix = new Date(now).toISOString().slice(0, 20);
     }
-    return this.#text + thousandths[now % 1000];
+    return this.#timestampPrefix + thousandths[now % 1000];
   }
 }
 

@@ -9,19 +9,19 @@ import type { OutgoingRequest } from "./outgoing-request.ts";
 export class CachedResponse {
   readonly #scope: ExchangeScope;
   readonly #outgoing: OutgoingRequest;
-  readonly #since: number;
+  readonly #invalidationsAtStart: number;
   /** The cached response that the service is asked to revalidate. */
   #validating: CacheEntry | null = null;
 
   constructor(scope: ExchangeScope, outgoing: OutgoingRequest) {
     this.#scope = scope;
     this.#outgoing = outgoing;
-    this.#since = scope.context.cache.invalidations;
+    this.#invalidationsAtStart = scope.context.cache.invalidations;
   }
 
   get request(): CacheRequest {
     const { method, path, headers } = this.#outgoing.base;
-    return { service: this.#scope.plan.name, method, path, headers, since: this.#since };
+    return { service: this.#scope.plan.name, method, path, headers, since: this.#invalidationsAtStart };
   }
 
   /** Whether a complete response to this request is stored in the cache. */
@@ -37,12 +37,12 @@ export class CachedResponse {
   }
 
   /** Returns a fresh cached response. For a stale one, adds conditional headers so that the service can revalidate it. */
-  reuse(allowed: AllowedRegions | null): Extract<CacheLookup, { kind: "answer" }> | null {
+  reuse(allowed: AllowedRegions | null): Extract<CacheLookup, { kind: "hit" }> | null {
     if (this.#staleMaxMs <= 0 || !isPlainRead(this.#scope.request)) return null;
     const reused = this.#scope.context.cache.reuse(this.request);
     // EXCHANGE-4 in `exchange.ts`.
     if (reused === null || allowed?.has(reused.region) === false) return null;
-    if (reused.kind === "answer") return reused;
+    if (reused.kind === "hit") return reused;
     this.#validating = reused.entry;
     this.#outgoing.add(reused.conditions);
     return null;

@@ -21,7 +21,7 @@ export type ServingStatus =
 
 /** Results are cached for this long, because any client can request the endpoint. */
 const resultTtlMs: SpanMs = 500;
-const checkWithinMs: SpanMs = 1000;
+const checkTimeoutMs: SpanMs = 1000;
 /** Limits on the services checked when the request names none, and on the targets checked per service. */
 const servicesMax = 5;
 const targetsMax = 3;
@@ -46,12 +46,12 @@ export class ServingCheck {
   /** If `service` is null, one working service is enough, so that a service that is down everywhere does not withdraw all edges. */
   async check(service: string | null): Promise<ServingStatus> {
     if (!this.#plans.hasTable) return "no-table";
-    const named = [...this.#plans.all].filter(({ name }) => service === null || name === service);
-    const [first] = named;
+    const matching = [...this.#plans.all].filter(({ name }) => service === null || name === service);
+    const [first] = matching;
     if (first === undefined) return "unknown-service";
     const state = first.table.regions[this.#ownRegion] ?? "active";
     if (state !== "active" && state !== "standby") return "region-drained";
-    const enabled = named.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
+    const enabled = matching.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
     const results = await Promise.all(enabled.map((plan) => this.#resultOf(plan)));
     return results.includes("ok") ? "ok" : (results[0] ?? "service-off");
   }
@@ -71,8 +71,8 @@ export class ServingCheck {
   }
 
   #resultOf(plan: ServicePlan): Promise<ServingStatus> {
-    const known = this.#results.get(plan);
-    if (known && monotonicNow() < known.until) return known.result;
+    const cached = this.#results.get(plan);
+    if (cached && monotonicNow() < cached.until) return cached.result;
     const entry = { result: this.#checkNow(plan), until: Number.POSITIVE_INFINITY };
     this.#results.set(plan, entry);
     return entry.result.finally(() => {
@@ -84,7 +84,7 @@ export class ServingCheck {
     if (route.mode === "static") return "ok";
     const stores = route.mode === "rw" ? route.dataStores : [];
     const targets = picker.ordered.slice(0, targetsMax).map(async (upstream) => {
-      if (!(await upstream.passesCheck(checkWithinMs)))
+      if (!(await upstream.passesCheck(checkTimeoutMs)))
         throw new Error(`${upstream.url} fails its health check`);
     });
     const anyTarget = Promise.any(targets).then(

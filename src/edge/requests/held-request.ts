@@ -22,9 +22,9 @@ export class HeldRequest {
   readonly #onResume: (refusal: Problem | null) => void;
   #isCounted = false;
   /** The reason of the last pause, and the number of pauses in a row for that reason. */
-  #because = "";
+  #lastReason = "";
   #pausesForReason = 0;
-  #waiting: HoldHandle | null = null;
+  #handle: HoldHandle | null = null;
 
   /** `onResume` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
   constructor(
@@ -50,8 +50,8 @@ export class HeldRequest {
     const rules = plan.rulesSince(arrivedAt);
     const holdMaxCount = holdQueue.slotsOf(rules.holdMaxCount);
     if (holdMaxCount <= holdQueue.held) holdQueue.evictBelow(priority);
-    if (because !== this.#because) this.#pausesForReason = 0;
-    this.#because = because;
+    if (because !== this.#lastReason) this.#pausesForReason = 0;
+    this.#lastReason = because;
     const pauses = this.#pausesForReason++;
     const decision = decideHold(
       { ...rules, holdMaxCount, holdMaxMs: Math.min(rules.holdMaxMs, atMostMs) },
@@ -65,12 +65,12 @@ export class HeldRequest {
     this.#isCounted = true;
     const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(plan, arrivedAt)));
     const resume = () => {
-      this.#waiting = null;
+      this.#handle = null;
       this.#accounting.heldMs += monotonicNow() - now;
       this.#onResume(null);
     };
-    this.#waiting = holdQueue.wait(priority, pauseMs, resume, () => {
-      this.#waiting = null;
+    this.#handle = holdQueue.wait(priority, pauseMs, resume, () => {
+      this.#handle = null;
       this.#onResume(unavailable("HOLDFAST_SHED", "a more important request took its place in the queue"));
     });
     return null;
@@ -78,6 +78,6 @@ export class HeldRequest {
 
   /** Leaves the queue; `onResume` is not called. */
   leave(): void {
-    this.#waiting?.leave();
+    this.#handle?.leave();
   }
 }

@@ -36,7 +36,7 @@ export class HttpProxy implements RequestHandler {
   /** null if span export is disabled. */
   spans: RequestSpans | null = null;
   readonly #idPrefix = randomUUID().slice(0, 18);
-  #ids = 0;
+  #requestCount = 0;
 
   constructor(plans: ServicePlans, context: ExchangeContext, serving: ServingCheck, options: ProxyOptions) {
     this.#serving = serving;
@@ -52,7 +52,7 @@ export class HttpProxy implements RequestHandler {
       this.#serveHealthEndpoint(path, responder);
       return;
     }
-    const requestId = head.requestId ?? `${this.#idPrefix}-${(this.#ids++).toString(36)}`;
+    const requestId = head.requestId ?? `${this.#idPrefix}-${(this.#requestCount++).toString(36)}`;
     const record = this.log === null ? null : this.#record(this.log, head, responder, requestId);
     if (this.challenges !== null && responder.peer.scheme === "http") {
       const keyAuthorization = this.challenges.keyAuthorization(head.host, path);
@@ -98,8 +98,8 @@ export class HttpProxy implements RequestHandler {
     const safe = kind === "read-only" || isSafe(method);
     const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
-    const plain = { method, path, headers, body, bodyLength, isAtMostOnce: !idempotent, webSocketKey };
-    const upstream = call === null ? plain : { ...plain, isCall: true, call: call.body };
+    const httpRequest = { method, path, headers, body, bodyLength, isAtMostOnce: !idempotent, webSocketKey };
+    const upstream = call === null ? httpRequest : { ...httpRequest, isCall: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
     const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
     new Exchange(this.#context, plan, request, responder).proceed();

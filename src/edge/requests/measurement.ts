@@ -23,11 +23,11 @@ export class Measurement {
   #region: string | null = null;
   /** The upstream of the measured try. It is set even while a canary suspends the comparison of regions. */
   #upstream: Upstream | null = null;
-  #since = 0;
+  #startedAt = 0;
   #uploadedAt = 0;
   /** The upstream whose response has counted as a success. */
-  #succeeded: Upstream | null = null;
-  #key: number | null = null;
+  #succeededUpstream: Upstream | null = null;
+  #affinityHash: number | null = null;
   #sample: OpenSample | null = null;
   #wasOverdue = false;
   #hasResponse = false;
@@ -45,28 +45,32 @@ export class Measurement {
   begin(chosen: Upstream, picker: TargetPicker, key: number | null, isPinned: boolean): Upstream {
     const { plan, request } = this.#scope;
     if (request.call === null && isStream(request)) this.#awaitUpload(request.upstream.body as Readable);
-    this.#since = monotonicNow();
+    this.#startedAt = monotonicNow();
     this.#upstream = chosen;
-    this.#key = key;
+    this.#affinityHash = key;
     // A canary is judged by its plan.
     if (plan.versions !== null) return chosen;
     this.#region = chosen.region;
     this.#forwarding = plan.forwarding;
-    const isCalm = !plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#since);
-    if (isCalm && this.#forwarding === null) return chosen;
+    const needsNoComparison = !plan.isDrainedInPart && !plan.sampler.isSuspicious(this.#startedAt);
+    if (needsNoComparison && this.#forwarding === null) return chosen;
     // A WebSocket would stay in the other region.
     if (isPinned || request.upstream.webSocketKey) return chosen;
-    if (this.#scope.context.outages.hadOutageSince(plan.route.dataStores, this.#since)) return chosen;
-    if (isCalm) return this.#sampleForwarding(chosen, picker);
-    const isByChance = picker.spreadsOverRegions(key !== null);
-    const other =
-      isByChance || key !== null
+    if (this.#scope.context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt)) return chosen;
+    if (needsNoComparison) return this.#sampleForwarding(chosen, picker);
+    const isSpreadOverRegions = picker.spreadsOverRegions(key !== null);
+    const alternative =
+      isSpreadOverRegions || key !== null
         ? null
         : this.#unlessSilent(alternativeTo(chosen, picker, this.#scope.class.priority));
-    const placement = { region: chosen.region, alternative: other?.region ?? null, isByChance };
-    this.#sample = plan.sampler.place(this.#origin(), placement, this.#since);
+    const placement = {
+      region: chosen.region,
+      alternative: alternative?.region ?? null,
+      isByChance: isSpreadOverRegions,
+    };
+    this.#sample = plan.sampler.place(this.#origin(), placement, this.#startedAt);
     this.#region = this.#sample?.region ?? chosen.region;
-    this.#upstream = other?.region === this.#region ? other : chosen;
+    this.#upstream = alternative?.region === this.#region ? alternative : chosen;
     return this.#upstream;
   }
 
@@ -81,10 +85,13 @@ export class Measurement {
   /** The response broke off in its body. Its sample becomes a failure; the totals keep the success of its head, and gain a failure. */
   broken(): void {
     const { context, plan } = this.#scope;
-    if (this.#succeeded === null || breakCountsForMs < this.#tookMs(monotonicNow())) return;
-    this.#upstream = this.#succeeded;
-    this.#region = plan.versions === null ? this.#succeeded.region : null;
-    this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(plan.route.dataStores, this.#since));
+    if (this.#succeededUpstream === null || breakCountsForMs < this.#tookMs(monotonicNow())) return;
+    this.#upstream = this.#succeededUpstream;
+    this.#region = plan.versions === null ? this.#succeededUpstream.region : null;
+    this.failed(
+      { kind: "no-answer" },
+      context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt),
+    );
   }
 
   /** Bounds the wait of a user whose request is a sample. The value is null if the wait needs no bound. */
@@ -93,14 +100,17 @@ export class Measurement {
   }
 
   #sampleForwarding(chosen: Upstream, picker: TargetPicker): Upstream {
-    const other = this.#forwarding?.sample(chosen, isPlainRead(this.#scope.request), this.#since, (region) =>
-      this.#unlessSilent(picker.chooseIn(region, [], this.#scope.class.priority)),
+    const alternative = this.#forwarding?.sample(
+      chosen,
+      isPlainRead(this.#scope.request),
+      this.#startedAt,
+      (region) => this.#unlessSilent(picker.chooseIn(region, [], this.#scope.class.priority)),
     );
-    if (!other) return chosen;
+    if (!alternative) return chosen;
     this.#isForwardingSample = true;
-    this.#region = other.region;
-    this.#upstream = other;
-    return other;
+    this.#region = alternative.region;
+    this.#upstream = alternative;
+    return alternative;
   }
 
   #unlessSilent(upstream: Upstream | null): Upstream | null {
@@ -136,7 +146,7 @@ export class Measurement {
     this.timedOut();
     const { context, plan } = this.#scope;
     const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
-    this.#end("open", hasHung && !context.outages.hadOutageSince(plan.route.dataStores, this.#since));
+    this.#end("open", hasHung && !context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt));
   }
 
   /** `isUnserved`: see `ResponseTotals`. */
@@ -145,7 +155,7 @@ export class Measurement {
     const upstream = this.#upstream;
     if (upstream === null) return;
     this.#region = this.#upstream = null;
-    if (outcome === "ok") this.#succeeded = upstream;
+    if (outcome === "ok") this.#succeededUpstream = upstream;
     const now = monotonicNow();
     const tookMs = this.#tookMs(now);
     if (this.#sample !== null) Object.assign(this.#sample, { outcome, tookMs });
@@ -163,13 +173,13 @@ export class Measurement {
         now,
       );
     // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
-    plan.outliers?.count(upstream, isFailed || isUnserved, this.#key, now);
+    plan.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now);
   }
 
   #tookMs(now: number): number {
     return Math.max(
       0,
-      (this.headAt ?? now) - waitsSince(this.#scope.request, Math.max(this.#since, this.#uploadedAt)),
+      (this.headAt ?? now) - waitsSince(this.#scope.request, Math.max(this.#startedAt, this.#uploadedAt)),
     );
   }
 
@@ -177,7 +187,7 @@ export class Measurement {
     const { upstream, client } = this.#scope.request;
     return {
       route: hashOf(requestKindOf(upstream.method, upstream.path)),
-      client: this.#key ?? hashOf(client),
+      client: this.#affinityHash ?? hashOf(client),
     };
   };
 }

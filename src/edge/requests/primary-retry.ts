@@ -31,20 +31,20 @@ export function mayRetryForPrimary(
 export function waitsForPrimary({ context, plan }: ExchangeScope): boolean {
   const { dataStores, rules } = plan.route;
   if (!context.writers.isFailing(dataStores)) return false;
-  const outForMs = context.outages.outageMs(dataStores);
+  const outageMs = context.outages.outageMs(dataStores);
   const isEvacuated =
     plan.table.drains?.[drainName({ region: plan.sampler.ownRegion, service: plan.name })] !== undefined;
-  return !isEvacuated || outForMs <= rules.holdMaxMs / 2;
+  return !isEvacuated || outageMs <= rules.holdMaxMs / 2;
 }
 
 /** Whether the service's SQL sessions are waiting for the next primary, or have only just continued there. */
 export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
   const { context, plan } = scope;
   const { dataStores, rules } = plan.route;
-  const continued = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
-  context.writers.suspect(continued);
-  if (context.writers.isFailing(continued)) return waitsForPrimary(scope);
-  return context.outages.hadOutageSince(continued, monotonicNow() - rules.tryTimeoutMs);
+  const storesWithContinuity = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
+  context.writers.suspect(storesWithContinuity);
+  if (context.writers.isFailing(storesWithContinuity)) return waitsForPrimary(scope);
+  return context.outages.hadOutageSince(storesWithContinuity, monotonicNow() - rules.tryTimeoutMs);
 }
 
 /** Takes the retry from the budget if there was an outage during the try that began at `since`. */

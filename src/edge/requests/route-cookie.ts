@@ -26,12 +26,13 @@ export function stickyUpstream(
   const hasSession = rules.affinity?.kind === "cookie" && key !== null;
   if (!hasSession && (versions === null || key !== null)) return null;
   const [region, instance] = cookieOf(scope)?.split(".") ?? [];
-  const stays = ({ keeps }: Target) => keeps === undefined || key === null || positionOf(scope, key) < keeps;
+  const isRetained = ({ keeps: retainedShare }: Target) =>
+    retainedShare === undefined || key === null || positionOf(scope, key) < retainedShare;
   // STICKY-3
-  const inRegion = picker.healthy.filter(({ target }) => target.region === region && stays(target));
-  const same = inRegion.find(({ target }) => instanceOf(scope, target.url) === instance);
+  const inRegion = picker.healthy.filter(({ target }) => target.region === region && isRetained(target));
+  const sameInstance = inRegion.find(({ target }) => instanceOf(scope, target.url) === instance);
   const stable = hasSession ? inRegion.filter(({ target }) => !target.isTrial) : [];
-  return (same ?? stable[(key ?? 0) % stable.length])?.who ?? null;
+  return (sameInstance ?? stable[(key ?? 0) % stable.length])?.who ?? null;
 }
 
 /** Adds the routing cookie to the response headers when needed. */
@@ -53,15 +54,15 @@ export function setRouteCookie(scope: ExchangeScope, { region, url }: Upstream, 
 
 /** STICKY-4. A session whose cookie is renewed keeps its position, so that a growing drain still moves it. */
 function positionField(scope: ExchangeScope, region: string, session: string | null): string {
-  const keeps = scope.plan.route.targets.find((target) => target.region === region)?.keeps;
-  if (keeps === undefined) return "";
-  const known = session === null ? 1 : positionOf(scope, hashOf(session));
-  return `.${Math.floor(positions * (known < keeps ? known : keeps * Math.random()))}`;
+  const retainedShare = scope.plan.route.targets.find((target) => target.region === region)?.keeps;
+  if (retainedShare === undefined) return "";
+  const position = session === null ? 1 : positionOf(scope, hashOf(session));
+  return `.${Math.floor(positions * (position < retainedShare ? position : retainedShare * Math.random()))}`;
 }
 
 function positionOf(scope: ExchangeScope, key: number): number {
-  const carried = Number(cookieOf(scope)?.split(".")[2]);
-  return 0 <= carried ? carried / positions : key / 2 ** 32;
+  const inCookie = Number(cookieOf(scope)?.split(".")[2]);
+  return 0 <= inCookie ? inCookie / positions : key / 2 ** 32;
 }
 
 const positions = 1024;

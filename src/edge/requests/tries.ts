@@ -130,14 +130,14 @@ export class Tries {
     const { tryTimeoutMs } = plan.route.rules;
     const isWrite = !request.safe;
     let sent = this.#outgoing.forRegion(upstream.region, { plan, level: level.current, isFirst });
-    let withinMs = tryTimeoutMs;
+    let timeoutMs = tryTimeoutMs;
     if (plan.rules.deadlineMs !== null) {
       const leftMs = timeLeftMs(plan, this.#accounting.arrivedAt);
-      withinMs = tryTimeoutWithin(tryTimeoutMs, leftMs);
+      timeoutMs = tryTimeoutWithin(tryTimeoutMs, leftMs);
       sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", formatRemaining(leftMs)] };
     }
     if (request.call !== null) sent = request.call.withTimeLeft(sent);
-    return new Try(plan, upstream, sent, withinMs, this.#listener, context.holdQueue, { isRetry, isWrite });
+    return new Try(plan, upstream, sent, timeoutMs, this.#listener, context.holdQueue, { isRetry, isWrite });
   }
 
   of(attempt: Attempt): Try | null {

@@ -59,12 +59,12 @@ export class Try extends Attempt {
     plan: ServicePlan,
     upstream: Upstream,
     request: UpstreamRequest,
-    withinMs: SpanMs,
+    timeoutMs: SpanMs,
     listener: AttemptListener,
     holdQueue: HoldQueue,
     { isRetry, isWrite }: TryKind,
   ) {
-    super(upstream, request, Math.min(withinMs, progressCheckEveryMs(plan.route.rules)), listener);
+    super(upstream, request, Math.min(timeoutMs, progressCheckEveryMs(plan.route.rules)), listener);
     this.#plan = plan;
     this.#table = plan.table;
     this.#holdQueue = holdQueue;
@@ -188,8 +188,8 @@ export class Try extends Attempt {
       this.#markPassive();
     if (isLongPoll !== this.#kindTracker.isLongPoll) this.#holdQueue.wakeAll();
     const hangs = !this.#isPassive && target.tracker.isStuck(this.#completeAt, target.activeTries);
-    const seen = target.liveness.since(this.#checkedAt);
-    const liveness = seen === "answers" && hangs ? "accepts" : seen;
+    const observed = target.liveness.since(this.#checkedAt);
+    const liveness = observed === "answers" && hangs ? "accepts" : observed;
     // A very late call means that this process stalled, and could not have received anything from the target.
     const watchedMs = Math.min(now - this.#checkedAt, rules.tryTimeoutMs);
     const silentMs = liveness === "silent" ? Math.min(quietMs, this.#silentMs + watchedMs) : 0;

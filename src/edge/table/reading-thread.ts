@@ -53,13 +53,13 @@ function adoptedOf(name: string): ServiceRoute | null {
 }
 
 /** Compares by identity, because the reader reuses the objects of unchanged fields. */
-function changeOf(name: string, before: ServiceRoute | null, route: ServiceRoute): ChangedService {
-  if (before === null) return { name, fields: route, gone: null };
-  const known = before as unknown as Readonly<Record<string, unknown>>;
+function changeOf(name: string, previous: ServiceRoute | null, route: ServiceRoute): ChangedService {
+  if (previous === null) return { name, fields: route, gone: null };
+  const previousFields = previous as unknown as Readonly<Record<string, unknown>>;
   const fields = Object.entries(route).filter(
-    ([key, field]) => !Object.hasOwn(known, key) || known[key] !== field,
+    ([key, field]) => !Object.hasOwn(previousFields, key) || previousFields[key] !== field,
   );
-  const gone = Object.keys(before).filter((key) => !Object.hasOwn(route, key));
+  const gone = Object.keys(previous).filter((key) => !Object.hasOwn(route, key));
   return { name, fields: Object.fromEntries(fields), gone };
 }
 

@@ -69,10 +69,10 @@ export class TableHolder {
     await Promise.all([holder.#tablesDir, holder.#evacuationsDir].map(removeStagedFiles));
     for (const bytes of await holder.#store.newestFirst()) {
       // Read on this thread: there are no clients yet, and a new thread would take longer.
-      const read = await holder.#loader.readInline(bytes);
-      if (read.kind === "misfit" || read.invalid !== "") continue;
-      if (acceptDigested(null, read.signed.table, read.digest).kind !== "take") continue;
-      holder.#adopt(read, bytes);
+      const loaded = await holder.#loader.readInline(bytes);
+      if (loaded.kind === "misfit" || loaded.invalid !== "") continue;
+      if (acceptDigested(null, loaded.signed.table, loaded.digest).kind !== "take") continue;
+      holder.#adopt(loaded, bytes);
       break;
     }
     holder.setKeys(keys);
@@ -112,16 +112,16 @@ export class TableHolder {
 
   /** Stores a signed evacuation table, for use when no other component is available. */
   async storeEvacuation(region: string, bytes: Uint8Array): Promise<ApplyOutcome> {
-    const read = await this.#enqueue(() => this.#loader.read(bytes));
-    if (read.kind === "misfit") return this.#refuse("shape", read.because);
-    if (read.invalid !== "") return this.#refuse("signature", read.invalid);
-    if (read.signed.table.regions[region] !== "drained")
+    const loaded = await this.#enqueue(() => this.#loader.read(bytes));
+    if (loaded.kind === "misfit") return this.#refuse("shape", loaded.because);
+    if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
+    if (loaded.signed.table.regions[region] !== "drained")
       return this.#refuse("evacuation", `the table does not drain ${region}`);
     const name = `${encodeURIComponent(region)}.json`;
     const written = this.#evacuationWrites.then(() => writeAtomically(this.#evacuationsDir, name, bytes));
     this.#evacuationWrites = written.catch(() => undefined);
     await written;
-    return { kind: "applied", generation: read.signed.table.generation };
+    return { kind: "applied", generation: loaded.signed.table.generation };
   }
 
   async evacuate(region: string): Promise<ApplyOutcome> {
@@ -137,10 +137,10 @@ export class TableHolder {
     await this.#loader.close();
   }
 
-  #adopt(read: LoadedTable, bytes: Uint8Array): void {
-    this.#signed = read.signed;
+  #adopt(loaded: LoadedTable, bytes: Uint8Array): void {
+    this.#signed = loaded.signed;
     this.#bytes = bytes;
-    read.adopt();
+    loaded.adopt();
   }
 
   #enqueue<T>(task: () => Promise<T>): Promise<T> {
@@ -173,13 +173,15 @@ export class TableHolder {
   async #validate(
     bytes: Uint8Array,
   ): Promise<ApplyOutcome | { readonly kind: "take"; readonly read: LoadedTable }> {
-    const read = await this.#loader.read(bytes);
-    if (read.kind === "misfit") return this.#refuse("shape", read.because);
-    if (read.invalid !== "") return this.#refuse("signature", read.invalid);
-    const next = read.signed.table;
-    const verdict = acceptDigested(this.table, next, read.digest);
+    const loaded = await this.#loader.read(bytes);
+    if (loaded.kind === "misfit") return this.#refuse("shape", loaded.because);
+    if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
+    const next = loaded.signed.table;
+    const verdict = acceptDigested(this.table, next, loaded.digest);
     if (verdict.kind === "unchanged") return { kind: "unchanged", generation: next.generation };
-    return verdict.kind === "refuse" ? this.#refuse(verdict.reason, verdict.because) : { kind: "take", read };
+    return verdict.kind === "refuse"
+      ? this.#refuse(verdict.reason, verdict.because)
+      : { kind: "take", read: loaded };
   }
 
   #refuse(reason: string, because: string): ApplyOutcome {

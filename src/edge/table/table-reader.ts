@@ -10,7 +10,7 @@ import type { RoutingTable, ServiceRoute, SignedTable } from "../../core/model/r
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { readRoute, readSignedTable } from "./table-schema.ts";
 
-interface KnownService {
+interface CachedService {
   readonly text: string;
   readonly route: ServiceRoute;
   readonly canonical: string;
@@ -25,7 +25,7 @@ export interface ParsedTable {
   readonly digestInput: string;
   /** Names of the services whose text differs from the table before. */
   readonly changed: readonly string[];
-  readonly services: ReadonlyMap<string, KnownService>;
+  readonly services: ReadonlyMap<string, CachedService>;
 }
 
 export interface InvalidTable {
@@ -42,28 +42,28 @@ const changedPerTurn = 16;
 const comparedPerTurn = 512;
 
 export class TableReader {
-  #known: ReadonlyMap<string, KnownService> = new Map();
+  #cache: ReadonlyMap<string, CachedService> = new Map();
 
   async read(text: string): Promise<ParsedTable | InvalidTable> {
     const parsed = readSignedTable(text);
     if (parsed.kind === "misfit") return parsed;
     await nextTurn();
-    const known = this.#known;
-    const services = new Map<string, KnownService>();
+    const cache = this.#cache;
+    const services = new Map<string, CachedService>();
     const changed: string[] = [];
     let compared = 0;
     for (const [name, route] of Object.entries(parsed.signed.table.services)) {
       const routeText = JSON.stringify(route);
-      const before = known.get(name);
-      if (before?.text === routeText) {
-        services.set(name, before);
+      const previous = cache.get(name);
+      if (previous?.text === routeText) {
+        services.set(name, previous);
         compared++;
         if (compared % comparedPerTurn === 0) await nextTurn();
         continue;
       }
       const read = readRoute(name, route);
       if (read.kind === "misfit") return read;
-      const merged = before ? reuseEqualFields(before.route, read.route) : read.route;
+      const merged = previous ? reuseEqualFields(previous.route, read.route) : read.route;
       services.set(name, { text: routeText, route: merged, canonical: canonicalJson(route) });
       changed.push(name);
       if (changed.length % changedPerTurn === 0) await nextTurn();
@@ -89,16 +89,17 @@ export class TableReader {
 
   /** Makes `read` the table that the next one is compared with. Called for each applied table. */
   adopt(read: ParsedTable): void {
-    this.#known = read.services;
+    this.#cache = read.services;
   }
 }
 
-/** `route`, with the objects of `before` for all fields that are equal. */
-function reuseEqualFields(before: ServiceRoute, route: ServiceRoute): ServiceRoute {
-  const known = before as unknown as Readonly<Record<string, unknown>>;
+/** `route`, with the objects of `previous` for all fields that are equal. */
+function reuseEqualFields(previous: ServiceRoute, route: ServiceRoute): ServiceRoute {
+  const previousFields = previous as unknown as Readonly<Record<string, unknown>>;
   const fields = Object.entries(route).map(([key, field]) => {
-    const isEqual = Object.hasOwn(known, key) && JSON.stringify(known[key]) === JSON.stringify(field);
-    return [key, isEqual ? known[key] : field] as const;
+    const isEqual =
+      Object.hasOwn(previousFields, key) && JSON.stringify(previousFields[key]) === JSON.stringify(field);
+    return [key, isEqual ? previousFields[key] : field] as const;
   });
   return Object.fromEntries(fields) as unknown as ServiceRoute;
 }
@@ -106,13 +107,13 @@ function reuseEqualFields(before: ServiceRoute, route: ServiceRoute): ServiceRou
 type Piece = readonly [key: string, text: string];
 
 /** The members of the canonical JSON, with the known texts of unchanged services. */
-function piecesOf(table: RoutingTable, services: ReadonlyMap<string, KnownService>): readonly Piece[] {
+function piecesOf(table: RoutingTable, services: ReadonlyMap<string, CachedService>): readonly Piece[] {
   return Object.entries(table)
     .map(([key, value]): Piece => [key, key === "services" ? servicesText(services) : canonicalJson(value)])
     .sort(byKey);
 }
 
-function servicesText(services: ReadonlyMap<string, KnownService>): string {
+function servicesText(services: ReadonlyMap<string, CachedService>): string {
   return join([...services].map(([name, { canonical }]): Piece => [name, canonical]).sort(byKey));
 }
 

@@ -54,19 +54,19 @@ export class Trust {
   /** Called when the accepted keys have changed. */
   onKeys: (keys: PublicKeys) => void = () => undefined;
 
-  private constructor(directory: string, given: ConfiguredTrust, allKnownKeys: PublicKeys) {
+  private constructor(directory: string, configured: ConfiguredTrust, allKnownKeys: PublicKeys) {
     this.#directory = directory;
-    this.#configDigest = sha256(JSON.stringify([given.token, Object.entries(given.keys).sort()]));
-    const digest = /^sha256:([0-9a-f]{64})$/.exec(given.token)?.[1] ?? sha256(given.token);
-    this.#current = { number: 0, tokens: [digest], keys: given.keys };
+    this.#configDigest = sha256(JSON.stringify([configured.token, Object.entries(configured.keys).sort()]));
+    const digest = /^sha256:([0-9a-f]{64})$/.exec(configured.token)?.[1] ?? sha256(configured.token);
+    this.#current = { number: 0, tokens: [digest], keys: configured.keys };
     this.#saved = this.#current;
-    this.#allKnownKeys = { ...allKnownKeys, ...given.keys };
+    this.#allKnownKeys = { ...allKnownKeys, ...configured.keys };
   }
 
-  static async open(directory: string, given: ConfiguredTrust): Promise<Trust> {
+  static async open(directory: string, configured: ConfiguredTrust): Promise<Trust> {
     const bytes = await readIfExists(join(directory, file));
     const stored = bytes && readAs<z.infer<typeof storedSchema>>(storedSchema, textOf(bytes));
-    const trust = new Trust(directory, given, stored?.ever ?? {});
+    const trust = new Trust(directory, configured, stored?.ever ?? {});
     // TRUST-3
     if (stored?.over === trust.#configDigest) trust.#current = trust.#saved = stored.notice;
     return trust;
@@ -88,11 +88,11 @@ export class Trust {
 
   /** Compares in constant time: digests have the same length for all inputs. */
   isToken(header: string | undefined): boolean {
-    const given = createHash("sha256")
+    const presented = createHash("sha256")
       .update(/^Bearer (.*)$/.exec(header ?? "")?.[1] ?? "")
       .digest();
     return this.#current.tokens
-      .map((token) => timingSafeEqual(given, Buffer.from(token, "hex")))
+      .map((token) => timingSafeEqual(presented, Buffer.from(token, "hex")))
       .includes(true);
   }
 
@@ -101,9 +101,11 @@ export class Trust {
     return linkKeyOf(this.#current.tokens[0] as string);
   }
 
-  isLinkKey(given: string): boolean {
+  isLinkKey(presented: string): boolean {
     const digestOf = (key: string) => Buffer.from(sha256(key));
-    return this.#current.tokens.some((token) => timingSafeEqual(digestOf(given), digestOf(linkKeyOf(token))));
+    return this.#current.tokens.some((token) =>
+      timingSafeEqual(digestOf(presented), digestOf(linkKeyOf(token))),
+    );
   }
 
   /** Applies a signed update. Resolves with why it was refused or not saved, or with "" once it is in effect and durable. */

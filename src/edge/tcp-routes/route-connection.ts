@@ -12,10 +12,10 @@ export class RouteConnection {
   readonly #client: Socket;
   readonly #holdMaxMs: SpanMs;
   #target: Address | null = null;
-  #server: { readonly socket: Socket; readonly at: Address; isConnected: boolean } | null = null;
+  #server: { readonly socket: Socket; readonly address: Address; isConnected: boolean } | null = null;
   #isForwarding = false;
-  #holding: NodeJS.Timeout | undefined;
-  #redial: NodeJS.Timeout | undefined;
+  #holdTimer: NodeJS.Timeout | undefined;
+  #redialTimer: NodeJS.Timeout | undefined;
 
   constructor(client: Socket, holdMaxMs: SpanMs) {
     this.#client = client;
@@ -28,7 +28,7 @@ export class RouteConnection {
     this.#target = target;
     if (this.#client.destroyed) return;
     const server = this.#server;
-    if (target && server && (server.at.host !== target.host || server.at.port !== target.port)) {
+    if (target && server && (server.address.host !== target.host || server.address.port !== target.port)) {
       if (server.isConnected) return this.close();
       server.socket.destroy();
       this.#server = null;
@@ -36,29 +36,29 @@ export class RouteConnection {
     if (target && this.#server?.isConnected) return this.#forward(this.#server.socket);
     if (this.#isForwarding) this.#client.unpipe();
     this.#isForwarding = false;
-    this.#holding ??= setTimeout(() => this.close(), this.#holdMaxMs);
+    this.#holdTimer ??= setTimeout(() => this.close(), this.#holdMaxMs);
     if (target && this.#server === null) this.#dial(target);
   }
 
   close(): void {
-    clearTimeout(this.#holding);
-    clearTimeout(this.#redial);
+    clearTimeout(this.#holdTimer);
+    clearTimeout(this.#redialTimer);
     this.#server?.socket.destroy();
     this.#server = null;
     this.#client.destroy();
   }
 
   #forward(socket: Socket): void {
-    clearTimeout(this.#holding);
-    this.#holding = undefined;
+    clearTimeout(this.#holdTimer);
+    this.#holdTimer = undefined;
     if (!this.#isForwarding) this.#client.pipe(socket);
     this.#isForwarding = true;
   }
 
-  #dial(at: Address): void {
-    clearTimeout(this.#redial);
-    const socket = connect({ ...at, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
-    const server = { socket, at, isConnected: false };
+  #dial(address: Address): void {
+    clearTimeout(this.#redialTimer);
+    const socket = connect({ ...address, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
+    const server = { socket, address, isConnected: false };
     this.#server = server;
     socket.on("error", () => undefined);
     socket.once("connect", () => {
@@ -71,7 +71,7 @@ export class RouteConnection {
       if (server.isConnected) return hadError ? this.close() : this.#client.destroySoon();
       // The client has sent nothing yet, so it can wait for this server or for the next primary's.
       this.#server = null;
-      this.#redial = setTimeout(() => this.follow(this.#target), redialMs);
+      this.#redialTimer = setTimeout(() => this.follow(this.#target), redialMs);
     });
   }
 }

@@ -16,8 +16,8 @@ export class LogForwarder implements LineSink {
   readonly #bufferMaxBytes: number;
   readonly #dropped: Counter;
   readonly #timer: NodeJS.Timeout;
-  #waiting = "";
-  #waitingLines = 0;
+  #buffer = "";
+  #bufferedLines = 0;
   #sendingChars = 0;
   #whenIdle: (() => void) | null = null;
 
@@ -30,19 +30,19 @@ export class LogForwarder implements LineSink {
   }
 
   push(text: string, lines = 1): void {
-    if (this.#bufferMaxBytes < this.#waiting.length + this.#sendingChars + text.length) {
+    if (this.#bufferMaxBytes < this.#buffer.length + this.#sendingChars + text.length) {
       this.#dropped.add(lines);
       return;
     }
-    this.#waiting += text;
-    this.#waitingLines += lines;
-    if (sendFromChars <= this.#waiting.length) this.#flush();
+    this.#buffer += text;
+    this.#bufferedLines += lines;
+    if (sendFromChars <= this.#buffer.length) this.#flush();
   }
 
-  /** Sends the buffered lines, within `withinMs`. */
-  async end(withinMs: number): Promise<void> {
+  /** Sends the buffered lines, within `timeoutMs`. */
+  async end(timeoutMs: number): Promise<void> {
     clearInterval(this.#timer);
-    const deadline = new Promise<void>((resolve) => setTimeout(resolve, withinMs).unref());
+    const deadline = new Promise<void>((resolve) => setTimeout(resolve, timeoutMs).unref());
     const sent = new Promise<void>((resolve) => {
       this.#whenIdle = resolve;
       this.#flush();
@@ -52,10 +52,10 @@ export class LogForwarder implements LineSink {
   }
 
   #flush(): void {
-    if (this.#sendingChars > 0 || this.#waitingLines === 0) return;
-    const [text, lines] = [this.#waiting, this.#waitingLines];
-    this.#waiting = "";
-    this.#waitingLines = 0;
+    if (this.#sendingChars > 0 || this.#bufferedLines === 0) return;
+    const [text, lines] = [this.#buffer, this.#bufferedLines];
+    this.#buffer = "";
+    this.#bufferedLines = 0;
     this.#sendingChars = text.length;
     this.#send(text, lines, () => {
       this.#sendingChars = 0;
@@ -65,6 +65,6 @@ export class LogForwarder implements LineSink {
   }
 
   #notifyIfIdle(): void {
-    if (this.#sendingChars === 0 && this.#waitingLines === 0) this.#whenIdle?.();
+    if (this.#sendingChars === 0 && this.#bufferedLines === 0) this.#whenIdle?.();
   }
 }

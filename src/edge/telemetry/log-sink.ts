@@ -37,9 +37,9 @@ export class LogSink implements LineSink {
   readonly #flusher: NodeJS.Timeout;
   #fd: number;
   /** Lines are copied into this buffer at once, because every garbage collection would move pending strings. */
-  #waiting: Buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
-  #waitingBytes = 0;
-  #waitingLines = 0;
+  #buffer: Buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
+  #bufferedBytes = 0;
+  #bufferedLines = 0;
   /** The buffer of the last write, reused once the next write begins. */
   #spare: Buffer | null = null;
   /** The write in progress. Its lines count as lost if it fails. */
@@ -57,20 +57,20 @@ export class LogSink implements LineSink {
   }
 
   push(text: string, lines = 1): void {
-    const usedBytes = this.#waitingBytes + (this.#writing?.bytes.length ?? 0);
+    const usedBytes = this.#bufferedBytes + (this.#writing?.bytes.length ?? 0);
     if (this.#options.bufferMaxBytes < usedBytes + text.length) {
       this.#dropped.add(lines);
       return;
     }
-    const needed = this.#waitingBytes + text.length;
-    if (this.#waiting.length < needed) {
+    const needed = this.#bufferedBytes + text.length;
+    if (this.#buffer.length < needed) {
       const larger = Buffer.allocUnsafeSlow(2 * needed);
-      this.#waiting.copy(larger, 0, 0, this.#waitingBytes);
-      this.#waiting = larger;
+      this.#buffer.copy(larger, 0, 0, this.#bufferedBytes);
+      this.#buffer = larger;
     }
-    this.#waitingBytes += this.#waiting.write(text, this.#waitingBytes, "latin1");
-    this.#waitingLines += lines;
-    if (flushFromBytes <= this.#waitingBytes) this.#flush();
+    this.#bufferedBytes += this.#buffer.write(text, this.#bufferedBytes, "latin1");
+    this.#bufferedLines += lines;
+    if (flushFromBytes <= this.#bufferedBytes) this.#flush();
   }
 
   /** Opens the file again after a log rotation. */
@@ -88,10 +88,10 @@ export class LogSink implements LineSink {
     });
   }
 
-  /** Writes the buffered lines, within `withinMs`. */
-  async end(withinMs: number): Promise<void> {
+  /** Writes the buffered lines, within `timeoutMs`. */
+  async end(timeoutMs: number): Promise<void> {
     clearInterval(this.#flusher);
-    const deadline = new Promise<void>((resolve) => setTimeout(resolve, withinMs).unref());
+    const deadline = new Promise<void>((resolve) => setTimeout(resolve, timeoutMs).unref());
     const written = new Promise<void>((resolve) => this.#writeAll(resolve));
     await Promise.race([deadline, written]);
     if (this.#fd !== stdout) close(this.#fd, () => undefined);
@@ -103,15 +103,15 @@ export class LogSink implements LineSink {
     else this.#afterWrite(() => this.#writeAll(done));
   }
 
-  #afterWrite(then: () => void): void {
+  #afterWrite(callback: () => void): void {
     if (this.#writing === null) {
-      then();
+      callback();
       return;
     }
     const before = this.#whenIdle;
     this.#whenIdle = () => {
       before?.();
-      then();
+      callback();
     };
   }
 
@@ -121,14 +121,14 @@ export class LogSink implements LineSink {
   }
 
   #flush(): void {
-    if (this.#writing !== null || this.#waitingLines === 0) return;
-    const full = this.#waiting;
-    this.#writing = { bytes: full.subarray(0, this.#waitingBytes), lines: this.#waitingLines };
-    this.#waiting = this.#spare ?? Buffer.allocUnsafeSlow(initialBufferBytes);
+    if (this.#writing !== null || this.#bufferedLines === 0) return;
+    const full = this.#buffer;
+    this.#writing = { bytes: full.subarray(0, this.#bufferedBytes), lines: this.#bufferedLines };
+    this.#buffer = this.#spare ?? Buffer.allocUnsafeSlow(initialBufferBytes);
     // Release a buffer that has grown during a stall.
     this.#spare = full.length === initialBufferBytes ? full : null;
-    this.#waitingBytes = 0;
-    this.#waitingLines = 0;
+    this.#bufferedBytes = 0;
+    this.#bufferedLines = 0;
     this.#write(this.#writing.bytes, this.#writing.lines);
   }
 
@@ -144,9 +144,9 @@ export class LogSink implements LineSink {
         return;
       } else this.#isFailing = false;
       this.#writing = null;
-      const then = this.#whenIdle;
+      const callback = this.#whenIdle;
       this.#whenIdle = null;
-      then?.();
+      callback?.();
     });
   }
 

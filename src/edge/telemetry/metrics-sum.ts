@@ -32,11 +32,11 @@ export class MetricsSum {
     for (const family of snapshot) if (family.kind !== "gauge") merge(this.#exited, family);
   }
 
-  /** `own`: the metrics of the aggregating process. */
-  of(own: MetricsSnapshot, running: readonly MetricsSnapshot[]): MetricsSnapshot {
+  /** `mainProcess`: the metrics of the aggregating process. */
+  of(mainProcess: MetricsSnapshot, running: readonly MetricsSnapshot[]): MetricsSnapshot {
     this.#fold(running);
     const sum = new Map<string, Family>();
-    for (const snapshot of [own, ...running]) for (const family of snapshot) merge(sum, family);
+    for (const snapshot of [mainProcess, ...running]) for (const family of snapshot) merge(sum, family);
     for (const [name, { kind, series }] of this.#exited) merge(sum, { name, kind, series });
     return [...sum].map(([name, { kind, series }]) => ({ name, kind, series }));
   }
@@ -80,13 +80,13 @@ function add(
   value: number | HistogramSnapshot,
   combine?: typeof Math.max,
 ): void {
-  const before = series.get(labels);
-  if (before === undefined) series.set(labels, value);
-  else if (typeof before === "number" && typeof value === "number")
-    series.set(labels, combine ? combine(before, value) : before + value);
-  else if (typeof before !== "number" && typeof value !== "number")
+  const existing = series.get(labels);
+  if (existing === undefined) series.set(labels, value);
+  else if (typeof existing === "number" && typeof value === "number")
+    series.set(labels, combine ? combine(existing, value) : existing + value);
+  else if (typeof existing !== "number" && typeof value !== "number")
     series.set(labels, {
-      counts: before.counts.map((count, at) => count + (value.counts[at] ?? 0)),
-      sum: before.sum + value.sum,
+      counts: existing.counts.map((count, at) => count + (value.counts[at] ?? 0)),
+      sum: existing.sum + value.sum,
     });
 }

@@ -136,8 +136,8 @@ export class TrafficCounters {
 
   /** Counts a try whose result did not go to the client. */
   tried(region: string, end: TryEnd): void {
-    const how = end.kind === "answered" ? `status-${end.status}` : end.kind;
-    this.#metrics.count("holdfast_edge_tries_total", { region, end: how });
+    const outcome = end.kind === "answered" ? `status-${end.status}` : end.kind;
+    this.#metrics.count("holdfast_edge_tries_total", { region, end: outcome });
   }
 
   /** Counts a try at one of two versions that share the requests of a region. `status` is null if the try had no response. */

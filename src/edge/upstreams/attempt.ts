@@ -26,7 +26,7 @@ const pageMaxBytes = 256 * 1024;
  * How long a page is buffered. A longer time delays pages that stream on purpose. With a shorter one, more pages can break
  * in the middle.
  */
-const pageWithinMs: SpanMs = 500;
+const pageBufferMs: SpanMs = 500;
 const livenessPollMs: SpanMs = 25;
 /** The rest of an unwanted response is read up to this size, so that the connection can be reused. */
 const discardMaxBytes = 64 * 1024;
@@ -36,7 +36,7 @@ export interface AttemptTarget {
   readonly region: string;
   readonly pool: UpstreamPool;
   /** If this field is absent, pages are not buffered. */
-  readonly liveness?: { since(then: InstantMs): WaitFacts["target"]; probe(withinMs: SpanMs): void };
+  readonly liveness?: { since(then: InstantMs): WaitFacts["target"]; probe(timeoutMs: SpanMs): void };
 }
 
 /** The events of an attempt. `ended` is the last one; `head` is followed by chunks, and then by `finished` or `broken`. */
@@ -61,7 +61,7 @@ export interface AttemptListener {
   broken(attempt: Attempt, unreadable?: string): void;
 }
 
-type Phase = "connecting" | "sent" | "gathering" | "streaming" | "discarding" | "over";
+type Phase = "connecting" | "sent" | "buffering" | "streaming" | "discarding" | "done";
 
 export class Attempt implements ResponseReceiver {
   readonly upstream: AttemptTarget;
@@ -115,7 +115,7 @@ export class Attempt implements ResponseReceiver {
 
   /** Ends the attempt without further events. */
   abandon(): void {
-    if (this.#phase === "over") return;
+    if (this.#phase === "done") return;
     if (this.#phase === "connecting") this.upstream.pool.withdraw(this);
     this.#finish();
     this.#connection?.abandon();
@@ -123,7 +123,7 @@ export class Attempt implements ResponseReceiver {
 
   /** Ends the attempt as if its connection had broken. */
   cut(): void {
-    if (this.#phase === "over") return;
+    if (this.#phase === "done") return;
     this.failed();
     this.#connection?.abandon();
   }
@@ -144,14 +144,14 @@ export class Attempt implements ResponseReceiver {
 
   /** Whether the target is waiting for more of the client's request body. */
   get isWaitingForClient(): boolean {
-    return this.#phase === "over"
+    return this.#phase === "done"
       ? this.#wasWaitingForClient
       : (this.#connection?.isWaitingForClient ?? false);
   }
 
   /** Called on timeout. Does nothing once a long response is streaming. */
   onTimeout(): void {
-    if (this.#phase === "over" || this.#phase === "streaming") return;
+    if (this.#phase === "done" || this.#phase === "streaming") return;
     if (this.#phase === "discarding") {
       this.abandon();
       return;
@@ -175,7 +175,7 @@ export class Attempt implements ResponseReceiver {
 
   sent(connection: UpstreamChannel): void {
     // The attempt was abandoned while the connection was being made, so no byte is sent.
-    if (this.#phase === "over") {
+    if (this.#phase === "done") {
       connection.abandon();
       return;
     }
@@ -194,13 +194,13 @@ export class Attempt implements ResponseReceiver {
       this.#phase = "discarding";
       this.#listener.ended(this, { kind: "answered", status, hint });
     } else if (this.#isWithoutBody(status) || (contentLength !== null && contentLength <= bufferedMaxBytes)) {
-      this.#phase = "gathering";
+      this.#phase = "buffering";
       this.#head = head;
     } else if (this.request.method === "GET" && this.upstream.liveness && isPage(head)) {
-      this.#phase = "gathering";
+      this.#phase = "buffering";
       this.#head = head;
-      const slowAt = monotonicNow() + pageWithinMs;
-      this.#pageTimer = setTimeout(() => this.#streamIfAlive(slowAt), pageWithinMs);
+      const slowAt = monotonicNow() + pageBufferMs;
+      this.#pageTimer = setTimeout(() => this.#streamIfAlive(slowAt), pageBufferMs);
     } else this.#stream(head);
   }
 
@@ -208,7 +208,7 @@ export class Attempt implements ResponseReceiver {
   #streamIfAlive(since: InstantMs): void {
     const { liveness } = this.upstream;
     if (liveness?.since(since) === "answers") return void this.#stream(this.#head as ParsedHead);
-    liveness?.probe(pageWithinMs);
+    liveness?.probe(pageBufferMs);
     this.#pageTimer = setTimeout(() => this.#streamIfAlive(since), livenessPollMs);
   }
 
@@ -228,7 +228,7 @@ export class Attempt implements ResponseReceiver {
 
   chunk(bytes: Buffer): boolean {
     switch (this.#phase) {
-      case "gathering":
+      case "buffering":
         if (this.#firstChunk === null) this.#firstChunk = bytes;
         else if (this.#chunks === null) this.#chunks = [this.#firstChunk, bytes];
         else this.#chunks.push(bytes);
@@ -249,7 +249,7 @@ export class Attempt implements ResponseReceiver {
     const phase = this.#phase;
     this.#finish();
     if (phase === "streaming") this.#listener.finished(this, trailers);
-    if (phase !== "gathering") return;
+    if (phase !== "buffering") return;
     const head = this.#head as ParsedHead;
     const body = this.#body;
     if (trailers === undefined) {
@@ -280,7 +280,7 @@ export class Attempt implements ResponseReceiver {
     if (unreadable !== undefined && phase === "sent")
       this.#listener.ended(this, { kind: "unreadable", because: unreadable });
     else if (phase === "connecting") this.#listener.ended(this, { kind: "not-sent" });
-    else if (phase === "sent" || phase === "gathering") this.#listener.ended(this, { kind: "no-answer" });
+    else if (phase === "sent" || phase === "buffering") this.#listener.ended(this, { kind: "no-answer" });
     else if (phase === "streaming") this.#listener.broken(this, unreadable);
   }
 
@@ -290,7 +290,7 @@ export class Attempt implements ResponseReceiver {
 
   #finish(): void {
     this.#clearTimers();
-    this.#phase = "over";
+    this.#phase = "done";
   }
 
   #clearTimers(): void {
@@ -303,7 +303,7 @@ export class Attempt implements ResponseReceiver {
 function isPage({ contentLength, headers }: ParsedHead): boolean {
   const has = (name: string, value: RegExp) =>
     headers.some(
-      (one, at) => at % 2 === 0 && one.toLowerCase() === name && value.test(headers[at + 1] ?? ""),
+      (field, at) => at % 2 === 0 && field.toLowerCase() === name && value.test(headers[at + 1] ?? ""),
     );
   return (
     contentLength === null && has("content-type", /^text\/html\b/i) && !has("x-accel-buffering", /^no$/i)

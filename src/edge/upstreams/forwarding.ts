@@ -14,16 +14,16 @@ export class Forwarding {
     this.#onChange = onChange;
   }
 
-  /** The trial for a new route, which is `before` if it compares the same regions. Returns null if this edge has no choice. */
+  /** The trial for a new route, which is `previous` if it compares the same regions. Returns null if this edge has no choice. */
   static for(
     route: ServiceRoute,
     local: string,
-    before: Forwarding | null,
+    previous: Forwarding | null,
     onChange: () => void,
   ): Forwarding | null {
     const [forwarded] = route.prefer?.regions ?? [];
     if (forwarded === undefined || !route.prefer?.optionalIn?.includes(local)) return null;
-    if (before !== null && before.#regions.forwarded === forwarded) return before;
+    if (previous !== null && previous.#regions.forwarded === forwarded) return previous;
     return new Forwarding({ local, forwarded }, onChange);
   }
 
@@ -45,17 +45,17 @@ export class Forwarding {
   ): Upstream | null {
     if (!this.#trial.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#trial.way])
       return null;
-    const other = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
-    if (other !== null) this.#trial.beginSample();
-    return other;
+    const alternative = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
+    if (alternative !== null) this.#trial.beginSample();
+    return alternative;
   }
 
   /** `tookMs` is null if the first try got no usable response. */
   count(region: string, tookMs: SpanMs | null, isSample: boolean, now: InstantMs): void {
-    const before = this.#trial.way;
+    const previous = this.#trial.way;
     const way = region === this.#regions.local ? "local" : "forwarded";
     if (isSample) this.#trial.endSample(way, tookMs, now);
     else if (tookMs !== null && region === this.#regions[way]) this.#trial.count(way, tookMs, now);
-    if (this.#trial.way !== before) this.#onChange();
+    if (this.#trial.way !== previous) this.#onChange();
   }
 }

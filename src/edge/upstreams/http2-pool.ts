@@ -11,7 +11,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { dialInstance, type InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { Http2Request, type RequestConnection } from "./http2-request.ts";
-import { connectWithinMs, type ResponseReceiver } from "./upstream-connection.ts";
+import { connectTimeoutMs, type ResponseReceiver } from "./upstream-connection.ts";
 
 /** Streams per connection: the minimum that RFC 9113 recommends for servers. With more, one lost packet delays more requests. */
 const streamsMax = 100;
@@ -20,7 +20,7 @@ const requestsMax = 2 ** 29;
 const idleForMs: SpanMs = 60_000;
 /** Timeouts of HTTP2-7. `closeAfterMs` equals gRPC's keepalive timeout. */
 const pingAfterMs: SpanMs = 1000;
-const avoidAfterMs: SpanMs = 1000;
+const retireAfterMs: SpanMs = 1000;
 const closeAfterMs: SpanMs = 20_000;
 /** The same flow-control windows as for clients (`client-session.ts`). */
 const streamWindowBytes = 1024 * 1024;
@@ -37,7 +37,7 @@ export interface Http2Owner {
 export class Http2Pool {
   readonly #address: InstanceAddress;
   readonly #owner: Http2Owner;
-  readonly #all = new Set<Http2Connection>();
+  readonly #connections = new Set<Http2Connection>();
   readonly #queue = new Set<ResponseReceiver>();
 
   constructor(address: InstanceAddress, owner: Http2Owner) {
@@ -53,39 +53,39 @@ export class Http2Pool {
 
   withdraw(receiver: ResponseReceiver): void {
     this.#queue.delete(receiver);
-    for (const { waiting } of this.#all) waiting.delete(receiver);
+    for (const { waiting } of this.#connections) waiting.delete(receiver);
   }
 
   /** To be called once a second. */
   sweep(now: InstantMs): void {
-    for (const connection of this.#all) connection.sweep(now);
+    for (const connection of this.#connections) connection.sweep(now);
   }
 
   /** Fails the requests that were not sent. Requests in flight may finish. */
   retire(): void {
     const queued = [...this.#queue];
     this.#queue.clear();
-    for (const connection of [...this.#all]) connection.retire();
+    for (const connection of [...this.#connections]) connection.retire();
     for (const receiver of queued) receiver.failed();
   }
 
   cut(): void {
-    for (const connection of [...this.#all]) connection.destroy();
+    for (const connection of [...this.#connections]) connection.destroy();
   }
 
   #dispatch(receiver: ResponseReceiver): boolean {
     let connection = this.#findAvailable();
     if (connection === null) {
-      if (this.#owner.bounds.connections <= this.#all.size) return false;
+      if (this.#owner.bounds.connections <= this.#connections.size) return false;
       connection = new Http2Connection(this.#address, this.#events);
-      this.#all.add(connection);
+      this.#connections.add(connection);
     }
     connection.send(receiver);
     return true;
   }
 
   #findAvailable(): Http2Connection | null {
-    for (const connection of this.#all) if (connection.hasCapacity) return connection;
+    for (const connection of this.#connections) if (connection.hasCapacity) return connection;
     return null;
   }
 
@@ -94,13 +94,14 @@ export class Http2Pool {
     ready: (receiver) => this.send(receiver),
     freed: () => {
       for (const receiver of this.#queue) {
-        if (this.#findAvailable() === null && this.#owner.bounds.connections <= this.#all.size) return;
+        if (this.#findAvailable() === null && this.#owner.bounds.connections <= this.#connections.size)
+          return;
         this.#queue.delete(receiver);
         this.#dispatch(receiver);
       }
     },
     closed: (connection) => {
-      this.#all.delete(connection);
+      this.#connections.delete(connection);
       this.#events.freed();
     },
   };
@@ -130,11 +131,11 @@ class Http2Connection implements RequestConnection {
   #idleSince: InstantMs = monotonicNow();
   /** HTTP2-7. When the first request after the last response was sent, and the PING for it. */
   #silentSince: InstantMs | null = null;
-  #ping: InstantMs | "answered" | null = null;
+  #ping: InstantMs | "acknowledged" | null = null;
 
   constructor(address: InstanceAddress, events: ConnectionEvents) {
     this.#events = events;
-    this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
+    this.#connectTimer = setTimeout(() => this.destroy(), connectTimeoutMs);
     dialInstance(address, "h2", this.#abortController.signal)
       .then((socket) => this.#begin(address.url, socket))
       .catch(() => this.destroy());
@@ -165,7 +166,7 @@ class Http2Connection implements RequestConnection {
     if (this.#limit === null) return;
     if (this.#streams === 0 && this.#idleSince + idleForMs < now) this.retire();
     else if (typeof ping === "number" && ping + closeAfterMs < now) this.destroy();
-    else if (typeof ping === "number" && ping + avoidAfterMs <= now) this.retire();
+    else if (typeof ping === "number" && ping + retireAfterMs <= now) this.retire();
     else if (ping === null && (this.#silentSince ?? now) + pingAfterMs <= now) this.#sendPing(now);
   }
 
@@ -245,7 +246,7 @@ class Http2Connection implements RequestConnection {
     if (this.session.closed || this.session.destroyed) return;
     this.#ping = now;
     this.session.ping((error) => {
-      if (error === null && this.#ping === now) this.#ping = "answered";
+      if (error === null && this.#ping === now) this.#ping = "acknowledged";
     });
   }
 }

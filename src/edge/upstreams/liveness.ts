@@ -53,33 +53,34 @@ export class Liveness {
     this.#sampleAt = this.#respondedAt;
   }
 
-  /** Whether the upstream has responded since `then`, and has had `graceMs` after that to respond to other requests. */
-  isResponsiveSince(then: InstantMs): boolean {
+  /** Whether the upstream has responded since `instant`, and has had `graceMs` after that to respond to other requests. */
+  isResponsiveSince(instant: InstantMs): boolean {
     return (
-      then <= this.#previousSampleAt || (then <= this.#sampleAt && this.#sampleAt + graceMs <= monotonicNow())
+      instant <= this.#previousSampleAt ||
+      (instant <= this.#sampleAt && this.#sampleAt + graceMs <= monotonicNow())
     );
   }
 
-  /** Whether its process has run since `then`. A frozen one still accepts connections. */
-  hasRunSince(then: InstantMs): boolean {
-    return then <= Math.max(this.#respondedAt, this.#handshakeAt);
+  /** Whether its process has run since `instant`. A frozen one still accepts connections. */
+  hasRunSince(instant: InstantMs): boolean {
+    return instant <= Math.max(this.#respondedAt, this.#handshakeAt);
   }
 
-  since(then: InstantMs): WaitFacts["target"] {
-    if (then <= this.#respondedAt) return "answers";
-    return then <= this.#connectedAt ? "accepts" : "silent";
+  since(instant: InstantMs): WaitFacts["target"] {
+    if (instant <= this.#respondedAt) return "answers";
+    return instant <= this.#connectedAt ? "accepts" : "silent";
   }
 
-  /** Sends a liveness probe with the timeout `withinMs`. Any response counts, including an error. */
-  probe(withinMs: SpanMs): void {
+  /** Sends a liveness probe with the timeout `timeoutMs`. Any response counts, including an error. */
+  probe(timeoutMs: SpanMs): void {
     this.unansweredSince ??= monotonicNow();
     if (this.#timer !== null) return;
-    const waitMs = this.#probedAt + Math.min(probeEveryMs, withinMs / 4) - monotonicNow();
-    if (waitMs <= 0) this.#sendProbe(withinMs);
-    else this.#timer = setTimeout(() => this.#sendProbe(withinMs - waitMs), waitMs);
+    const waitMs = this.#probedAt + Math.min(probeEveryMs, timeoutMs / 4) - monotonicNow();
+    if (waitMs <= 0) this.#sendProbe(timeoutMs);
+    else this.#timer = setTimeout(() => this.#sendProbe(timeoutMs - waitMs), waitMs);
   }
 
-  #sendProbe(withinMs: SpanMs): void {
+  #sendProbe(timeoutMs: SpanMs): void {
     this.#probedAt = monotonicNow();
     const address = this.#address;
     const request = healthRequestOf(address, this.#path());
@@ -107,7 +108,7 @@ export class Liveness {
         this.close();
       },
     };
-    this.#timer = setTimeout(() => this.close(), withinMs);
+    this.#timer = setTimeout(() => this.close(), timeoutMs);
     if (!address.protocol) {
       this.#runningProbe = new UpstreamConnection(address, 0, noopOwner, receiver);
       return;

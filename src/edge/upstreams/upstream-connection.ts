@@ -27,7 +27,7 @@ import { flushSoon } from "../clients/write-batch.ts";
 /** Node's own servers allow 16 KiB. */
 const headMaxBytes = 64 * 1024;
 /** Longer than any try waits, and shorter than the kernel's two minutes, in which a silent region would tie up all connections. */
-export const connectWithinMs = 3000;
+export const connectTimeoutMs = 3000;
 /** Gunicorn closes an idle connection after 2 s and does not announce it. */
 const defaultSafeIdleMs = 1000;
 const headEnd = Buffer.from("\r\n\r\n");
@@ -130,7 +130,7 @@ export class UpstreamConnection implements UpstreamChannel {
     this.#receiver = firstReceiver;
     this.#isDirect = address.tunnel === undefined;
     this.keepAliveMs = keepAliveMs;
-    this.#connectTimer = setTimeout(() => this.destroy(), connectWithinMs);
+    this.#connectTimer = setTimeout(() => this.destroy(), connectTimeoutMs);
     if (address.tunnel === undefined) {
       this.#socket = this.#connect(address);
       return;
@@ -141,7 +141,7 @@ export class UpstreamConnection implements UpstreamChannel {
     dialInstance(address, "http/1.1", dialing.signal).then(
       (socket) => {
         if (this.#isClosed) return void socket.destroy();
-        this.#socket = this.#watch(socket.on("data", (bytes: Buffer) => this.#read(bytes)));
+        this.#socket = this.#attachListeners(socket.on("data", (bytes: Buffer) => this.#read(bytes)));
         this.#connected();
       },
       () => this.destroy(),
@@ -166,10 +166,10 @@ export class UpstreamConnection implements UpstreamChannel {
           secureContext: trustOfThisHost(),
         }).on("data", onBytes)
       : connectWithSlab(options, onBytes);
-    return this.#watch(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));
+    return this.#attachListeners(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));
   }
 
-  #watch(socket: Socket): Socket {
+  #attachListeners(socket: Socket): Socket {
     return socket
       .on("end", () => this.#ended())
       .on("error", () => this.destroy())
@@ -296,22 +296,22 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   #readHead(bytes: Buffer): void {
-    const all = this.#pending === null ? bytes : Buffer.concat([this.#pending, bytes]);
-    const end = all.indexOf(headEnd);
+    const buffered = this.#pending === null ? bytes : Buffer.concat([this.#pending, bytes]);
+    const end = buffered.indexOf(headEnd);
     if (end < 0) {
-      const because = headMaxBytes < all.length ? tooLong : invalidHeadReason(all);
-      if (because === null) this.#pending = copyIfShared(all);
+      const because = headMaxBytes < buffered.length ? tooLong : invalidHeadReason(buffered);
+      if (because === null) this.#pending = copyIfShared(buffered);
       else this.destroy(because);
       return;
     }
     this.#pending = null;
-    const head = headMaxBytes < end ? tooLong : parseResponseHead(all.toString("latin1", 0, end));
+    const head = headMaxBytes < end ? tooLong : parseResponseHead(buffered.toString("latin1", 0, end));
     if (typeof head === "string") {
       this.destroy(head);
       return;
     }
     this.#owner.onResponse();
-    const rest = end + 4 < all.length ? all.subarray(end + 4) : null;
+    const rest = end + 4 < buffered.length ? buffered.subarray(end + 4) : null;
     if (head.status < 200) {
       if (head.status === 101) this.#switch(head, rest);
       else {
@@ -322,7 +322,7 @@ export class UpstreamConnection implements UpstreamChannel {
       return;
     }
     this.#head = head;
-    this.#frame(head);
+    this.#setBodyFraming(head);
     const receiver = this.#receiver as ResponseReceiver;
     receiver.head(head);
     if (this.#receiver !== receiver) return;
@@ -346,7 +346,7 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   /** RFC 9112 section 6.3. */
-  #frame(head: ParsedHead): void {
+  #setBodyFraming(head: ParsedHead): void {
     const { status, contentLength, chunked } = head;
     this.#chunked = null;
     if (this.#receiver?.request.method === "HEAD" || status === 204 || status === 304)

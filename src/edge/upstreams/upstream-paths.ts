@@ -20,15 +20,15 @@ export class UpstreamPaths {
   }
 
   #reroute(upstreams: Iterable<Upstream>): void {
-    const judged = [...upstreams].map(({ pathUrl: url, region, pool, liveness }) => {
-      const before = this.#relays.get(url) ?? null;
-      const verdict = this.#paths.judge(before, authorityOf(url), region);
-      const path = verdict === "current" ? before : this.#paths.pathTo(authorityOf(url));
+    const decisions = [...upstreams].map(({ pathUrl: url, region, pool, liveness }) => {
+      const currentPath = this.#relays.get(url) ?? null;
+      const verdict = this.#paths.judge(currentPath, authorityOf(url), region);
+      const path = verdict === "current" ? currentPath : this.#paths.pathTo(authorityOf(url));
       return { url, pool, liveness, verdict, path };
     });
     // Set first, because closing a connection retries its request at once.
-    this.#relays = new Map(judged.filter(({ path }) => path !== null).map(({ url, path }) => [url, path]));
-    for (const { pool, liveness, verdict } of judged) {
+    this.#relays = new Map(decisions.filter(({ path }) => path !== null).map(({ url, path }) => [url, path]));
+    for (const { pool, liveness, verdict } of decisions) {
       if (verdict === "current") continue;
       liveness.close();
       pool.renew();

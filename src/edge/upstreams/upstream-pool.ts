@@ -24,7 +24,7 @@ export class UpstreamPool implements ConnectionOwner {
   readonly #address: UpstreamAddress;
   /** null if the upstream speaks HTTP/1.1. WebSockets always use HTTP/1.1. */
   readonly #http2: Http2Pool | null;
-  readonly #all = new Set<UpstreamConnection>();
+  readonly #connections = new Set<UpstreamConnection>();
   readonly #idle: UpstreamConnection[] = [];
   readonly #queue = new Set<ResponseReceiver>();
   readonly #sweeper: NodeJS.Timeout;
@@ -62,7 +62,7 @@ export class UpstreamPool implements ConnectionOwner {
       // The upstream may be closing this connection, which would leave the outcome unknown. The others have been idle even
       // longer.
       const mayBeClosed = receiver.request.isAtMostOnce === true && idle.safeIdleMs <= idleMs;
-      if (mayBeClosed && this.#counted < this.bounds.connections) break;
+      if (mayBeClosed && this.#countedConnections < this.bounds.connections) break;
       this.#idle.pop();
       if (!mayBeClosed && idleMs < idle.keepAliveMs) {
         idle.send(receiver);
@@ -70,7 +70,7 @@ export class UpstreamPool implements ConnectionOwner {
       }
       idle.destroy();
     }
-    if (this.#counted < this.bounds.connections) this.#open(receiver);
+    if (this.#countedConnections < this.bounds.connections) this.#open(receiver);
     else if (this.#queue.size < this.bounds.pending) this.#queue.add(receiver);
     else receiver.failed();
   }
@@ -88,7 +88,7 @@ export class UpstreamPool implements ConnectionOwner {
 
   markPassive(): void {
     this.#passive++;
-    if (this.bounds.connections <= this.#counted) return;
+    if (this.bounds.connections <= this.#countedConnections) return;
     const next = this.#takeQueued();
     if (next) this.#open(next);
   }
@@ -99,7 +99,7 @@ export class UpstreamPool implements ConnectionOwner {
 
   /** Sends later requests over new connections. Requests in flight may finish. */
   renew(): void {
-    for (const connection of this.#all) this.#outdated.add(connection);
+    for (const connection of this.#connections) this.#outdated.add(connection);
     for (const connection of this.#idle.splice(0)) connection.destroy();
     this.#http2?.retire();
   }
@@ -121,14 +121,18 @@ export class UpstreamPool implements ConnectionOwner {
 
   /** Closes all connections, with their requests in flight. */
   cut(): void {
-    for (const connection of [...this.#all]) connection.destroy();
+    for (const connection of [...this.#connections]) connection.destroy();
     this.#http2?.cut();
   }
 
   // --- ConnectionOwner ---
 
   idle(connection: UpstreamConnection): void {
-    if (this.#isClosed || this.#outdated.has(connection) || this.bounds.connections < this.#counted) {
+    if (
+      this.#isClosed ||
+      this.#outdated.has(connection) ||
+      this.bounds.connections < this.#countedConnections
+    ) {
       connection.destroy();
       return;
     }
@@ -142,7 +146,7 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   closed(connection: UpstreamConnection): void {
-    this.#all.delete(connection);
+    this.#connections.delete(connection);
     this.#outdated.delete(connection);
     const at = this.#idle.indexOf(connection);
     if (0 <= at) this.#idle.splice(at, 1);
@@ -151,12 +155,12 @@ export class UpstreamPool implements ConnectionOwner {
     if (next) this.#open(next);
   }
 
-  get #counted(): number {
-    return this.bounds.countsStreaming ? this.#all.size : this.#all.size - this.#passive;
+  get #countedConnections(): number {
+    return this.bounds.countsStreaming ? this.#connections.size : this.#connections.size - this.#passive;
   }
 
   #open(receiver: ResponseReceiver): void {
-    this.#all.add(new UpstreamConnection(this.#address, keepAliveMs, this, receiver));
+    this.#connections.add(new UpstreamConnection(this.#address, keepAliveMs, this, receiver));
   }
 
   #takeQueued(): ResponseReceiver | null {

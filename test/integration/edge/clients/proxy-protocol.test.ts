@@ -36,7 +36,7 @@ const v6 = version2(0x21, 0x21, [
 const health = version2(0x20, 0, []);
 
 test("both versions are read, whole or in pieces, and nothing else is taken for them", () => {
-  const named = (client: string | null, bytes: number) => ({ kind: "named", client, bytes });
+  const named = (client: string | null, bytes: number) => ({ kind: "parsed", client, bytes });
   const line = "PROXY TCP4 198.51.100.7 203.0.113.5 56324 443\r\n";
   const cases: readonly (readonly [Buffer, object])[] = [
     [Buffer.from(line), named("198.51.100.7", line.length)],
