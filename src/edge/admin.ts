@@ -1,5 +1,6 @@
 /**
- * The admin listener of an edge: it accepts routing tables and gate orders, and returns state and metrics. JSON over HTTP with a
+ * The admin listener of an edge: it accepts routing tables and orders for the gates (the proxies in front of PostgreSQL), and
+ * returns state and metrics. JSON over HTTP with a
  * bearer token.
  *
  * `/livez`, `/readyz` and `/metrics` need no token, because probes and Prometheus have none. They contain no secrets.
@@ -35,6 +36,7 @@ export interface AdminContext {
   readonly trust: Trust;
   readonly certificate: OwnCertificate;
   readonly relay: Relay;
+  /** The regions that this edge reaches directly, each with the link's cost in milliseconds. */
   reaches(): PeerLink["reaches"];
   /** The services that this edge can serve now. */
   serving(): Promise<readonly string[]>;
@@ -61,6 +63,7 @@ const instant = z
   .nullable()
   .transform((value) => value ?? Number.POSITIVE_INFINITY);
 
+/** Unless a later order renews it, the gate holds traffic from `holdAt`, and closes its sessions at `cutAt`. */
 const gateOrder = z.object({
   member: z.string(),
   epoch: z.number().int().nonnegative(),
@@ -139,7 +142,7 @@ export class AdminServer {
     return stopServer(this.#server, graceMs);
   }
 
-  /** RELAY-3 */
+  /** Whether the request comes from an edge or agent of this topology (RELAY-3). */
   #isPeer(request: IncomingMessage): boolean {
     return this.#context.relay.refusalReason(request.socket) === "" || this.#hasLinkKey(request);
   }
@@ -282,6 +285,7 @@ function rawTable({ signed, bytes }: TableHolder): unknown {
   return signed && JSON.parse(textOf(bytes));
 }
 
+/** `obeyed` is the API's name for "applied". `because` is the reason for a refusal, or empty. */
 const orderResult = (because: string) => ({ obeyed: because === "", because });
 
 function tableResponse(outcome: ApplyOutcome): AdminResponse {

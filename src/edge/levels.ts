@@ -61,6 +61,7 @@ export class ServiceLevel {
     const load = {
       // Use the average, because a single sample may show only a burst, or a load that has just ended.
       offeredRps: this.offeredRps + otherWorkersRps,
+      // This edge's share of the capacity of the regions that are available.
       entitledRps: entitledRps(
         route.capacity,
         new Set(picker.ordered.filter((upstream) => !upstream.isEjected).map(({ region }) => region)),

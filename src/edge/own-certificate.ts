@@ -177,7 +177,7 @@ export class OwnCertificate {
     }
   }
 
-  /** OWN-CERTIFICATE-2 */
+  /** Queues a write of the update that is not on disk yet (OWN-CERTIFICATE-2). */
   #save(): Promise<void> {
     this.#saving = this.#saving.then(() => this.#write());
     return this.#saving;

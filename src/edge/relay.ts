@@ -5,7 +5,7 @@
  * only, so the edge that took a request balances, checks, holds and retries as it does for any instance.
  *
  * - RELAY-3. The relay serves only edges and agents of its topology, over mutual TLS. In an installation without TLS, the link key
- *   opens second paths, but no private instance.
+ *   opens tunnels to third regions, but to no private instance.
  * - RELAY-4. It connects only to current instances that the routing table lists as private in its region, and to the
  *   table's gates, instances and relays whose sovereignty permits this region.
  */
@@ -115,7 +115,7 @@ export class Relay {
     await this.#discovery.close();
   }
 
-  /** RELAY-3 */
+  /** Why the peer may not use the relay; empty if its certificate is accepted (RELAY-3). */
   refusalReason(socket: Socket): string {
     const peer = tlsPeerOf(socket);
     const topology = this.#trust.credentials?.identity.topology;
@@ -137,7 +137,7 @@ export class Relay {
 
   /** RELAY-4 */
   #isDestination(authority: string): boolean {
-    // The lookups begin with the first second path. Until they finish, its edge is refused and retries.
+    // DNS lookups begin with the first tunnel to a third region. Until they finish, the requesting edge is refused and retries.
     const urlsOf = (target: Target) => this.#discovery.find(target).instances?.map(({ url }) => url) ?? [];
     this.#destinations ??= this.#table && destinationsOf(this.#table, authorityOf, urlsOf);
     return this.#destinations?.get(authority)?.via.includes(this.#region) ?? false;

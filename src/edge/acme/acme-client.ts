@@ -35,7 +35,7 @@ interface OrderOptions extends AcmeOrder {
   readonly root?: string | undefined;
 }
 
-/** Resolves with the PEM certificate chain for the private key `key`. Rejects with a `Refusal`, or if the CA is unreachable. */
+/** Resolves with the PEM certificate chain for the private key `key`. Rejects with an `AcmeError`, or if the CA is unreachable. */
 export async function orderCertificate(
   options: OrderOptions,
   key: KeyObject,
@@ -117,7 +117,7 @@ class AcmeClient {
       const chain = await this.#orderOnce(newOrder, names, key);
       if (chain !== null) return chain;
     }
-    // Not a `Refusal`: the CA counts no failure, so the edge need not wait long.
+    // Not an `AcmeError`: the CA counts no failure, so the edge need not wait long.
     throw new Error(`other edges finalized ${ordersMax} orders in a row before this one`);
   }
 

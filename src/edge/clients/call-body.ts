@@ -23,7 +23,7 @@ export class CallBody {
   #pieces: Buffer[] = [];
   #bufferedBytes = 0;
   #sink: Writable | null = null;
-  /** CALL-1 */
+  /** Whether all messages so far are still buffered (CALL-1). */
   isReplayable = true;
   /** When the client sent its last message, or null if it may send more. */
   completeAt: InstantMs | null = null;

@@ -15,7 +15,7 @@ import { ConfigError } from "../config-error.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { logError, logEvent } from "../telemetry/process-log.ts";
 
-/** Key and certificate that the edge has from the installation's CA, for listeners. */
+/** The file with the edge's key and its certificate from the installation's CA, which listeners can use. */
 export const ownPairFile = (stateDir: string) => join(stateDir, "own.pem");
 
 export interface CertificateFiles {

@@ -1,7 +1,7 @@
 /**
  * One client's HTTP/1.1 connection: reads a request, passes it on, writes the response, and reads the next request.
  *
- * Our own server instead of `node:http`, which costs as much per request as all the rest of the edge, and parses less strictly
+ * This replaces `node:http`, which costs as much per request as all the rest of the edge, and parses less strictly
  * than a proxy must.
  *
  * - CLIENT-1. A connection handles one request at a time. Pipelined requests wait unread.
@@ -58,20 +58,23 @@ export class ClientConnection implements Responder {
   onAbort: (() => void) | null = null;
   /** Called when the client has read enough after `chunk` returned false. */
   onDrain: (() => void) | null = null;
-  /** On the clock of `coarseNow`. */
+  /** When the current timeout expires, on the clock of `coarseNow`. */
   deadline: number;
   peer: ClientPeer;
   /** Whether the next response closes the connection, so that the client opens another one, perhaps to another edge. */
   isDraining = false;
   #socket: Socket;
-  /** The socket reads into the slab as soon as the client turns out to speak HTTP/1. */
+  /** Whether to switch to the shared read buffer (`slab.ts`) once the client turns out to use HTTP/1. */
   #awaitsSlab: boolean;
   readonly #localAuthority = () => localAuthorityOf(this.#socket);
   readonly #owner: RequestOwner;
   #phase: Phase = "head";
   /** Bytes that are read and not yet parsed. */
   #unread: Buffer | null = null;
-  /** A complete response that waits for its batch. It is sent before anything else happens on the connection. */
+  /**
+   * A complete response that waits for the next batch of writes (`write-batch.ts`). It is sent before anything else happens on
+   * the connection.
+   */
   #unsent = "";
   #head: RequestHead | null = null;
   #chunks: Buffer[] = [];
@@ -148,7 +151,7 @@ export class ClientConnection implements Responder {
     onAbort?.();
   }
 
-  /** CLIENT-3. */
+  /** Handles an expired deadline (CLIENT-3). */
   expire(): void {
     const { headWithinMs, bodyWithinMs } = this.#owner.limits;
     if (this.#phase === "head" && this.#unread !== null)

@@ -14,12 +14,12 @@ export const bufferedBodyMaxBytes = 1024 * 1024;
 export interface ClientLimits {
   /** The time limit from the first byte of a head, or from the start of the connection, to the end of the head. */
   readonly headWithinMs: number;
-  /** Between two reads of a request body. An upload has no total time limit while it makes progress. */
+  /** The timeout between two reads of a request body. An upload has no total time limit while it makes progress. */
   readonly bodyWithinMs: number;
-  /** Between requests. Longer than the usual 60 s of balancers, so that the client closes first. */
+  /** The keep-alive timeout between requests. Longer than the usual 60 s of balancers, so that the client closes first. */
   readonly idleForMs: number;
   /** The timeout for a client that does not read its response. */
   readonly takenWithinMs: number;
-  /** Between two pieces of a streamed response (server-sent events), or without traffic on a WebSocket. */
+  /** The timeout between two chunks of a streamed response (server-sent events), or without traffic on a WebSocket. */
   readonly quietForMs: number;
 }

@@ -1,4 +1,7 @@
-/** One request of an HTTP/2 client. CLIENT-3 of `client-connection.ts` holds for each stream. */
+/**
+ * One request of an HTTP/2 client. Each stream has the same timeouts as an HTTP/1.1 connection (CLIENT-3 of
+ * `client-connection.ts`).
+ */
 import type { ServerHttp2Stream, ServerStreamResponseOptions } from "node:http2";
 import { PassThrough } from "node:stream";
 import { isGrpcType } from "../../core/traffic/endpoints/grpc.ts";
@@ -101,7 +104,7 @@ export class ClientStream implements Responder {
     else this.#stream.on("data", onData).on("end", onEnd);
   }
 
-  /** A call may pause in either direction, so only `quietForMs` limits it. */
+  /** Reads a gRPC call. It may pause in either direction, so only the idle timeout `quietForMs` limits it. */
   #readCall(head: RequestHead): void {
     const call = new CallBody(this.#stream, this.#owner);
     this.call = call;

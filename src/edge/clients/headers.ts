@@ -63,7 +63,7 @@ function isUnderscoreAlias(lower: string): boolean {
   return kinds.has(hyphenated) || stripped.has(hyphenated) || /^x-(holdfast|forwarded)-/.test(hyphenated);
 }
 
-/** Spelling -> kind. Clients use few spellings, so that this saves the conversion to lower case. */
+/** Caches the kind of each field name as it was sent. Clients use few spellings, so this saves the conversion to lower case. */
 const kindCache = new Map<string, FieldKind>();
 
 /** Classifies a field name; null if it is not a valid token. */

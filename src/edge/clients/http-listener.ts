@@ -176,7 +176,7 @@ export class HttpListener implements RequestOwner, SessionOwner {
     this.#sessions.add(new ClientSession(socket, peer, this));
   }
 
-  /** `state`: the state of the edge's own region in the routing table. */
+  /** Starts or cancels a drain, according to the state of the edge's own region in the routing table. */
   follow(state: RegionState | undefined, forceCloseAfterMs: number): void {
     if (state === "draining" || state === "drained") this.#drain(forceCloseAfterMs);
     else if (!this.#isRefusing) this.#cancelDrain();
@@ -199,7 +199,6 @@ export class HttpListener implements RequestOwner, SessionOwner {
     }, forceCloseAfterMs).unref();
   }
 
-  /** Cancels the drain. */
   #cancelDrain(): void {
     if (this.#forceCloseTimer === null) return;
     clearTimeout(this.#forceCloseTimer);

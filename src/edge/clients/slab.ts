@@ -1,5 +1,5 @@
 /**
- * Sockets that read into one shared buffer, without memory per connection or an allocation per read.
+ * Sockets that read into one shared buffer (the slab), without memory per connection or an allocation per read.
  *
  * Node allocates a buffer of 64 KB for each read, which is a third of a proxy's cost with small messages. One shared buffer is
  * enough, because there is one thread, and each read is handled before the next begins.
@@ -12,7 +12,7 @@ import { TLSSocket } from "node:tls";
 
 /** The size that libuv asks for. */
 const slab = Buffer.allocUnsafeSlow(64 * 1024);
-/** Reading `buffer` is a call into C++. */
+/** Cached, because reading `buffer` is a call into C++. */
 const slabMemory = slab.buffer;
 /**
  * Preallocated views of the slab by length, so that a short read allocates nothing. With the copy in `copyIfShared`, this saves 7 %

@@ -10,14 +10,15 @@ const zone = z.strictObject({
   regions: z.record(z.string(), z.array(z.string()).readonly()),
   names: z.record(z.string(), z.strictObject({ service: z.string(), allow: regions, runsIn: regions })),
   aliases: z.record(z.string(), z.string()).default({}),
+  /** The maximum TTL of a service's records while one of its regions is failing or drained. */
   failingTtlMs: z.number().nonnegative(),
+  /** The preferred regions for clients in each network. */
   near: z
     .array(z.strictObject({ network: z.string(), regions }))
     .readonly()
     .default([]),
   /** Zone file with all other records. */
   file: z.string().optional(),
-  /** Secondary servers: see `Secondary`. */
   /** Other servers that the edge updates: see `UpdatedServer`. */
   updates: z
     .array(z.strictObject({ address, keyFile: z.string(), zone: z.string().optional() }))
@@ -37,6 +38,7 @@ const zone = z.strictObject({
     .default([]),
   /** Private keys that sign the zone: see `SigningRules`. */
   dnssec: z.strictObject({ keyFiles: z.array(z.string()).min(1).readonly() }).optional(),
+  /** Secondary servers: see `Secondary`. */
   secondaries: z
     .array(z.strictObject({ name: z.string().optional(), address, keyFile: z.string() }))
     .readonly()

@@ -30,6 +30,7 @@ const notifier = new Notifier(options.listen?.host ?? "0.0.0.0");
 const responder = new Responder({
   name: options.edge,
   answersPerSecond: options.answersPerSecond,
+  // The MAC of DNS server cookies (RFC 7873).
   seal: (text) =>
     createHmac("sha256", options.secret).update(text, "latin1").digest().toString("latin1", 0, 8),
   answerSigned,
@@ -82,6 +83,7 @@ function handleMessage(message: ToDnsThread): void {
   rebuildZones();
 }
 
+/** Verifies the TSIG signature of a query, and signs the response. */
 function answerSigned(
   message: string,
   query: Query,

@@ -1,4 +1,7 @@
-/** Changes records on an external DNS server with dynamic updates (`core/dns/update.ts`). */
+/**
+ * Changes records on an external DNS server with dynamic updates (RFC 2136, `core/dns/update.ts`). A TXT record, the mark,
+ * identifies the routing table that the server's records come from.
+ */
 import { writeQuestion } from "../../core/dns/message.ts";
 import { formatName, type WireName } from "../../core/dns/name.ts";
 import { types } from "../../core/dns/record.ts";

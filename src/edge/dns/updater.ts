@@ -8,7 +8,7 @@ import type { Zone } from "../../core/dns/zone.ts";
 export interface UpdateTarget {
   /** The server's display name. */
   readonly server: string;
-  /** Resolves when the server has this table or a newer one. */
+  /** Resolves when the server has the records of the routing table that `mark` identifies, or of a newer one. */
   sync(zone: Zone, mark: TableMark): Promise<void>;
 }
 

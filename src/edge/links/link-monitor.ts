@@ -33,6 +33,7 @@ export class LinkMonitor {
     return this.#probes;
   }
 
+  /** The regions that this edge reaches directly, each with the cost of its best link in milliseconds. */
   get reaches(): PeerLink["reaches"] {
     const reaches: Record<string, number> = {};
     for (const { region, health } of this.#probes) {

@@ -1,4 +1,7 @@
-/** The paths of one serving process to other regions: which are silent, and which connections go through a third region's edge. */
+/**
+ * Chooses how a serving process connects to other regions: directly, or by a detour through a third region's edge (the relay).
+ * A region is `silent` when its edges have just stopped responding to probes, and `cut` when the link counts as down.
+ */
 import type { Socket } from "node:net";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";

@@ -1,4 +1,7 @@
-/** Gathers the facts for `decideWithdrawal` while a link is cut, and reports its decisions. */
+/**
+ * Takes this edge out of service while a link to another region is down and the edge cannot serve. The loop collects the input
+ * of `decideWithdrawal`, and applies its result: it withdraws DNS records, and closes or reopens the HTTP listeners.
+ */
 import { connect } from "node:net";
 import { z } from "zod";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -73,6 +76,7 @@ export class WithdrawalLoop {
   #updateListeners(): void {
     const { monitor } = this.#options;
     const { isRefusing, isConfirmed } = this.current;
+    // If all links fail, every edge finds itself isolated. The regions then take turns, so that one always accepts connections.
     const takesTurns = isRefusing && !isConfirmed;
     const otherRegions = monitor.sites.flatMap(({ region, edges }) => (edges.length > 0 ? region : []));
     const areClosed = takesTurns ? !isTurnToListen(monitor.region, otherRegions, Date.now()) : isRefusing;

@@ -4,13 +4,18 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { mergeTraffic, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 
 export interface ServingState {
+  /** The number of requests in the hold queue. */
   readonly held: number;
+  /** The data stores whose primary does not accept sessions from this edge. */
   readonly writersFailing: readonly string[];
   readonly services: readonly {
     readonly name: string;
     readonly active: number;
+    /** Retries in flight. */
     readonly repeating: number;
+    /** The degradation level in effect. */
     readonly level: number;
+    /** The degradation level that the edge has set by itself. */
     readonly automatic: number;
   }[];
   readonly upstreams: readonly {

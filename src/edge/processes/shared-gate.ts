@@ -41,7 +41,7 @@ export class SharedGate implements GateControl {
   readonly config: GateConfig;
   listensAt: Address | null = null;
   onLogin: GateControl["onLogin"] = null;
-  /** Has no listener and no sessions. It gets the same orders as the workers' gates, and so has their state. */
+  /** A gate without a listener or sessions. It gets the same orders as the workers' gates, and so mirrors their state. */
   readonly #mirror: MemberGate;
   readonly #workers: () => readonly WorkerProcess[];
   /** Resolves once the port could be bound. Until then, a stopped worker of an earlier main process may hold it and have sessions. */
@@ -49,7 +49,7 @@ export class SharedGate implements GateControl {
   /** Resolves when the workers have applied the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
 
-  /** `workers`: those that have begun and not exited. */
+  /** `workers` returns the workers that are initialized and have not exited. */
   constructor(config: GateConfig, metrics: Metrics, workers: () => readonly WorkerProcess[]) {
     this.config = config;
     this.#workers = workers;
@@ -72,7 +72,7 @@ export class SharedGate implements GateControl {
     return address;
   }
 
-  /** SHAREDGATE-2. */
+  /** Opens the gate in a worker, with the current orders (SHAREDGATE-2). */
   async openIn(worker: WorkerProcess): Promise<void> {
     if (this.listensAt === null) return;
     const config = { ...this.config, listen: this.listensAt };
@@ -155,7 +155,7 @@ export class SharedGate implements GateControl {
     );
   }
 
-  /** SHAREDGATE-1. */
+  /** Resolves when every worker has applied the call or has exited (SHAREDGATE-1). */
   async #enforce<M extends GateMethod>(method: M, args: Args<M>): Promise<void> {
     const call = { member: this.config.member, method, args };
     await Promise.all([this.#hasPort.promise, ...this.#workers().map((worker) => worker.orderGate(call))]);

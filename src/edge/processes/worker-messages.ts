@@ -31,6 +31,7 @@ export type ToWorker =
       readonly table: SequencedTable | null;
     }
   | ({ readonly kind: "table" } & SequencedTable)
+  /** Requests a `WorkerReport`. */
   | { readonly kind: "tell"; readonly id: number }
   | { readonly kind: "reload"; readonly id: number }
   /** Service -> requests per second that the other workers are offered. */
@@ -92,7 +93,6 @@ export type ToSiblings =
       readonly request: Buffer;
     };
 
-/** A worker's report. */
 export interface WorkerReport {
   readonly metrics: MetricsSnapshot;
   readonly state: ServingState;
@@ -106,12 +106,15 @@ export type FromWorker =
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }
   /** The worker cannot start, and exits. */
   | { readonly kind: "failed"; readonly error: WorkerFailure }
+  /** The worker has applied the table with the sequence number `order`. */
   | { readonly kind: "goes-by"; readonly order: number }
-  /** `id` identifies the request for this report; null for a periodic report. */
+  /** The worker's report. `id` identifies the request for it; null for a periodic report. */
   | { readonly kind: "told"; readonly id: number | null; readonly told: WorkerReport }
   | { readonly kind: "reloaded"; readonly id: number }
+  /** The worker's requests per second, by service. */
   | { readonly kind: "offered"; readonly offered: Readonly<Record<string, number>> }
   | { readonly kind: "changed"; readonly keys: readonly string[] }
+  /** Lines for the access log. */
   | { readonly kind: "lines"; readonly text: string; readonly lines: number };
 
 export interface WorkerFailure {

@@ -31,7 +31,7 @@ export class WorkerProcess {
   readonly startedAt: number;
   readonly #worker: Worker;
   readonly #pendingRequests = new Map<number, (value?: unknown) => void>();
-  /** Gate orders that it has not confirmed, oldest first, each with the number of checks since it was sent. */
+  /** Gate orders that the worker has not confirmed, oldest first, each with the number of checks since it was sent. */
   readonly #unconfirmed = new Set<{ checks: number }>();
   #lastRequestId = 0;
   #silentChecks = 0;
@@ -95,7 +95,7 @@ export class WorkerProcess {
     if (this.#worker.isConnected()) this.#worker.send(message);
   }
 
-  /** Resolves when the worker has responded, or after `timeoutMs`. */
+  /** Requests a report (`tell`) or a reload. Resolves when the worker has responded, or after `timeoutMs`. */
   async request(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
     if (this.isListening) await this.#request((id) => ({ kind, id }), timeoutMs);
   }
@@ -115,7 +115,7 @@ export class WorkerProcess {
     return (checks as readonly ServiceCheck[] | undefined) ?? [];
   }
 
-  /** Resolves only when it has applied the order or has exited (WORKER-7). */
+  /** Resolves only when the worker has applied the order or has exited (WORKER-7). */
   async orderGate(call: GateCall): Promise<void> {
     const order = { checks: 0 };
     this.#unconfirmed.add(order);

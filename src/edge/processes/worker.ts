@@ -72,6 +72,7 @@ async function handleMessage(message: ToWorker): Promise<void> {
       return begin(message);
     case "table":
       return applyTable(message);
+    // The main process requests a report.
     case "tell":
       return send({ kind: "told", id: message.id, told: createReport() });
     case "reload":
@@ -153,6 +154,7 @@ async function applyTable({ bytes, order: sequence }: SequencedTable): Promise<v
   if (loaded.kind === "misfit") throw new Error(`the first process sent an invalid table: ${loaded.because}`);
   loaded.adopt();
   serving?.follow(loaded.signed.table);
+  // Confirms that this worker now uses the table.
   send({ kind: "goes-by", order: sequence });
 }
 

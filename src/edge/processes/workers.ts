@@ -61,12 +61,12 @@ const killLaggingAfterMs = 3000;
 const reportTimeoutMs = 500;
 const serviceCheckTimeoutMs = 3000;
 const reloadTimeoutMs = 5000;
-/** WORKER-4. */
+/** The interval between liveness checks of the workers (WORKER-4). */
 const checkEveryMs = 1000;
 const silentChecksMax = 10;
 /** WORKER-7. Three to four seconds, for the same reasons as `killLaggingAfterMs`. */
 const unconfirmedChecksMax = 4;
-/** WORKER-3. */
+/** The backoff before a worker is replaced (WORKER-3). */
 const firstPauseMs = 100;
 const pauseMaxMs = 10_000;
 /** The backoff resets for a worker that ran this long, because it is not in a crash loop. */
@@ -213,7 +213,7 @@ export class Workers implements Frontend, WorkerOwner {
     return [...problems, this.#mergedState().sqlTrouble].filter((problem) => problem !== "").join("; ");
   }
 
-  /** WORKER-1. */
+  /** Waits for the workers to confirm the newest table, and names those that did not (WORKER-1). */
   async describeLag(): Promise<string> {
     await this.#waiters.until(() => this.#lagging().length === 0, tableConfirmTimeoutMs);
     const lagging = this.#lagging().map((worker) => this.#describe(worker));
@@ -304,6 +304,7 @@ export class Workers implements Frontend, WorkerOwner {
     this.#waiters.look();
   }
 
+  /** Responds to a worker's load report with the total load of the other workers. */
   loadReported(worker: WorkerProcess): void {
     const offered: Record<string, number> = {};
     for (const other of this.#running.values())
@@ -395,7 +396,7 @@ export class Workers implements Frontend, WorkerOwner {
     }, killLaggingAfterMs).unref();
   }
 
-  /** WORKER-4, WORKER-7. */
+  /** Kills workers that send no reports (WORKER-4), or do not confirm a gate order (WORKER-7). */
   #checkWorkers(): void {
     for (const worker of this.#running.values())
       if (worker.countSilentCheck() === silentChecksMax)
@@ -409,6 +410,7 @@ export class Workers implements Frontend, WorkerOwner {
     worker.kill();
   }
 
+  /** Requests a report (`tell`) or a reload from every worker. */
   async #requestAll(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
     await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, timeoutMs)));
   }

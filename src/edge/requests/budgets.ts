@@ -1,4 +1,4 @@
-/** Computes what an exchange has left: time until its deadlines, and retries in its service's retry budget. */
+/** Computes a request's remaining time until its deadlines, and whether its service's retry budget allows another attempt. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { remainingMs } from "../../core/traffic/deadline.ts";
 import { isWithinRetryBudget, type RetryBudget } from "../../core/traffic/retry-budget.ts";

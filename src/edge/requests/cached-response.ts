@@ -40,7 +40,7 @@ export class CachedResponse {
   reuse(allowed: AllowedRegions | null): Extract<CacheLookup, { kind: "hit" }> | null {
     if (this.#staleMaxMs <= 0 || !isPlainRead(this.#scope.request)) return null;
     const reused = this.#scope.context.cache.reuse(this.request);
-    // EXCHANGE-4 in `exchange.ts`.
+    // Region restrictions also apply to cached responses (EXCHANGE-4 in `exchange.ts`).
     if (reused === null || allowed?.has(reused.region) === false) return null;
     if (reused.kind === "hit") return reused;
     this.#validating = reused.entry;

@@ -1,4 +1,4 @@
-/** The input of an exchange: the request, and what all exchanges of an edge share. */
+/** The input of an exchange, which proxies one request: the request, and what all exchanges of an edge share. */
 
 import type { InstantMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";

@@ -2,9 +2,9 @@
  * Proxies one request: admits it, picks a target, holds or sends it, retries elsewhere if that is safe, or fails with a
  * reason.
  * - The client gets exactly one response, or its connection is closed when a response breaks in mid-body.
- * - The edge retries a request that may have reached a service only if that is safe (`core/traffic/repeat`).
+ * - The edge retries a request that may have reached a service only if that is safe (`core/traffic/retry`).
  * - EXCHANGE-3. Every exchange terminates: no pause begins later than `holdMaxMs` after arrival, a try lasts at most
- *   `answerTimeoutMs` while its target is alive and `tryTimeoutMs` otherwise (`core/traffic/patience`), and the exchange at
+ *   `answerTimeoutMs` while its target is alive and `tryTimeoutMs` otherwise (`core/traffic/try-timeout`), and the exchange at
  *   most until the service's deadline. The exceptions are EXCHANGE-5 and EXCHANGE-6.
  * - EXCHANGE-4. A region restriction applies to every source of a response, including the cache.
  * - EXCHANGE-5. A request that was sent, and must not be retried or has no other target, depends on the response to that try.
@@ -311,7 +311,7 @@ export class Exchange implements AttemptListener {
         this.#fail(noUsableResponse(next.end, this.#request.safe));
         return;
       case "answer":
-        // This case is unreachable, because a response arrives through `respond` or `head`.
+        // This case is unreachable, because a response arrives through `complete` or `head`.
         return;
       default:
         next satisfies never;

@@ -1,5 +1,5 @@
 /**
- * What a gRPC call adds to an exchange: the client's deadline, and an outcome that is known only at the end of the response.
+ * Tracks the request messages and the client's deadline (`grpc-timeout`) of a gRPC call.
  *
  * - CALL-2. The deadline covers holds and all tries. Each try sends the remaining time to the service.
  */

@@ -1,4 +1,7 @@
-/** Measures the first try of one exchange for traffic failover, and sends it to another region if it is chosen for a comparison. */
+/**
+ * Records the outcome and latency of a request's first attempt, for traffic failover and outlier ejection. Some requests are
+ * sent to another region as samples, so that the regions can be compared.
+ */
 import type { Readable } from "node:stream";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { hangsAfterMs } from "../../core/traffic/failover/compare.ts";
@@ -14,7 +17,7 @@ import type { Upstream } from "../upstreams/upstream.ts";
 import { type ExchangeScope, isPlainRead, isStream, waitsSince } from "./exchange-context.ts";
 import { silenceOf } from "./silent-region.ts";
 
-/** An older response is a stream or a download, which any restart of its instance breaks. */
+/** A response that breaks later than this is no failure: it is a stream or a download, which any restart of its instance breaks. */
 const breakCountsForMs = 10_000;
 
 export class Measurement {
@@ -31,7 +34,7 @@ export class Measurement {
   #sample: OpenSample | null = null;
   #wasOverdue = false;
   #hasResponse = false;
-  /** The trial that counts this try, and whether it chose the region. */
+  /** The latency comparison between the local and the primary's region, and whether this try is one of its samples. */
   #forwarding: Forwarding | null = null;
   #isForwardingSample = false;
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
@@ -48,7 +51,7 @@ export class Measurement {
     this.#startedAt = monotonicNow();
     this.#upstream = chosen;
     this.#affinityHash = key;
-    // A canary is judged by its plan.
+    // Regions are not compared during a canary release, whose rollout evaluates the versions itself.
     if (plan.versions !== null) return chosen;
     this.#region = chosen.region;
     this.#forwarding = plan.forwarding;
@@ -149,7 +152,10 @@ export class Measurement {
     this.#end("open", hasHung && !context.outages.hadOutageSince(plan.route.dataStores, this.#startedAt));
   }
 
-  /** `isUnserved`: see `ResponseTotals`. */
+  /**
+   * Records the result. The outcome `open` means that there is none. `isUnserved`: the request got a 429, hung, or was lost on
+   * its way to another region.
+   */
   #end(outcome: OpenSample["outcome"], isUnserved = false): void {
     const region = this.#region;
     const upstream = this.#upstream;

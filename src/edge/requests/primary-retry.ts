@@ -11,7 +11,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { holdLeftMs, mayResendNow } from "./budgets.ts";
 import { type ExchangeScope, isStream } from "./exchange-context.ts";
 
-/** One for the outage, and the others for dead connections in a pool. */
+/** One retry covers the outage, and the others cover dead connections in the service's pool. */
 const retriesMax = 3;
 
 /** Whether an outage of the primary would allow a retry. `retries`: those made so far. */

@@ -1,4 +1,4 @@
-/** Keeps requests out of a region whose edges have just fallen silent, until the upstream itself shows that it is alive. */
+/** Keeps requests out of a region whose edges have just stopped responding to link probes, until the upstream itself responds. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
@@ -18,7 +18,7 @@ export function silenceOf(
   const since = paths.silentSince(region);
   if (since === undefined) return null;
   const hasResponded = liveness.since(since) === "answers";
-  // A detour exists only while its relay gets responses from the region.
+  // A detour through a third region exists only while its relay gets responses from the region.
   if (
     hasResponded &&
     (paths.hasDetourTo(region) || liveness.since(monotonicNow() - aliveForMs) === "answers")

@@ -5,12 +5,12 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
-/** A snapshot freezes a host for up to 3 s. */
+/** Twice the 3 s for which a VM snapshot can freeze a host. */
 const silenceMinMs: SpanMs = 6000;
 
 type Scope = Pick<ExchangeScope, "context" | "plan">;
 
-/** While a primary is missing or changing, all workers of a healthy instance may be waiting for it. */
+/** There is no limit while a primary is missing or changing, because all workers of a healthy instance may be waiting for it. */
 export function silenceLimitMs({ context, plan }: Scope): SpanMs {
   const { dataStores, rules, traffic } = plan.route;
   const isChanging = dataStores.some((name) => plan.table.stores[name]?.changing);
@@ -19,7 +19,7 @@ export function silenceLimitMs({ context, plan }: Scope): SpanMs {
   return Math.max(silenceMinMs, 2 * rules.tryTimeoutMs, 2 * (traffic?.checks?.timeoutMs ?? 0));
 }
 
-/** `socket`: to the instance. Closing it closes the client's side too. */
+/** Closes a WebSocket's upstream `socket` if its instance stops responding. That closes the client's side too. */
 export function watchWebSocket({ context, plan }: Scope, { streams }: Upstream, socket: Socket): void {
   if (socket.destroyed) return;
   let bytesRead = socket.bytesRead;

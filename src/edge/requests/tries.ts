@@ -1,6 +1,6 @@
 /**
- * The tries of one exchange: the targets tried so far, the tries in flight (one, or a hedged pair whose first response wins),
- * what the next try costs the retry budget, and how long each may take.
+ * Manages the upstream attempts (tries) of one request: the targets tried so far, the tries in flight (one, or a hedged pair
+ * whose first response wins), what the next try costs the retry budget, and how long each may take.
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { formatRemaining, tryTimeoutWithin } from "../../core/traffic/deadline.ts";

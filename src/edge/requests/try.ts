@@ -189,6 +189,7 @@ export class Try extends Attempt {
     if (isLongPoll !== this.#kindTracker.isLongPoll) this.#holdQueue.wakeAll();
     const hangs = !this.#isPassive && target.tracker.isStuck(this.#completeAt, target.activeTries);
     const observed = target.liveness.since(this.#checkedAt);
+    // A target that responds to probes while its requests hang counts as one that only accepts connections.
     const liveness = observed === "answers" && hangs ? "accepts" : observed;
     // A very late call means that this process stalled, and could not have received anything from the target.
     const watchedMs = Math.min(now - this.#checkedAt, rules.tryTimeoutMs);

@@ -109,7 +109,7 @@ export class WebSockets {
   }
 }
 
-/** WEBSOCKET-2. */
+/** Why the WebSocket must close at once, or null (WEBSOCKET-2). */
 function closeReason(
   { plan, region }: WebSocketRoute,
   table: RoutingTable,
@@ -167,7 +167,7 @@ class WebSocketSession {
     this.#onEnd = onEnd;
   }
 
-  /** `earlyBytes`, `upstreamBytes`: bytes that the client and the upstream have already sent. */
+  /** `clientBytes`, `upstreamBytes`: bytes that the client and the upstream have already sent. */
   begin(clientBytes: Buffer | null, upstreamBytes: Buffer | null): void {
     const [client, upstream] = [this.#client.socket, this.#upstream.socket];
     this.#pipe(this.#client, upstream, "client");
@@ -176,7 +176,7 @@ class WebSocketSession {
     if (upstreamBytes !== null) this.#upstream.onBytes?.(upstreamBytes);
   }
 
-  /** WEBSOCKET-1. */
+  /** Copies bytes in one direction (WEBSOCKET-1). */
   #pipe(from: WebSocketEnd, to: Socket, name: string): void {
     const { socket } = from;
     from.onBytes = (bytes) => {

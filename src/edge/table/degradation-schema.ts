@@ -21,6 +21,7 @@ const level = z.object({
   mode: openEnum(["rw", "ro", "static"], "ro"),
   flags,
   classes: z.record(z.string(), openEnum(["serve", "queue", "refuse", "stale", "divert"], "serve")),
+  /** The estimated share of the load that this level removes. */
   saves: share,
 });
 

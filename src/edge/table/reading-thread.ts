@@ -1,4 +1,7 @@
-/** The thread behind `table-loader.ts`: it reads tables, and sends the changed services when asked. */
+/**
+ * The worker thread of `table-loader.ts`. It parses and verifies a routing table (`read`), reports it as valid (`fits`) or
+ * invalid (`misfit`), and sends the changed services in batches (`tell`).
+ */
 import { parentPort, workerData } from "node:worker_threads";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import { sha256, verifyTable } from "./signature.ts";

@@ -3,7 +3,7 @@
  * then applies it (TABLE-1 to TABLE-4).
  *
  * - TABLE-3. A table is on disk before it is applied, unless the disk fails or hangs. Then it is applied at once and saved later,
- *   because an old table stops writes and protects nothing that the gates do not.
+ *   because an outdated table would block writes, and the gates fence an old primary regardless of the table.
  * - An unchanged service costs nothing: it keeps its object from the table before, and listeners compare by identity.
  * - TABLE-4. An edge needs no permission to continue: without a control plane the last table serves for ever.
  */

@@ -1,4 +1,4 @@
-/** Validates the JSON of a signed table. What passes has the shape that the types promise. */
+/** Validates the JSON of a signed table. The outcome `fits` means valid, and `misfit` invalid. */
 import { z } from "zod";
 import type { ServiceRoute, SignedTable } from "../../core/model/routing.ts";
 import { degradationFields } from "./degradation-schema.ts";
@@ -40,8 +40,10 @@ const target = instance.extend({
   relays: z.array(address).optional(),
   protocol: openEnum(["http2", "grpc", "unknown"], "unknown").optional(),
   healthService: z.string().max(127).optional(),
+  /** The share of its requests that a partly drained region retains. */
   keeps: z.number().positive().max(1).optional(),
   version: z.string().optional(),
+  /** Whether the target runs the new version of a canary release. */
   isTrial: z.boolean().optional(),
 });
 

@@ -3,7 +3,7 @@ import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, unlink } f
 import { join } from "node:path";
 import type { RoutingTable } from "../../core/model/routing.ts";
 
-/** Several, because the newest may be the bad one, as in the Azure Front Door outage of October 2025. */
+/** Several tables are stored, because the newest may be faulty, as in the Azure Front Door outage of October 2025. */
 const storedMax = 5;
 export type TableVersion = Pick<RoutingTable, "epoch" | "generation">;
 const pattern = /^table-\d{12}-\d{12}\.json$/;

@@ -30,8 +30,11 @@ const updateSchema = z.object({
 });
 
 const storedSchema = z.object({
+  /** The digest of the configuration that the update overrides. */
   over: z.string(),
+  /** The last update. */
   notice: updateSchema,
+  /** Every key that this edge has accepted (TRUST-4). */
   ever: z.record(z.string(), z.string()),
 });
 

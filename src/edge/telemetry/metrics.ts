@@ -35,7 +35,6 @@ interface Family {
   readonly series: Map<string, Counter | Histogram | (() => number)>;
 }
 
-/** A snapshot of the metrics, of one process or of several. */
 export interface HistogramSnapshot {
   readonly counts: readonly number[];
   readonly sum: number;

@@ -10,7 +10,7 @@
 import type { TryEnd } from "../../core/traffic/retry.ts";
 import type { Counter, Histogram, Metrics } from "./metrics.ts";
 
-/** The newest and the one before, which is enough to see the effect of a new table. */
+/** Two routing table generations are enough to see the effect of a new table. */
 const generationsKept = 2;
 /** Combinations of service, region and class. At some 30 lines each they make 150,000 lines, which Prometheus still reads. */
 const rowsMax = 5000;
@@ -106,7 +106,7 @@ export class TrafficCounters {
     return created;
   }
 
-  /** COUNTER-1. */
+  /** Moves a generation's counts to the series `older` (COUNTER-1). */
   #fold({ labels }: Row, old: GenerationCounters): void {
     const from = { ...labels, generation: old.generation };
     const to = { ...labels, generation: "older" };

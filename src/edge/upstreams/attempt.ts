@@ -68,7 +68,7 @@ export class Attempt implements ResponseReceiver {
   readonly request: UpstreamRequest;
   readonly #listener: AttemptListener;
   #timer: NodeJS.Timeout;
-  /** While a page without a length is buffered. */
+  /** Set while an HTML page without Content-Length is buffered. */
   #pageTimer: NodeJS.Timeout | null = null;
   #phase: Phase = "connecting";
   #connection: UpstreamChannel | null = null;

@@ -1,4 +1,7 @@
-/** Applies a `ForwardingTrial` to the requests of a service that follows its primary only where that is faster. */
+/**
+ * Chooses between serving requests locally and forwarding them to the primary's region, whichever is faster. A few requests
+ * take the other route as samples, and `ForwardingTrial` compares the latencies.
+ */
 import type { ServiceRoute } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { ForwardingTrial, type Way } from "../../core/traffic/distance/forwarding-trial.ts";

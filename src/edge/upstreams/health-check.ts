@@ -8,7 +8,7 @@ import { Attempt, type AttemptListener } from "./attempt.ts";
 import { healthRequestOf } from "./health-request.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
-/** `failed`: the upstream responded. `silent`: it took the request, and did not respond in time. */
+/** `failed`: the upstream responded with an error. `silent`: it accepted the request, and did not respond in time. */
 export type CheckResult = "passed" | "failed" | "silent" | "unreachable";
 
 /** Maximum concurrent checks of one region in this process, so that a silent region delays no other. Further checks queue. */

@@ -116,7 +116,7 @@ interface ConnectionEvents {
 }
 
 class Http2Connection implements RequestConnection {
-  /** HTTP2-6 */
+  /** Requests that wait for the upstream's SETTINGS (HTTP2-6). */
   readonly waiting = new Set<ResponseReceiver>();
   readonly #events: ConnectionEvents;
   readonly #abortController = new AbortController();

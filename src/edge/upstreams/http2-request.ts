@@ -2,7 +2,7 @@
  * One request on an HTTP/2 connection to an upstream.
  *
  * - HTTP2-3. A request that the upstream refuses unread, by REFUSED_STREAM or GOAWAY, counts as not sent (RFC 9113 section 8.7).
- * - HTTP2-4. A request that is given up is reset and never half-closed, so that the service cannot take a part of it for the whole.
+ * - HTTP2-4. A request that is given up is reset and never half-closed, so that the service cannot mistake it for a complete one.
  * - HTTP2-5. A gRPC response is complete only with its status.
  */
 import {
@@ -19,7 +19,7 @@ import type { ResponseReceiver, UpstreamChannel, UpstreamRequest } from "./upstr
 
 export interface RequestConnection {
   readonly session: ClientHttp2Session;
-  /** HTTP2-3 */
+  /** Whether the upstream refused the stream without processing it (HTTP2-3). */
   hasRefused(stream: ClientHttp2Stream): boolean;
   /** A part of a response has arrived. `isHead`: its beginning. */
   onResponse(isHead: boolean): void;

@@ -44,7 +44,7 @@ export class InstanceRoutes {
     });
   }
 
-  /** The same object if no target has instances. */
+  /** Returns `route` itself if no target has instances. */
   expand(service: string, route: ServiceRoute): ServiceRoute {
     this.forget(service);
     const groups = route.targets.filter(({ instances }) => instances !== undefined);

@@ -66,6 +66,7 @@ export class Liveness {
     return instant <= Math.max(this.#respondedAt, this.#handshakeAt);
   }
 
+  /** The strongest sign of life since `instant`: a response (`answers`), an accepted connection (`accepts`), or none (`silent`). */
   since(instant: InstantMs): WaitFacts["target"] {
     if (instant <= this.#respondedAt) return "answers";
     return instant <= this.#connectedAt ? "accepts" : "silent";

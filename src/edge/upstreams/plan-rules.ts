@@ -5,10 +5,12 @@ import { type ArrangeRules, plainArrangement } from "../../core/traffic/levels.t
 import { compileSovereignty, type LimitOf } from "../../core/traffic/sovereignty.ts";
 
 export interface PlanRules {
+  /** How requests are balanced between regions. */
   readonly arrange: ArrangeRules;
   readonly byLatency: boolean;
   /** Largest share of the service's upstreams that may be ejected, see `boundEjections`. */
   readonly ejectedShareMax: number;
+  /** Maps a request to the regions that may serve it; null without sovereignty rules. */
   readonly limitOf: LimitOf | null;
   readonly affinity: AffinityRules | null;
   readonly deadlineMs: SpanMs | null;

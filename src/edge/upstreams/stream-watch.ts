@@ -2,7 +2,7 @@
  * Closes the streams to an instance that is dead or frozen, which would otherwise stay silent for as long as their sockets stay open.
  *
  * STREAM-1. Streams close only if the instance has shown no sign of life for the whole limit: no byte on any stream, no response to any
- *     request, and none to a health check, whatever its status. A quiet stream to a living instance stays.
+ *     request, and none to a health check, whatever its status. A quiet stream to a responsive instance stays open.
  */
 import type { SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";

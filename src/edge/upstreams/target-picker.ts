@@ -35,7 +35,7 @@ export interface PickerContext {
 /** During a slow start the share of an upstream grows in steps of this length. */
 const rampStepMs = 100;
 
-/** After so many tries in a region another one comes first, so that a lost region does not cost a timeout for each of its instances. */
+/** After this many tries in a region, retries prefer another, so that a lost region does not cost a timeout per instance. */
 const triesPerRegion = 2;
 
 const random = Math.random;
@@ -100,7 +100,7 @@ export class TargetPicker {
     return this.#currentArrangement().ordered;
   }
 
-  /** The healthy targets where a session may stay, with their upstreams. */
+  /** The healthy targets where a session may stay, each with its upstream (`who`). */
   get healthy(): Arrangement<Upstream>["keyed"] {
     return this.#currentArrangement().sticky;
   }
@@ -227,8 +227,8 @@ export class TargetPicker {
 }
 
 /**
- * Region and URL, because one instance may serve two regions, such as a balancer between them. Each has its own breaker. So have
- * services with different `checks.path`, which may be separate programs behind one ingress.
+ * The key of an upstream: region and URL, because one instance may serve two regions, such as a balancer between them. Each has
+ * its own breaker. So have services with different `checks.path`, which may be separate programs behind one ingress.
  */
 export function keyOf(target: InstanceTarget, { traffic }: ServiceRoute): string {
   const { region, url, priority, healthPath, serverName, protocol, healthService, relays } = target;

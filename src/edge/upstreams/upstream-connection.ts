@@ -1,7 +1,7 @@
 /**
  * One HTTP/1.1 connection to an upstream, for one request at a time.
  *
- * Our own client instead of undici, which costs half of the edge's whole CPU budget per request (38 microseconds with
+ * This replaces undici, which costs half of the edge's whole CPU budget per request (38 microseconds with
  * `node:http`, of which this saves some 15) and does not report when the first byte is sent.
  *
  * - `sent` is called before the first byte leaves, so that "not sent" is certain.
@@ -101,7 +101,7 @@ export class UpstreamConnection implements UpstreamChannel {
   readonly #isDirect: boolean;
   #isClosed = false;
   #isRequestSent = true;
-  /** A request without a body that waits for its batch. */
+  /** A request without a body that waits for the next batch of writes (`write-batch.ts`). */
   #unsent = "";
   /** Bytes sent of a streamed body, and the total of sent and received bytes that `hasProgressed` last saw. */
   #sentBytes = 0;

@@ -5,7 +5,7 @@ import type { Upstream } from "./upstream.ts";
 
 export class UpstreamPaths {
   readonly #paths: Paths;
-  /** The relay of each upstream that uses a second path, keyed by `pathUrl`. */
+  /** The relay of each upstream that is reached through a third region, keyed by `pathUrl`. */
   #relays = new Map<string, Path>();
 
   constructor(paths: Paths, upstreams: () => Iterable<Upstream>) {

@@ -32,7 +32,7 @@ export class UpstreamPool implements ConnectionOwner {
   readonly #outdated = new Set<UpstreamConnection>();
   #isClosed = false;
   #passive = 0;
-  /** May change at any time. Surplus connections close when they become idle. */
+  /** The limits may change at any time. Surplus connections close when they become idle. */
   bounds: PoolBounds;
 
   /** Called when a response begins. */

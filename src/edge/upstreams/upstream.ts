@@ -50,7 +50,7 @@ const trackersMax = 500;
 
 export class Upstream implements AttemptTarget {
   readonly url: string;
-  /** The destination whose path between the regions it uses. */
+  /** The URL that decides whether connections go directly or through a third region (`upstream-paths.ts`). */
   readonly pathUrl: string;
   readonly region: string;
   readonly hash: number;
@@ -133,7 +133,7 @@ export class Upstream implements AttemptTarget {
     this.#check.schedule(rules.checks, () => this.healthPath, onResult, this.#needsChecks);
   }
 
-  /** See `unproven`. */
+  /** Keeps the upstream out of service until it has passed its first health check. */
   awaitCheck(): void {
     this.#checkState = unproven;
   }
@@ -205,7 +205,7 @@ export class Upstream implements AttemptTarget {
     return this.inFlight - this.pool.passive;
   }
 
-  /** See `rampAt`. */
+  /** The fraction of its weight that the upstream has during a slow start; 1 afterwards. */
   rampAt(now: InstantMs): number {
     return rampAt(this.#returnedAt, this.#rules.slowStartMs, now);
   }
