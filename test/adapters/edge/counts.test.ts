@@ -28,7 +28,7 @@ test("requests are summed over classes, tables and statuses, by service and regi
   });
 });
 
-test("of two versions each has its own tries, failures and times", () => {
+test("attempts, failures and latencies are counted separately for each version", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   const old = { service: "orders", region: "eu-west", version: "" };

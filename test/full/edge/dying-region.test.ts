@@ -75,7 +75,7 @@ async function loseUnderLoad(signal: NodeJS.Signals, central: Listener) {
   return { total, statuses, tries, central: seen };
 }
 
-test("a region that dies under load: nothing fails, retries stay below 1.2, the other is not offered more than its limit", async () => {
+test("when a region dies under load, no request fails, attempts stay below 1.2 per request, and the other region stays within its limit", async () => {
   const lost = await loseUnderLoad("SIGKILL", (_request, response) =>
     setTimeout(() => response.end("central"), 2),
   );
@@ -85,14 +85,14 @@ test("a region that dies under load: nothing fails, retries stay below 1.2, the 
   assert.ok(lost.central.most <= limit, `${lost.central.most} at once`);
 });
 
-test("a region that falls silent under load: nothing fails, retries stay below 1.2", async () => {
+test("when a region stops responding under load, no request fails and attempts stay below 1.2 per request", async () => {
   const lost = await loseUnderLoad("SIGSTOP", (_request, response) => response.end("central"));
   assert.deepEqual([...lost.statuses], [[200, lost.total]]);
   assert.ok(lost.tries <= 1.2 * lost.total, `${lost.tries} tries for ${lost.total} requests`);
   assert.ok(lost.central.most <= limit, `${lost.central.most} at once`);
 });
 
-test("regions that refuse at once are not offered more than 1.2 times what is asked, though no breaker opens", async () => {
+test("regions that refuse at once get at most 1.2 attempts per request, even with closed circuit breakers", async () => {
   using state = folder();
   // Two bad answers, then a good one: never three failures in a row.
   const grey = (): ReturnType<typeof counted> => {
@@ -116,7 +116,7 @@ test("regions that refuse at once are not offered more than 1.2 times what is as
   assert.deepEqual([...statuses.keys()].sort(), [200, 502]);
 });
 
-test("a hedge counts as a repeat: with everything slow there are no more of them than the budget allows", async () => {
+test("hedged requests count against the retry budget when all targets are slow", async () => {
   using state = folder();
   let isSlow = false;
   const answer: Listener = (_request, response) => setTimeout(() => response.end("ok"), isSlow ? 40 : 0);

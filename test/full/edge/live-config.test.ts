@@ -33,7 +33,7 @@ async function isServedBy({ host, port }: Address, name: string): Promise<boolea
 }
 
 for (const processes of [1, 2])
-  test(`an edge of ${processes} opens and closes SQL ports while sessions and new clients at the others notice nothing`, async () => {
+  test(`an edge of ${processes} opens and closes SQL ports without affecting clients on its other ports`, async () => {
     using state = folder();
     await using one = await startWireServer("one");
     await using two = await startWireServer("two");
@@ -89,7 +89,7 @@ for (const processes of [1, 2])
   });
 
 for (const processes of [1, 2])
-  test(`of an edge of ${processes} a file that is not valid changes nothing, and what needs a restart or another port is named`, async () => {
+  test(`an edge of ${processes} ignores an invalid file, and reports changes that need a restart or another port`, async () => {
     using state = folder();
     const [orders, billing] = [await here(), await here()];
     const first = edgeConfig(state.path, { processes, tcp: { "orders-db": orders } });
@@ -134,7 +134,7 @@ for (const processes of [1, 2])
     ]);
   });
 
-test("GATES-1: a gate opens for a new member, and closes when nobody writes through it any more", async () => {
+test("GATES-1: a gate opens for a new member, and closes once it carries no more writes", async () => {
   using state = folder();
   await using postgres = await startWireServer();
   const gateTo = async (member: string) => ({

@@ -87,7 +87,7 @@ async function askThrough(edge: EdgeProcess, processes: number): Promise<number>
   return asked;
 }
 
-test("several processes serve at one address, and metrics and state are those of all", async () => {
+test("several workers serve one address, and their metrics and state are aggregated", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({ processes: 3 });
   const { edge } = state;
@@ -106,7 +106,7 @@ test("several processes serve at one address, and metrics and state are those of
   assert.equal((mark as { generation: number }).generation, 1);
 });
 
-test("an answer after a table was confirmed goes by it, in whichever process", async () => {
+test("every worker routes by a table once it is confirmed", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({});
   for (let generation = 1; generation <= 20; generation++) {
@@ -118,7 +118,7 @@ test("an answer after a table was confirmed goes by it, in whichever process", a
   await askThrough(state.edge, 2);
 });
 
-test("a process that is killed is replaced, clients that come meanwhile and counts are kept", async () => {
+test("a killed worker is replaced without losing new clients or counters", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
@@ -149,7 +149,7 @@ test("a process that is killed is replaced, clients that come meanwhile and coun
   assert.match(await edge.metrics(), /^holdfast_edge_process_restarts_total 1$/m);
 });
 
-test("tables come while processes are killed: none is lost, and none is older than was confirmed", async () => {
+test("tables sent while workers are killed are not lost, and no worker uses one older than the last confirmed", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
@@ -170,7 +170,7 @@ test("tables come while processes are killed: none is lost, and none is older th
   await askThrough(edge, 2);
 });
 
-test("a process that stands still is named, ended and replaced; until then its table is not confirmed", async () => {
+test("a frozen worker is reported, killed and replaced, and the table is not confirmed until then", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
@@ -199,7 +199,7 @@ test("a process that stands still is named, ended and replaced; until then its t
   await until(async () => (await pidsOf(edge)).length === 2, "another takes its place");
 });
 
-test("a process that stands still is replaced though no table comes", async () => {
+test("a frozen worker is replaced even if no table arrives", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
@@ -219,7 +219,7 @@ test("a process that stands still is replaced though no table comes", async () =
   await askThrough(edge, 2);
 });
 
-test("a process that cannot be forked is tried again, whichever way the system refuses it", async (t) => {
+test("a failed fork is retried, however the system reports the error", async (t) => {
   const { complaints: told } = hearLog();
   const worker = (pid?: number) =>
     Object.assign(new EventEmitter(), { process: { pid }, isConnected: () => false });
@@ -295,7 +295,7 @@ test("after an upgrade of the package no process of the new version joins those 
   await closed;
 });
 
-test("a write through one process makes the others give up what they kept of it, too", async () => {
+test("a write through one worker invalidates the caches of the others", async () => {
   let text = "old";
   await using origin = await startOrigin(({ method }, response) => {
     if (method === "PUT") text = "new";
@@ -315,7 +315,7 @@ test("a write through one process makes the others give up what they kept of it,
   }, "both tell the new");
 });
 
-test("SIGTERM lets what is under way finish, and leaves nobody behind", async () => {
+test("SIGTERM lets requests in flight finish, and leaves no process behind", async () => {
   // The first is under way; one of those that ask whether anybody is still taken may get through, too.
   const unfinished: (() => void)[] = [];
   let isLate = false;
@@ -349,7 +349,7 @@ test("SIGTERM lets what is under way finish, and leaves nobody behind", async ()
   assert.deepEqual(pids.filter(isAlive), []);
 });
 
-test("a signal to all of them at once, as service managers and terminals send it, ends them in order too", async () => {
+test("a signal to all processes at once also shuts them down gracefully", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({});
   const { edge } = state;
@@ -361,7 +361,7 @@ test("a signal to all of them at once, as service managers and terminals send it
   assert.deepEqual(pids.filter(isAlive), []);
 });
 
-test("when the first is killed all end, and another edge takes their address at once", async () => {
+test("workers exit when the main process is killed, and another edge can bind their address at once", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   const http = { host: "127.0.0.1", port: await freePort() };
@@ -374,7 +374,7 @@ test("when the first is killed all end, and another edge takes their address at 
   assert.equal((await get(next)).generation, 5, "from disk, before anybody came");
 });
 
-test("an edge whose address is taken says so, and leaves nobody behind", async () => {
+test("an edge whose address is in use reports it, and leaves no process behind", async () => {
   using place = folder();
   const taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
@@ -394,7 +394,7 @@ test("an edge whose address is taken says so, and leaves nobody behind", async (
   );
 });
 
-test("all processes together never offer an upstream more than its bulkhead, nor keep more connections", async () => {
+test("all workers together stay within an upstream's limits on requests and connections", async () => {
   let [now, most, mostConnections] = [0, 0, 0];
   const connections = new Set<Socket>();
   await using origin = await startOrigin(async ({ socket, url }, response) => {
@@ -418,7 +418,7 @@ test("all processes together never offer an upstream more than its bulkhead, nor
   assert.ok(mostConnections <= 5, `${mostConnections} connections`);
 });
 
-test("requests held in every process while a writer changes go on with the table that ends it", async () => {
+test("requests held during a change of primary resume in every worker with the next table", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({});
   const { edge } = state;
@@ -449,7 +449,7 @@ test("requests held in every process while a writer changes go on with the table
   assert.equal(through.size, 2, "both held some");
 });
 
-test("sessions to an old writer end in every process", async () => {
+test("sessions to an old primary are closed in every worker", async () => {
   await using one = await startWireServer("one");
   await using two = await startWireServer("two");
   await using state = await startedWith({ tcp: { "orders-db": anyPort } });
@@ -482,7 +482,7 @@ test("sessions to an old writer end in every process", async () => {
   assert.equal(one.sockets.size, 0);
 });
 
-test("WebSockets are carried by every process, counted together, and end in all with what ends them", async () => {
+test("every worker carries WebSockets, which are counted together and closed in all workers", async () => {
   await using echo = await startEcho();
   await using state = await startedWith({});
   const { edge } = state;
@@ -513,7 +513,7 @@ test("WebSockets are carried by every process, counted together, and end in all 
   }
 });
 
-test("the gate has one authority: orders and epochs reach it, and sessions through any process end with it", async () => {
+test("gate orders and epochs apply to the sessions of every worker", async () => {
   await using server = await startWireServer("one");
   const member = "pg-west-1";
   const gate = { member, dataStore: "orders-db", listen: { ...anyPort, port: await freePort() } };
@@ -546,7 +546,7 @@ test("the gate has one authority: orders and epochs reach it, and sessions throu
   assert.equal(server.sockets.size, 0);
 });
 
-test("lines of the access log are whole and all there, also through a rotation", async () => {
+test("no access log line is split or lost, even during a rotation", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   const file = join(place.path, "access.log");
@@ -602,7 +602,7 @@ test("SIGHUP changes the certificate of every process", async () => {
   );
 });
 
-test("the load that a process does not see counts for its level", async () => {
+test("the load of other workers counts towards a worker's degradation level", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({});
   const { edge } = state;

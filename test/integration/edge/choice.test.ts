@@ -35,7 +35,7 @@ const isEjected = async (edge: TestEdge, region: string): Promise<boolean> => {
   return upstreams.find((each) => each.region === region)?.ejected ?? false;
 };
 
-test("a session stays in its region from every edge, and only those of a region that died move, and come back", async () => {
+test("a session stays in its region from every edge, moves only if that region dies, and then returns", async () => {
   using here = folder();
   using there = folder();
   await using west = await named("west");
@@ -68,7 +68,7 @@ test("a session stays in its region from every edge, and only those of a region 
   }
 });
 
-test("by latency the faster of two regions that share gets more, and the slower one its part", async () => {
+test("latency balancing favours the faster region without starving the slower one", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => setTimeout(() => response.end(), 30));
   await using central = await named("central");
@@ -81,7 +81,7 @@ test("by latency the faster of two regions that share gets more, and the slower 
   assert.ok(0 < got.west && got.west < 90, `west answered ${got.west} of 200`);
 });
 
-test("a region that returned is given its share little by little", async () => {
+test("a recovered region gets its share gradually", async () => {
   using state = folder();
   await using west = await named("west");
   await using central = await named("central");
@@ -98,7 +98,7 @@ test("a region that returned is given its share little by little", async () => {
   assert.ok(0 < atWest && atWest < 60, `west answered ${atWest} of 200`);
 });
 
-test("a check of the edge's own takes an upstream out before any request fails, and lets it back in", async () => {
+test("the edge's health check ejects an upstream before any request fails, and restores it", async () => {
   using state = folder();
   let isReady = true;
   let asked = 0;
@@ -134,7 +134,7 @@ test("a check of the edge's own takes an upstream out before any request fails, 
   assert.equal(await regionOf(`${edge.http}/orders`), "west");
 });
 
-test("errors of the service itself eject where that is asked for, and never more upstreams than the share", async () => {
+test("application errors eject an upstream if configured, up to the maximum ejected share", async () => {
   using state = folder();
   const failing = () =>
     startOrigin((incoming, response) => {
@@ -162,7 +162,7 @@ test("errors of the service itself eject where that is asked for, and never more
   assert.deepEqual(regions, [...Array(3).fill("west"), ...Array(9).fill("central")]);
 });
 
-test("a bulkhead bounds requests, connections and those that wait for one; what has no room goes elsewhere", async () => {
+test("a bulkhead limits requests, connections and the queue, and overflow goes to another upstream", async () => {
   using state = folder();
   let waiting = 0;
   await using west = await startOrigin(() => waiting++);
@@ -186,7 +186,7 @@ test("a bulkhead bounds requests, connections and those that wait for one; what 
   end.abort();
 });
 
-test("a deadline covers every try and all waiting, and services are told what is left", async () => {
+test("a deadline covers all attempts and holds, and services receive the remaining time", async () => {
   using state = folder();
   const told: number[] = [];
   const hanging = () =>
@@ -208,7 +208,7 @@ test("a deadline covers every try and all waiting, and services are told what is
   assert.match(await unsafe.text(), /HOLDFAST_OUTCOME_UNKNOWN/);
 });
 
-test("a safe request that takes longer than usual is tried elsewhere too, an unsafe one never", async () => {
+test("a slow safe request is hedged, and an unsafe one never is", async () => {
   using state = folder();
   let isStuck = false;
   const stuck: string[] = [];
@@ -239,7 +239,7 @@ test("a safe request that takes longer than usual is tried elsewhere too, an uns
   end.abort();
 });
 
-test("in a drained region clients are asked to leave with their next answer, and all is over at the hard end", async () => {
+test("in a drained region connections close with their next response, or at the drain deadline", async () => {
   using state = folder();
   let isHanging = false;
   await using west = await startOrigin((_request, response) => {
@@ -268,7 +268,7 @@ for (const [what, isEnding] of [
   ["its region is drained", false],
   ["the edge ends", true],
 ] as const)
-  test(`who had the head of an answer before ${what} may ask once more, and is asked to leave then`, async () => {
+  test(`a client that received response headers before ${what} may send one more request before its connection closes`, async () => {
     using state = folder();
     let end: (() => void) | null = null;
     await using west = await startOrigin((incoming, response) => {
@@ -297,7 +297,7 @@ for (const [what, isEnding] of [
     await ended;
   });
 
-test("a client that is still waiting at the hard end of a drained region is cut off", async () => {
+test("a client that is still waiting at the drain deadline is disconnected", async () => {
   using state = folder();
   let hanging = 0;
   await using west = await startOrigin(() => hanging++);

@@ -12,7 +12,7 @@ function startWith(state: string, listener: Listener, more: Partial<typeof short
   return startServed(state, listener, { limits: { ...shortLimits, ...more } });
 }
 
-test("who says nothing, half a head, half a body, or nothing more, is ended in time", async () => {
+test("a client times out if it sends nothing, partial headers, a partial body or no further request", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("ok"));
   using silent = openRaw(it.edge.http);
@@ -24,7 +24,7 @@ test("who says nothing, half a head, half a body, or nothing more, is ended in t
   await until(() => all.every(({ isClosed }) => isClosed), "all are ended", 3000);
 });
 
-test("a head that drips in byte by byte is ended at its deadline, which no byte moves", async () => {
+test("headers sent byte by byte do not extend their deadline", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("ok"));
   using dripping = openRaw(it.edge.http, "GET / HTTP/1.1\r\nHost: a\r\n");
@@ -36,7 +36,7 @@ test("a head that drips in byte by byte is ended at its deadline, which no byte 
   }
 });
 
-test("events go on for longer than a try may take, and end when nothing more comes", async () => {
+test("an event stream outlasts the try timeout, and is closed when idle", async () => {
   using state = folder();
   let beat: NodeJS.Timeout | undefined;
   await using it = await startWith(
@@ -60,7 +60,7 @@ test("events go on for longer than a try may take, and end when nothing more com
   }
 });
 
-test("who takes nothing of a long answer is ended, and the service is not read to its end for it", async () => {
+test("a client that does not read a long response is disconnected, and backpressure reaches the service", async () => {
   using state = folder();
   const { listener, seen } = endlessService();
   await using it = await startWith(state.path, listener);
@@ -72,7 +72,7 @@ test("who takes nothing of a long answer is ended, and the service is not read t
   assert.ok(seen.written < 50_000_000, `${seen.written} bytes were read`);
 });
 
-test("a client that goes away takes its request at the service along", async () => {
+test("a client's disconnect aborts its upstream request", async () => {
   using state = folder();
   const { listener, seen } = silentService();
   await using it = await startWith(state.path, listener);
@@ -82,7 +82,7 @@ test("a client that goes away takes its request at the service along", async () 
   await until(() => seen.isGone, "the request is given up", 400);
 });
 
-test("a client that goes away is noticed also after it has sent its next request", async () => {
+test("a client's disconnect is detected even after a pipelined request", async () => {
   using state = folder();
   const { listener, seen } = silentService();
   await using it = await startServed(state.path, listener);
@@ -93,7 +93,7 @@ test("a client that goes away is noticed also after it has sent its next request
   await until(() => seen.isGone, "the service sees that nobody waits", 5000);
 });
 
-test("a client that goes away while it is held leaves the room", async () => {
+test("a held request leaves the queue when its client disconnects", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   await edge.apply(signed(table(1, { services: { orders: service([target("west", 1)]) } })));
@@ -104,7 +104,7 @@ test("a client that goes away while it is held leaves the room", async () => {
   await until(async () => (await held()) === 0, "it has left");
 });
 
-test("an endless answer arrives piece by piece, as it is written", async () => {
+test("an endless response is streamed as it is written", async () => {
   using state = folder();
   let say: ((text: string) => void) | null = null;
   await using it = await startWith(state.path, (_request, response) => {
@@ -119,7 +119,7 @@ test("an endless answer arrives piece by piece, as it is written", async () => {
   assert.equal(client.isClosed, false);
 });
 
-test("an answer that breaks off does not look whole to a client that knows its end by the closing only", async () => {
+test("a truncated close-delimited response does not look complete to the client", async () => {
   using state = folder();
   let socket: Socket | null = null;
   await using it = await startWith(state.path, (request, response) => {
@@ -146,7 +146,7 @@ test("an answer that breaks off does not look whole to a client that knows its e
   assert.match(broken.error, /ECONNRESET/);
 });
 
-test("a body in chunks of one byte is put together before it is kept or passed on", async () => {
+test("one-byte chunks are coalesced before they are buffered or forwarded", async () => {
   using state = folder();
   let pieces = 0;
   await using it = await startServed(state.path, (request, response) => {
@@ -162,7 +162,7 @@ test("a body in chunks of one byte is put together before it is kept or passed o
   assert.ok(pieces < 1000, `it came in ${pieces} pieces`);
 });
 
-test("who was told that the connection ends with an answer finds it ended, though all was read by then", async () => {
+test("a connection closes after Connection: close, even if the request was fully read by then", async () => {
   using state = folder();
   let end: (() => void) | null = null;
   await using it = await startServed(state.path, (request, response) => {

@@ -50,7 +50,7 @@ async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
   return { status: Number(headers[":status"]), headers, text: await text(stream) };
 }
 
-test("curl speaks HTTP/2 in clear text where that is asked for, and is refused where it is not", async () => {
+test("curl can use cleartext HTTP/2 only where it is enabled", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("ok"));
   using state2 = folder();
@@ -64,7 +64,7 @@ test("curl speaks HTTP/2 in clear text where that is asked for, and is refused w
   await assert.rejects(curl(strict.http, "--http2-prior-knowledge"));
 });
 
-test("a request arrives as one of HTTP/1.1, and its answer says where it was", async () => {
+test("a request reaches the service as HTTP/1.1, and the response headers show its route", async () => {
   using state = folder();
   await using it = await startWith(state.path, async (request, response) => {
     const heard = {
@@ -163,7 +163,7 @@ test("held, repeated elsewhere, stale and refused: as over HTTP/1.1", async () =
   );
 });
 
-test("a stream that the client cancels takes its request at the service along", async () => {
+test("cancelling a stream aborts its upstream request", async () => {
   using state = folder();
   const { listener, seen } = silentService();
   await using it = await startWith(state.path, listener);
@@ -175,7 +175,7 @@ test("a stream that the client cancels takes its request at the service along", 
   await until(() => seen.isGone, "the request is given up", 400);
 });
 
-test("an answer that breaks in its middle is a stream that is reset, not one that ends", async () => {
+test("a truncated response resets the stream", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => {
     response.write("half");
@@ -186,7 +186,7 @@ test("an answer that breaks in its middle is a stream that is reset, not one tha
   await assert.rejects(answerOf(stream), /NGHTTP2_INTERNAL_ERROR/);
 });
 
-test("pieces of an answer arrive as they are written, and a slow reader is not read ahead for", async () => {
+test("a response is streamed as it is written, with backpressure from a slow reader", async () => {
   using state = folder();
   const { listener, seen } = endlessService();
   let say: ((words: string) => void) | null = null;
@@ -217,7 +217,7 @@ test("pieces of an answer arrive as they are written, and a slow reader is not r
   assert.equal(String((await once(events, "data"))[0]), "third", "the other stream goes on");
 });
 
-test("an answer that HTTP/2 has no words for is a stream that is reset, and the connection goes on", async () => {
+test("a response that HTTP/2 cannot express resets its stream, and the connection stays open", async () => {
   using state = folder();
   await using it = await startWith(state.path, (request, response) => {
     response.writeHead(request.url === "/999" ? 999 : 200, { "x-sound": "\xfc" }).end("ok");
@@ -243,7 +243,7 @@ test("a 204 that claims a body arrives as a 204, and its connection to the servi
   assert.equal(sockets.size, 2);
 });
 
-test("an edge that ends says GOAWAY, and lets what is under way finish", async () => {
+test("a stopping edge sends GOAWAY, and lets requests in flight finish", async () => {
   using state = folder();
   let finish: (() => void) | null = null;
   await using origin = await startOrigin((_request, response) => {
@@ -262,7 +262,7 @@ test("an edge that ends says GOAWAY, and lets what is under way finish", async (
   await closed;
 });
 
-test("clients of an edge whose region is drained hear GOAWAY, and what is under way finishes", async () => {
+test("an edge in a drained region sends GOAWAY, and lets requests in flight finish", async () => {
   using state = folder();
   let finish: (() => void) | null = null;
   await using origin = await startOrigin((_request, response) => {
@@ -282,7 +282,7 @@ test("clients of an edge whose region is drained hear GOAWAY, and what is under 
   assert.equal((await answer).text, "done");
 });
 
-test("a client that opens and resets streams without end is ended (CVE-2023-44487)", async () => {
+test("a client that keeps opening and resetting streams is disconnected (CVE-2023-44487)", async () => {
   using state = folder();
   let asked = 0;
   await using it = await startWith(state.path, () => {
@@ -302,7 +302,7 @@ test("a client that opens and resets streams without end is ended (CVE-2023-4448
   await answersStill(it.edge);
 });
 
-test("a head that never ends is ended, however it is cut into CONTINUATION frames (CVE-2024-27316)", async () => {
+test("an endless header block is rejected, however it is split into CONTINUATION frames (CVE-2024-27316)", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("ok"));
   await using frames = await openFrames(it.edge);
@@ -319,7 +319,7 @@ for (const [what, frame] of [
   ["SETTINGS", (frames: Frames) => frames.settings()],
   ["PING", (frames: Frames) => frames.ping()],
 ] as const)
-  test(`a client that floods with ${what} and reads nothing is ended`, async () => {
+  test(`a client that floods with ${what} and reads nothing is disconnected`, async () => {
     using state = folder();
     await using it = await startWith(state.path, (_request, response) => response.end("ok"));
     await using frames = await openFrames(it.edge);
@@ -332,7 +332,7 @@ for (const [what, frame] of [
     await answersStill(it.edge);
   });
 
-test("more streams at once than may be are refused one by one, and the others answered", async () => {
+test("streams above the concurrency limit are refused individually, and the others are served", async () => {
   using state = folder();
   const waiting: (() => void)[] = [];
   await using it = await startWith(
@@ -349,7 +349,7 @@ test("more streams at once than may be are refused one by one, and the others an
   assert.equal(frames.isClosed, false);
 });
 
-test("a session on which nothing happens, and a body that stops, are ended in time", async () => {
+test("an idle session and a stalled body time out", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("ok"), {
     limits: shortLimits,

@@ -17,7 +17,7 @@ async function point(edge: TestEdge, gate: { host: string; port: number }): Prom
   assert.equal((await edge.apply(signed(table(1, { epoch: 1, services, stores })))).kind, "applied");
 }
 
-test("row locks of a lost region are gone once its edge is silent, and those of a region that is heard stay", async () => {
+test("a region's row locks are released once its edge stops sending heartbeats, and other regions keep theirs", async () => {
   await using postgres = await startPostgres();
   using folders = new DisposableStack();
   const stateDir = () => folders.use(folder()).path;
@@ -83,7 +83,7 @@ test("row locks of a lost region are gone once its edge is silent, and those of 
   }
 });
 
-test("a client behind edge and gate is found in pg_stat_activity, and keeps the name that it gives itself", async () => {
+test("a client behind edge and gate is identifiable in pg_stat_activity, and keeps its application_name", async () => {
   await using postgres = await startPostgres();
   using state = folder();
   const gate = { member: "pg-west", dataStore: null, listen: anyPort };

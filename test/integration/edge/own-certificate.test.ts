@@ -55,7 +55,7 @@ function agentOf(edge: TestEdge) {
   };
 }
 
-test("an edge takes no earlier change of the shared secrets, and an agent that insists issues nothing", async () => {
+test("an edge refuses an older secrets change, and an agent that retries it issues no certificate", async () => {
   using state = folder();
   await using edge = await startHere(
     edgeConfig(state.path, { processTls: { topology: "t", agents: ["west"] } }),
@@ -87,7 +87,7 @@ test("an edge whose certificate was revoked gets one for another key", async () 
   assert.notEqual(after.serial, before.serial);
 });
 
-test("a revocation counts though the disk takes nothing, and is there after a restart once it does", async () => {
+test("a revocation applies on a failing disk, and survives a restart once it is saved", async () => {
   using state = folder();
   const config = { topology: "t", agents: ["west"] };
   const first = { leaf: await leaf(), authorities: authority.certificate, revoked: "" };
@@ -112,7 +112,7 @@ test("a revocation counts though the disk takes nothing, and is there after a re
   assert.equal(again.live.isRequired, true);
 });
 
-test("files that people or their tools replace are read again; half of a pair is not taken", async () => {
+test("replaced certificate files are reloaded, but a half-replaced pair is not", async () => {
   using state = folder();
   const files = {
     leaf: join(state.path, "edge.pem"),

@@ -70,7 +70,7 @@ const cases: Readonly<Record<string, readonly [string, readonly string[], string
 };
 
 for (const [what, [program, args, conninfo]] of Object.entries(cases))
-  test(`a client ${what} hears the same as on a direct connection`, { skip }, async () => {
+  test(`a client ${what} gets the same response as on a direct connection`, { skip }, async () => {
     const [through, directly] = await Promise.all(
       [edgePort(), postgres.port].map((port) => run(port, program, args, conninfo)),
     );
@@ -101,7 +101,7 @@ test("Ctrl-C in psql cancels its statement through the edge", { skip }, async ()
   }
 });
 
-test("a client of protocol 3.2 is told which version is spoken, and is let in", async () => {
+test("a client of protocol 3.2 negotiates the version and connects", async () => {
   // Major 3, minor 2, as libpq 18 asks for it, and an option of the protocol that nobody knows.
   const words = Buffer.from("\0\x03\0\x02user\0test\0database\0postgres\0_pq_.unknown\x001\0\0", "latin1");
   const start = message("", words).subarray(1);

@@ -71,13 +71,13 @@ async function runThrough(hurt: (west: OriginProcess) => void): Promise<Load> {
   return await load.stop();
 }
 
-test("an upstream killed under load fails no request that is safe to repeat", async () => {
+test("an upstream killed under load fails no idempotent request", async () => {
   const load = await runThrough((west) => west.child.kill("SIGKILL"));
   assert.deepEqual(load.failed, []);
   assert.deepEqual([...load.regions].sort(), ["central", "west"]);
 });
 
-test("an upstream frozen under load fails no request that is safe to repeat", async () => {
+test("an upstream frozen under load fails no idempotent request", async () => {
   const load = await runThrough((west) => west.child.kill("SIGSTOP"));
   assert.deepEqual(load.failed, []);
   assert.deepEqual([...load.regions].sort(), ["central", "west"]);
@@ -100,7 +100,7 @@ test("with every upstream dead, requests wait for the first that returns", async
   assert.ok(Number(headers.get("x-holdfast-held-ms")) > 0);
 });
 
-test("a hold ends: in time with 503 and Retry-After, in number at once", async () => {
+test("a held request gets 503 with Retry-After after the hold time, or at once if the queue is full", async () => {
   using state = folder();
   await using edge = await startHere(edgeConfig(state.path));
   const impatient = { ...rules, holdMaxMs: 200, holdMaxCount: 1 };
@@ -118,7 +118,7 @@ test("a hold ends: in time with 503 and Retry-After, in number at once", async (
   assert.ok(performance.now() - began < 1500);
 });
 
-test("who is held for a service that is taken out of the table is refused in time, and nobody else notices", async () => {
+test("a request held for a removed service is refused in time, without affecting others", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using edge = await startHere(edgeConfig(state.path));
@@ -135,7 +135,7 @@ test("who is held for a service that is taken out of the table is refused in tim
   assert.equal(await (await fetch(edge.http)).text(), "west");
 });
 
-test("a writer that is changing is waited for, and a write without a key is never sent twice", async () => {
+test("writes wait during a change of primary, and one without an idempotency key is never sent twice", async () => {
   using state = folder();
   let isChanging = true;
   const seen: string[] = [];
@@ -159,7 +159,7 @@ test("a writer that is changing is waited for, and a write without a key is neve
   assert.equal(new Set(seen.slice(1)).size, 1);
 });
 
-test("a service that says it did nothing is asked again, even for a write without a key", async () => {
+test("a nothing-done response is retried, even for a write without an idempotency key", async () => {
   using state = folder();
   let refusals = 3;
   await using west = await startOrigin((_request, response) => {
@@ -173,7 +173,7 @@ test("a service that says it did nothing is asked again, even for a write withou
   assert.equal(answer.headers.get("x-holdfast-tries"), "4");
 });
 
-test("writes that wait for a writer in vain do not eject the service that took them", async (t) => {
+test("writes that time out waiting for the primary do not eject their service", async (t) => {
   using state = folder();
   let isWriterBack = false;
   let waiting = 0;
@@ -223,7 +223,7 @@ test("writes that wait for a writer in vain do not eject the service that took t
   assert.equal(await told, "central");
 });
 
-test("a write without an answer makes an edge ask the writer's gate, and hold the others while it is shut", async () => {
+test("after a write without a response, an edge probes the primary's gate and holds writes while it is closed", async () => {
   using state = folder();
   await using west = await startOrigin(() => undefined);
   await using edge = await startHere(edgeConfig(state.path));
@@ -235,7 +235,7 @@ test("a write without an answer makes an edge ask the writer's gate, and hold th
   await until(async () => ((await edge.state()).writersFailing as string[]).length === 1, "it is noticed");
 });
 
-test("to a new writer, writes go by way of its region at first, and reads stay at home", async () => {
+test("writes first go to the new primary's region, and reads stay local", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using central = await startOrigin((_request, response) => response.end("central"));
@@ -262,7 +262,7 @@ test("to a new writer, writes go by way of its region at first, and reads stay a
   assert.equal(await ask("POST"), "west");
 });
 
-test("an instance that alone cannot reach a writer that is well is not asked again for the same write", async (t) => {
+test("a write is not retried at the only instance that cannot reach a healthy primary", async (t) => {
   using state = folder();
   const gate = createServer((socket) => {
     socket.on("error", () => undefined).on("data", () => socket.write("N"));
@@ -309,7 +309,7 @@ test("while a planned change is announced, writes wait unsent and reads flow", a
   assert.deepEqual(seen, ["GET", "POST"]);
 });
 
-test("a writer that comes back works for those who wait, not for those who gave up", async () => {
+test("a recovered primary gets the writes of waiting clients, not of those that gave up", async () => {
   using state = folder();
   // Two sessions with a database, 20 ms a commit: 100 a second. What has begun to wait for one is done, wanted or not.
   const free = [1, 2];
@@ -342,7 +342,7 @@ test("a writer that comes back works for those who wait, not for those who gave 
   assert.ok(inVain < 40, `${inVain} writes were done for nobody`);
 });
 
-test("a write without a key whose answer never came is reported as unknown, not repeated", async () => {
+test("a write without an idempotency key or a response has an unknown outcome, and is not retried", async () => {
   using state = folder();
   let seen = 0;
   await using west = await startOrigin((request) => {
@@ -364,7 +364,7 @@ test("a write without a key whose answer never came is reported as unknown, not 
   assert.equal(await (await fetch(edge.http)).text(), "central");
 });
 
-test("a small response that breaks in mid-body is repeated, and comes whole", async () => {
+test("a small response that breaks in mid-body is retried, and arrives complete", async () => {
   using state = folder();
   await using west = await startOrigin((_request, response) => {
     response.writeHead(200, { "content-length": 1000 });
@@ -389,7 +389,7 @@ test("a read-only service refuses writes with a code, and serves reads", async (
   assert.equal(((await refused.json()) as { code: string }).code, "HOLDFAST_READ_ONLY");
 });
 
-test("when a region is fenced, what is under way there is ended, and repeated elsewhere if that is safe", async () => {
+test("requests in flight to a fenced region are aborted, and retried elsewhere if that is safe", async () => {
   using state = folder();
   let asked = 0;
   await using west = await startOrigin(() => {

@@ -72,7 +72,7 @@ async function startWith(state: string, certificates: readonly MadeCertificate[]
   };
 }
 
-test("curl is served over TLS by HTTP/2 and by HTTP/1.1, and services hear that it was https", async () => {
+test("curl is served over TLS with HTTP/2 and HTTP/1.1, and services see the scheme https", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "orders", ["orders.example"]);
   await using it = await startWith(state.path, [made]);
@@ -91,7 +91,7 @@ test("curl is served over TLS by HTTP/2 and by HTTP/1.1, and services hear that 
   assert.equal(await curl("--http1.1"), `${said}1.1 200`);
 });
 
-test("each name has its certificate, wildcards too, and an unknown name the first", async () => {
+test("SNI selects the certificate, including wildcards, and an unknown name gets the first", async () => {
   using state = folder();
   await using it = await startWith(state.path, [
     makeCertificate(state.path, "a", ["a.example"]),
@@ -104,7 +104,7 @@ test("each name has its certificate, wildcards too, and an unknown name the firs
   assert.equal(await shownFor(it.edge, ""), "DNS:a.example");
 });
 
-test("of several certificates for a name, its own comes before a wildcard, and RSA, which every client takes, before others", async () => {
+test("an exact certificate is preferred to a wildcard, and RSA to other key types", async () => {
   using state = folder();
   await using it = await startWith(state.path, [
     makeCertificate(state.path, "all", ["*.shops.example"]),
@@ -115,7 +115,7 @@ test("of several certificates for a name, its own comes before a wildcard, and R
   assert.equal(await shownFor(it.edge, "b.example"), "DNS:b.example");
 });
 
-test("TLS 1.2 and 1.3 are spoken, and nothing older", async () => {
+test("TLS 1.2 and 1.3 are accepted, and older versions are not", async () => {
   using state = folder();
   await using it = await startWith(state.path, [makeCertificate(state.path, "a", ["a.example"])]);
   for (const version of ["TLSv1.2", "TLSv1.3"] as const) {
@@ -130,7 +130,7 @@ test("TLS 1.2 and 1.3 are spoken, and nothing older", async () => {
   await until(async () => before < (await failed()), "it is counted");
 });
 
-test("a new certificate is shown to new connections, and a connection that is open goes on", async () => {
+test("new connections get a new certificate, and open connections continue", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["before.example"]);
   await using it = await startWith(state.path, [made]);
@@ -154,7 +154,7 @@ test("a new certificate is shown to new connections, and a connection that is op
   agent.destroy();
 });
 
-test("what cannot be used on disk is said and counted, and the certificate before is shown on", async () => {
+test("unusable certificate files are logged and counted, and the previous certificate stays in use", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["before.example"]);
   const other = makeCertificate(state.path, "other", ["other.example"]);
@@ -199,7 +199,7 @@ test("a valid certificate stays until the one that replaces it is valid", async 
   assert.equal(await shownFor(it.edge, "x"), "DNS:second.example");
 });
 
-test("the process takes new files by itself, and at once at SIGHUP", async () => {
+test("certificate files are reloaded periodically, and at once on SIGHUP", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["first.example"]);
   await using atSignal = await startProcess(edgeConfig(state.path, { tls: tlsOf(made) }), "pipe");
@@ -222,7 +222,7 @@ test("the process takes new files by itself, and at once at SIGHUP", async () =>
   assert.equal(await shownFor(atSignal, "x"), "DNS:second.example");
 });
 
-test("who does not get on with the handshake, or speaks no TLS, is ended in time", async () => {
+test("a client that stalls in the handshake, or does not use TLS, is disconnected in time", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["a.example"]);
   const limits = { ...edgeConfig("").limits, headWithinMs: 300 };
@@ -236,7 +236,7 @@ test("who does not get on with the handshake, or speaks no TLS, is ended in time
   }
 });
 
-test("between two requests a client over TLS has as long as any other", async () => {
+test("a TLS client has the same keep-alive timeout as any other", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["a.example"]);
   const limits = { ...edgeConfig("").limits, takenWithinMs: 300 };
@@ -259,7 +259,7 @@ test("between two requests a client over TLS has as long as any other", async ()
   socket.destroy();
 });
 
-test("who comes over TLS when there are as many clients as may be is refused, and costs nobody else anything", async () => {
+test("a TLS client above the connection limit is refused, without affecting others", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["a.example"]);
   await using edge = await startHere(edgeConfig(state.path, { tls: tlsOf(made), connectionsMax: 1 }));
@@ -272,7 +272,7 @@ test("who comes over TLS when there are as many clients as may be is refused, an
   await until(() => only.text.endsWith("ok\n"), "the one that was there is served");
 });
 
-test("an edge whose certificate cannot be used does not start, and says which", async () => {
+test("an edge with an unusable certificate does not start, and names the file", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["a.example"]);
   const other = makeCertificate(state.path, "b", ["b.example"]);
@@ -287,7 +287,7 @@ test("an edge whose certificate cannot be used does not start, and says which", 
   }
 });
 
-test("its agent learns when the certificates for clients end", async () => {
+test("an edge's agent learns when its listener certificates expire", async () => {
   using state = folder();
   const made = makeCertificate(state.path, "a", ["a.example"]);
   await using it = await startWith(state.path, [made]);

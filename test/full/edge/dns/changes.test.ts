@@ -67,7 +67,7 @@ async function watch(port: number, isOver: () => boolean): Promise<number> {
   return asked;
 }
 
-test("through many changes nobody sees an empty or an older answer, also while an applier is stopped and goes on", async (context) => {
+test("no client gets an empty or older DNS response during many changes, even if an updater is suspended and resumes", async (context) => {
   const [steady, stopped] = [startApplier(), startApplier()];
   const bring = async (generation: number, ...regions: readonly string[]) => {
     const table = signed(tableOf(generation, ...regions));

@@ -18,7 +18,7 @@ after(() => dir[Symbol.dispose]());
 /** As `tableOf` has it. */
 const ttlMs = 5000;
 
-test("a client that knows only a name finds the living region within the TTL and a second", {
+test("a client resolves the surviving region within the TTL plus one second", {
   skip: missing("unbound"),
 }, async (context) => {
   const port = await freePort();

@@ -69,7 +69,7 @@ async function addresses(port: number, name: string): Promise<string> {
     .join();
 }
 
-test("a CNAME that keeps addresses out is named, and the addresses come when it is gone", {
+test("a conflicting CNAME is reported, and the addresses are written once it is removed", {
   skip: missing("named", "nsupdate"),
 }, async () => {
   await using server = await bind(join(dir.path, "alias"), "www.shop CNAME other.shop\n");
@@ -96,7 +96,7 @@ for (const [name, program, start] of [
   ["Knot", "knotd", knot],
   ["BIND", "named", (at: string) => bind(at)],
 ] as const)
-  test(`${name} takes 600 names in several messages, and another edge goes on where the first one died`, {
+  test(`${name} accepts 600 names in several messages, and another edge finishes an interrupted update`, {
     skip: missing(program),
   }, async () => {
     await using server = await start(join(dir.path, `${program}-many`));
@@ -141,7 +141,7 @@ for (const [name, program, start] of [
   ["Knot", "knotd", knot],
   ["BIND", "named", (at: string) => bind(at)],
 ] as const)
-  test(`${name} takes each change once, and refuses a writer that was stopped and goes on with an old table`, {
+  test(`${name} accepts each change once, and refuses a suspended writer that resumes with an old table`, {
     skip: missing(program),
   }, async () => {
     await using server = await start(join(dir.path, program));

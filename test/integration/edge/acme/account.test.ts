@@ -53,7 +53,7 @@ test("a challenge gets its token and the account's thumbprint, and all else goes
   assert.equal(Challenges.of({ tls: { ...tls, acme: undefined }, acmeAccount }), null);
 });
 
-test("a certificate is renewed between 60 % and two thirds of its life, and not that of all edges at once", () => {
+test("a certificate is renewed between 60 % and two thirds of its lifetime, with jitter between edges", () => {
   const validTo = new Date(90_000_000).toUTCString();
   const at = (serialNumber: string) => renewalAt({ certificate: { serialNumber, validTo } }, 0);
   assert.equal(at("0400000000"), 54_000_000);
@@ -70,7 +70,7 @@ test("listeners with the same order have one certificate", () => {
   assert.equal(managedCertificateFile({ ...config, tls: undefined }, "tls"), undefined);
 });
 
-test("an edge that starts again and again does not order each time", async () => {
+test("an edge in a restart loop does not order at each start", async () => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
   const { complaints } = hearLog();
   const nobody = { ...tls, acme: { ...acme, directory: "https://127.0.0.1:1/directory" } };
@@ -94,7 +94,7 @@ test("an edge that starts again and again does not order each time", async () =>
   }
 });
 
-test("an authority that this host does not know is told with the field for its root certificate", async (t) => {
+test("the error for an untrusted CA names the field for its root certificate", async (t) => {
   const place = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
   t.after(() => rmSync(place, { recursive: true }));
   const { pem, keyFile } = makeCertificate(place, "private", ["localhost"]);
@@ -115,7 +115,7 @@ test("an authority that this host does not know is told with the field for its r
   );
 });
 
-test("a refusal says which name it is about, why, and what to do", () => {
+test("an ACME error includes the domain, the reason and the fix", () => {
   const kind = "urn:ietf:params:acme:error:";
   const about = { type: "dns", value: "a.example" };
   const subproblems = [{ type: `${kind}caa`, detail: "CAA forbids\nit", identifier: about }];

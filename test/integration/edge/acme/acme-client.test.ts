@@ -77,7 +77,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     place?.[Symbol.dispose]();
   });
 
-  test("it serves plain HTTP until then, and says why there is no certificate yet and what to do", async () => {
+  test("serves plain HTTP meanwhile, and reports why there is no certificate yet and how to fix it", async () => {
     edge = await startHere(configOf(west));
     await edge.apply(signed(table(1, { services: { orders: service([target("west", origin.port)]) } })));
     await isTold(/no certificate for orders\.example\.com: .*connect.*; route port 80 of the name to/);
@@ -86,7 +86,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     assert.match(await edge.metrics(), /certificate_refused\{certificate="[^"]*acme-https\.pem"\} 1/);
   });
 
-  test("the authority may ask an edge of another region, of several processes, that did not order", async () => {
+  test("the CA can validate the challenge at another region's edge with several workers", async () => {
     mkdirSync(join(place.path, central));
     await using other = await startProcess({ ...configOf(central), processes: 2 });
     await until(
@@ -128,7 +128,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     assert.match(await edge.metrics(), /certificate_refused\{certificate="[^"]*acme-https\.pem"\} 0/);
   });
 
-  test("it says in its own words what it refuses", async () => {
+  test("the CA's reason for a refusal is reported", async () => {
     const stranger = createServer((_incoming, response) => response.end("who?")).listen(80, nobody);
     try {
       await using _refused = await startHere(configOf("127.0.0.4", [foreign]));
@@ -139,7 +139,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     }
   });
 
-  test("while the authority is dead, clients get the last good one, also after a start", async () => {
+  test("while the CA is down, clients get the last good certificate, even after a restart", async () => {
     const own = await shown(edge.https);
     await authority.end();
     age();

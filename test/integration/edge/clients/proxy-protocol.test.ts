@@ -35,7 +35,7 @@ const v6 = version2(0x21, 0x21, [
 ]);
 const health = version2(0x20, 0, []);
 
-test("both versions are read, whole or in pieces, and nothing else is taken for them", () => {
+test("PROXY v1 and v2 headers are parsed, whole or fragmented, and nothing else is mistaken for them", () => {
   const named = (client: string | null, bytes: number) => ({ kind: "parsed", client, bytes });
   const line = "PROXY TCP4 198.51.100.7 203.0.113.5 56324 443\r\n";
   const cases: readonly (readonly [Buffer, object])[] = [
@@ -65,7 +65,7 @@ test("both versions are read, whole or in pieces, and nothing else is taken for 
 const ask = "GET / HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 10.9.9.9\r\nConnection: close\r\n\r\n";
 
 for (const isTrusted of [true, false])
-  test(`${isTrusted ? "a balancer that is trusted" : "nobody else"} names the client, before a request and before TLS`, async () => {
+  test(`${isTrusted ? "a trusted load balancer" : "no other peer"} can set the client address, before HTTP and before TLS`, async () => {
     using state = folder();
     const { certFile, keyFile } = makeCertificate(state.path, "site", ["localhost"]);
     await using it = await startServed(

@@ -95,7 +95,7 @@ function sectionOf(told: string, name: string): string {
   return told.split(`;; ${name} SECTION:\n`)[1]?.split("\n\n")[0] ?? "";
 }
 
-test("an edge passes every probe that resolvers send, and Knot does", {
+test("an edge passes the same resolver compliance probes as Knot", {
   skip: missing("dig", "knotd"),
 }, async () => {
   const at = join(dir.path, "knot");
@@ -117,7 +117,7 @@ test("an edge passes every probe that resolvers send, and Knot does", {
   }
 });
 
-test("with a cookie that an edge gave the next question is known to be its client's", {
+test("an edge recognizes its DNS cookie in the client's next query", {
   skip: missing("dig"),
 }, async () => {
   const told = await dig(port, "+edns=0 +cookie=0123456789abcdef soa");
@@ -126,7 +126,7 @@ test("with a cookie that an edge gave the next question is known to be its clien
   assert.match(await dig(port, `+edns=0 +cookie=${cookie} soa`), new RegExp(`COOKIE: ${cookie} \\(good\\)`));
 });
 
-test("an answer is never longer than the client can take, says so, and is whole over TCP", async () => {
+test("a response above the client's UDP size is marked as truncated, and is complete over TCP", async () => {
   const question = (bytes: number | null) =>
     ask(`long.${zone}`, types.TXT, { edns: bytes === null ? null : { bytes, flags: 0x8000 } });
   for (const [bytes, most] of [
@@ -146,7 +146,7 @@ test("an answer is never longer than the client can take, says so, and is whole 
   assert.deepEqual([read(whole).flags & 0x0200, read(whole).answers.length], [0, 2]);
 });
 
-test("EDNS that cannot be is answered with an error, and the server goes on", async () => {
+test("invalid EDNS gets an error, and the server keeps running", async () => {
   const good = ask(zone, types.SOA);
   const opt = good.slice(-11);
   const twice = good.slice(0, 10) + u16(2) + good.slice(12) + opt;
@@ -157,7 +157,7 @@ test("EDNS that cannot be is answered with an error, and the server goes on", as
   assert.equal(read(await exchange(port, good)).answers.length, 1);
 });
 
-test("an edge answers at all its addresses, so that resolvers with IPv6 alone reach it", async () => {
+test("an edge responds on all its addresses, so that IPv6-only resolvers reach it", async () => {
   const also = [{ host: "::1", port: await freePort() }];
   const stateDir = join(dir.path, "both");
   mkdirSync(stateDir);

@@ -8,7 +8,7 @@ import { listenForDatagrams } from "../../../../src/edge/dns/datagrams.ts";
 import { until } from "../../../edge/parts/edges.ts";
 
 for (const host of ["127.0.0.1", "::1"])
-  test(`of 300 datagrams to ${host} each is answered once, to who sent it, and some get silence`, async () => {
+  test(`each of 300 datagrams to ${host} gets one response to its sender, unless the handler drops it`, async () => {
     const asked = new Set<string>();
     const server = await listenForDatagrams({ host, port: 0 }, (message, address) => {
       assert.equal(address, host);
@@ -43,7 +43,7 @@ for (const host of ["127.0.0.1", "::1"])
     }
   });
 
-test("a batch takes all that waits, in one turn of the event loop", {
+test("a batch reads all queued datagrams in one turn of the event loop", {
   skip: process.platform !== "linux" || !["x64", "arm64"].includes(process.arch),
 }, async () => {
   const server = createSocket("udp4");

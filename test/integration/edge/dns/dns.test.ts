@@ -61,7 +61,7 @@ async function addresses(port: number, name = "www.shop.example.com"): Promise<r
   return answers.filter(({ type }) => type === types.A).map((each) => show(each).split(" ").at(-1) ?? "");
 }
 
-test("an edge answers from the table that it goes by, over UDP and TCP, and says so in its state", async () => {
+test("an edge serves DNS from its current table over UDP and TCP, and reports that in its state", async () => {
   const question = ask("www.shop.example.com", types.A);
   assert.equal(read(await exchange(westPort, question)).code, 2);
   await shift("west", "central");
@@ -78,7 +78,7 @@ test("an edge answers from the table that it goes by, over UDP and TCP, and says
   );
 });
 
-test("ten thousand questions have the same answers as Knot gives from the same records", {
+test("ten thousand queries get the same responses as from Knot with the same records", {
   skip: missing("knotd"),
 }, async () => {
   await shift("west", "central");
@@ -151,7 +151,7 @@ function comparable({ flags, code, answers, authority }: Told): string {
   return JSON.stringify({ flags, code, answers: sorted(answers), authority: sorted(authority) });
 }
 
-test("a region whose edges are dead is named no more, though the table knows nothing of it", async () => {
+test("a region whose edges are down is removed from DNS responses without a new table", async () => {
   const stateDir = join(dir.path, "watching");
   const dying = await startHere(
     edgeConfig(join(dir.path, "dying"), { name: "edge-dying", region: "central" }),
@@ -173,7 +173,7 @@ test("a region whose edges are dead is named no more, though the table knows not
   await until(async () => (await addresses(at)).join() === "192.0.2.1", "only west is named", 8000);
 });
 
-test("an alias has the addresses of its host, and keeps them while no name server answers", {
+test("an alias has the addresses of its host, and keeps them while no DNS server responds", {
   skip: missing("knotd"),
 }, async () => {
   const at = join(dir.path, "elsewhere");
@@ -200,7 +200,7 @@ test("an alias has the addresses of its host, and keeps them while no name serve
   }
 });
 
-test("through unbound a region that is gone is named no more after its TTL and a second", {
+test("Unbound stops returning a lost region within the TTL plus one second", {
   skip: missing("unbound"),
 }, async () => {
   await shift("west", "central");

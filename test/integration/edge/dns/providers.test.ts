@@ -73,7 +73,7 @@ function marksIn(server: ProviderServer): readonly string[] {
 }
 
 for (const kind of ["route53", "cloudflare"] as const) {
-  test(`${kind} refuses a writer that was held up with an old table, and nothing of others is touched`, async () => {
+  test(`${kind} refuses a delayed writer with an old table, and unrelated records are unchanged`, async () => {
     await using server = await providers[kind].start();
     const [one, other] = [writerTo(kind, server), writerTo(kind, server)];
     await one(1, "west", "central");
@@ -95,7 +95,7 @@ for (const kind of ["route53", "cloudflare"] as const) {
     assert.ok(!server.seen(www).includes(""), "an empty answer was seen");
   });
 
-  test(`an edge keeps names at ${kind}, and says why it cannot`, async () => {
+  test(`an edge updates records at ${kind}, and reports failures`, async () => {
     await using server = await providers[kind].start();
     const credentialsFile = credentialsOf(kind, "wrong");
     const dns = {
@@ -122,7 +122,7 @@ for (const [kind, count] of [
   ["route53", 400],
   ["cloudflare", 210],
 ] as const)
-  test(`a region with ${count} names fails, and ${kind} takes them in as many requests as it needs`, async () => {
+  test(`when a region with ${count} names fails, the update to ${kind} is split into enough requests`, async () => {
     const customers = customersOf(count);
     const manyNames = {
       ...zoneConfig,
@@ -163,7 +163,7 @@ for (const [kind, count] of [
     assert.deepEqual(marksIn(server), ['_holdfast.shop.example.com TXT "epoch=1 generation=3"']);
   });
 
-test("two edges that write the first mark at Cloudflare at once are both accepted, and the newer one mends it", async () => {
+test("two edges can create the first marker record at Cloudflare at once, and the newer one repairs it", async () => {
   await using server = await providers.cloudflare.start();
   const [newer, older] = [writerTo("cloudflare", server), writerTo("cloudflare", server)];
   const change = server.hold();
@@ -178,7 +178,7 @@ test("two edges that write the first mark at Cloudflare at once are both accepte
   assert.equal(addressesOf(server.records(), www), "192.0.2.2");
 });
 
-test("an alias at Route 53 is left to people, and so is a mark that is not ours", async () => {
+test("an alias record at Route 53 and a foreign marker record are left unchanged", async () => {
   const alias = { name: www, type: "A", ttl: "", values: [], isAlias: true };
   await using server = await startRoute53("Z1", [alias]);
   await assert.rejects(writerTo("route53", server)(1, "west"), /www\.shop\.example\.com A is an alias/);

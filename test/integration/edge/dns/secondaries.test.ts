@@ -88,14 +88,14 @@ zone:
     acl: notify
 `;
 
-test("nobody fetches the zone without its key", async () => {
+test("a zone transfer requires the TSIG key", async () => {
   for (const type of [types.AXFR, types.IXFR]) {
     const [answer = ""] = await exchangeStream(port, [ask(zone, type)], 1);
     assert.deepEqual([read(answer).code, read(answer).answers.length], [5, 0]);
   }
 });
 
-test("a validating resolver accepts what is there, what is not, and the delegation without a signature", {
+test("a validating resolver accepts records, denials of existence and an unsigned delegation", {
   skip: missing("unbound"),
 }, async () => {
   const { answers } = read(await exchange(port, ask(zone, types.DNSKEY)));
@@ -130,7 +130,7 @@ test("a validating resolver accepts what is there, what is not, and the delegati
   assert.ok(keyTagOf(data) > 0 && parseName(zone) !== null);
 });
 
-test("a zone with an RSA key is accepted too, for parents that take no other", {
+test("a zone signed with an RSA key validates too", {
   skip: missing("unbound"),
 }, async () => {
   const rsaFile = join(dir.path, "rsa.pem");
@@ -170,7 +170,7 @@ async function follows(peer: Peer): Promise<void> {
   }
 }
 
-test("Knot and BIND follow each change, by differences, and answer when the edge is dead", {
+test("Knot and BIND follow each change by IXFR, and respond while the edge is down", {
   skip: missing("knotd"),
 }, async () => {
   await using knot = await startKnot(join(dir.path, "knot"), knotZone, zone, knotNotify);

@@ -48,7 +48,7 @@ async function startWith(state: string, listener: Listener, more: Parameters<typ
 
 const trace = "0af7651916cd43dd8448eb211c80319c";
 
-test("a line tells who asked for what, who answered, and how that went", async () => {
+test("a log line has the client, the request, the responding region and the outcome", async () => {
   using state = folder();
   await using it = await startWith(state.path, (_request, response) => response.end("answer"));
   const headers = { "x-request-id": "request-0001", traceparent: `00-${trace}-b7ad6b7169203331-01` };
@@ -168,7 +168,7 @@ test("each way in which a request can end has its outcome", async () => {
   assert.ok(Number((await expect("held", 200)).heldMs) >= 0);
 });
 
-test("the query is written where that is asked for, and behind a trusted balancer the client it tells of", async () => {
+test("the query string is logged if configured, and so is the client address from a trusted load balancer", async () => {
   using state = folder();
   const file = join(state.path, "access.log");
   const more = { accessLog: logTo(file, true), trustedProxies: ["127.0.0.0/8", "10.0.0.0/8"] };
@@ -201,7 +201,7 @@ test("after a rotation and SIGHUP lines go to the new file, and none is lost", a
   );
 });
 
-test("an edge that ends writes what it still has, to standard output too", async () => {
+test("a stopping edge flushes its access log, also to standard output", async () => {
   using state = folder();
   await using origin = await startOrigin((_request, response) => response.end("ok"));
   await using edge = await startProcess(edgeConfig(state.path, { accessLog: logTo("-") }));
@@ -214,7 +214,7 @@ test("an edge that ends writes what it still has, to standard output too", async
   assert.equal((JSON.parse(lines[0] as string) as Line).path, "/last");
 });
 
-test("a log that nobody reads costs lines, which are counted, and no request anything", async () => {
+test("a blocked log drops and counts lines, and delays no request", async () => {
   using state = folder();
   await using origin = await startOrigin((_request, response) => response.end("ok"));
   const fifo = join(state.path, "fifo");

@@ -42,7 +42,7 @@ function slowService() {
   return { listener, seen };
 }
 
-test("a request that takes long is executed once, and answered", async () => {
+test("a slow request is executed once, and gets its response", async () => {
   const { listener, seen } = slowService();
   await using it = await startTwo(listener, listener);
   const requests: readonly RequestInit[] = [
@@ -60,7 +60,7 @@ test("a request that takes long is executed once, and answered", async () => {
   assert.match(await it.edge.metrics(), /breaker_open\{region="west"[^}]*\} 0/);
 });
 
-test("services with one worker, which answer nobody meanwhile, execute it once each at most", async () => {
+test("services whose only worker is busy with a slow request execute it at most once each", async () => {
   let asked = 0;
   // Whoever comes later waits in its queue, health checks too.
   const oneWorker = (): Listener => {
@@ -77,7 +77,7 @@ test("services with one worker, which answer nobody meanwhile, execute it once e
   assert.equal(asked, 2);
 });
 
-test("an answer that does not begin in time is not asked for elsewhere", async () => {
+test("a request whose response does not begin in time is not retried elsewhere", async () => {
   const { listener, seen } = slowService();
   await using it = await startTwo(listener, listener, { ...hasty, answerTimeoutMs: hasty.tryTimeoutMs });
   const read = await fetch(it.edge.http);
@@ -87,7 +87,7 @@ test("an answer that does not begin in time is not asked for elsewhere", async (
   assert.equal(seen.length, 2);
 });
 
-test("PACE-3: a service that has always answered at once, and now answers only its health check, is left", async () => {
+test("PACE-3: requests leave a normally fast service that responds only to its health check", async () => {
   let hangs = false;
   await using it = await startTwo(
     ({ url }, response) => {
@@ -103,7 +103,7 @@ test("PACE-3: a service that has always answered at once, and now answers only i
   assert.deepEqual([...new Set(answers)], ["central"]);
 });
 
-test("PACE-1: a crowd of long polls takes nobody's place, whether the service answers others meanwhile or not", async () => {
+test("PACE-1: long polls displace no other request, with or without other traffic", async () => {
   const polls: ServerResponse[] = [];
   const listener: Listener = ({ url }, response) => {
     if (url?.startsWith("/news")) polls.push(response);
@@ -124,7 +124,7 @@ test("PACE-1: a crowd of long polls takes nobody's place, whether the service an
   );
 });
 
-test("PACE-3: clients that listen to events do not make a quiet service look as if it hung", async () => {
+test("PACE-3: open event streams do not make an idle service count as hung", async () => {
   const { listener, seen } = slowService();
   const streams: ServerResponse[] = [];
   await using it = await startTwo((request, response) => {

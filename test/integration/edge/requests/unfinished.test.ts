@@ -16,7 +16,7 @@ const hasty = { ...rules, tryTimeoutMs: 200, holdMaxMs: 1000 };
 /** More than an edge keeps of a body before it passes it on. */
 const long = Buffer.alloc(1024 * 1024 + 1, "x");
 
-test("a refusal that breaks off in its middle keeps no connection to its service", async () => {
+test("an incomplete error response does not leak its upstream connection", async () => {
   using state = folder();
   let asked = 0;
   let open = 0;
@@ -34,7 +34,7 @@ test("a refusal that breaks off in its middle keeps no connection to its service
   await until(() => open === 0, "its connections are closed", 10_000);
 });
 
-test("EXCHANGE-6: an upload may take longer than a try, and than a request is held", async () => {
+test("EXCHANGE-6: an upload may outlast the try timeout and the hold time", async () => {
   using state = folder();
   await using west = await startOrigin(async (request, response) => {
     let bytes = 0;
@@ -77,7 +77,7 @@ test("EXCHANGE-6: clients that stop in the middle of an upload do not eject its 
   assert.match(await edge.metrics(), /holdfast_edge_breaker_open\{[^}]*\} 0/);
 });
 
-test("who has sent a long body in time may wait for the answer, over HTTP/1.1 and HTTP/2", async () => {
+test("the body timeout no longer applies once a long body is complete, over HTTP/1.1 and HTTP/2", async () => {
   const limits = { ...shortLimits, headWithinMs: 3000, bodyWithinMs: 3000 };
   const answersOf = async (more: Partial<EdgeConfig>, ask: (http: string) => Promise<string>) => {
     using state = folder();
@@ -108,7 +108,7 @@ test("who has sent a long body in time may wait for the answer, over HTTP/1.1 an
   assert.deepEqual(await Promise.all([one, two]), [whole, whole]);
 });
 
-test("what goes on in a drained region ends in time, though its target was ejected and came back meanwhile", async () => {
+test("the drain deadline applies even if the target was ejected and restored meanwhile", async () => {
   using state = folder();
   let isWell = false;
   await using central = await startOrigin(({ url, socket }, response) => {

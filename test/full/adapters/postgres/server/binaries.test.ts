@@ -26,7 +26,7 @@ import { ok, within } from "../../../../contract/database.ts";
 const account = findOsUser(undefined);
 const [one, other] = await allInstallations();
 
-test("a version that is not there is told with its package, and where it was looked for", async (t) => {
+test("the error for a missing version names its package and the searched directories", async (t) => {
   const majors = [15, 16, 17, 18, 19];
   const are = await Promise.all(majors.map(async (major) => (await discover({ account, major })).found));
   const missing = majors.find((_, index) => are[index] === null);
@@ -41,7 +41,7 @@ test("a version that is not there is told with its package, and where it was loo
   });
 });
 
-test("a folder that was named for another version is passed over for data of this one", async (t) => {
+test("a configured directory is skipped if its version differs from the data's", async (t) => {
   const found = (await discover({ account })).found;
   assert.ok(found);
   const folder = mkdtempSync(join(tmpdir(), "holdfast-newer-"));
@@ -57,7 +57,7 @@ test("a folder that was named for another version is passed over for data of thi
   assert.equal((await findBinaries({ account, binDir, major: found.major })).binDir, found.binDir);
 });
 
-test("the unpacked PostgreSQL of the package runs on when the project that it came from is gone", async (t) => {
+test("the unpacked embedded PostgreSQL still runs after its project is removed", async (t) => {
   const cache = mkdtempSync(join(tmpdir(), "holdfast-cache-"));
   chmodSync(cache, 0o755);
   t.after(() => rmSync(cache, { recursive: true, force: true }));
@@ -75,7 +75,7 @@ test("the unpacked PostgreSQL of the package runs on when the project that it ca
   assert.equal((await embedded()).found?.version, found.version);
 });
 
-test("a newer PostgreSQL appears: the member starts with its own, and a copy is made with its primary's", {
+test("after a newer PostgreSQL is installed, a member keeps its version, and a new standby uses its primary's", {
   timeout: 120_000,
   skip: other === undefined && "one version is installed",
 }, async () => {

@@ -6,7 +6,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: a primary names roles whose password has just expired, until it counts again, and databases that run out of transactions`, {
+  test(`${name}: a primary reports expired passwords until they are renewed, and databases near transaction ID wraparound`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);

@@ -13,7 +13,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { isLeftOut } from "../../../../lab/net/place-probe.ts";
 
-test("a frozen volume is found stalled under an idle primary, and under the data of a standby", async (context) => {
+test("a frozen volume is detected on an idle primary, and under a standby's data", async (context) => {
   if (isLeftOut(context)) return;
   const [installation] = await installations();
   await using lab = await Lab.make(installation?.binDir ?? "", ["pg-a"]);

@@ -34,7 +34,7 @@ const wrong: readonly (readonly [name: string, value: string, told: RegExp])[] =
 ];
 
 for (const { name, binDir } of await installations()) {
-  void test(`${name}: a setting that cannot be had is refused with the reason, and one that can is taken`, async (t) => {
+  void test(`${name}: an invalid setting is refused with the reason, and a valid one is applied`, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "holdfast-settings-"));
     t.after(() => rmSync(folder, { recursive: true, force: true }));
     chmodSync(folder, 0o755);
@@ -84,7 +84,7 @@ for (const { name, binDir } of await installations()) {
   });
 }
 
-void test("a wrong setting is refused in English beside one that asks for Russian", async () => {
+void test("an invalid setting is reported in English even if lc_messages is Russian", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   using programs = new TranslatedPrograms(installation.binDir, "ru");
@@ -96,7 +96,7 @@ void test("a wrong setting is refused in English beside one that asks for Russia
   );
 });
 
-void test("a member that does not start with new settings starts with those of before, and says so", {
+void test("a member that cannot start with new settings falls back to the previous ones, and reports it", {
   timeout: 60_000,
 }, async () => {
   const [installation] = await installations();
@@ -120,7 +120,7 @@ void test("a member that does not start with new settings starts with those of b
   await admin.end();
 });
 
-void test("an agent that comes back with another topology tells the server that has run on", {
+void test("an agent restarted with another topology reconfigures the running server", {
   timeout: 90_000,
 }, async () => {
   const [installation] = await installations();

@@ -8,7 +8,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../contract/store-place.ts";
 
-test("a primary whose commits were held, and whose secrets are gone, goes on without Holdfast", async () => {
+test("a primary with blocked commits and lost secrets can continue without Holdfast", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);

@@ -16,7 +16,7 @@ const logs = {
 } as const;
 
 for (const [where, log] of Object.entries(logs))
-  void test(`with its log ${where} a standby says why it does not start`, {
+  void test(`with its log ${where} a standby reports why it does not start`, {
     timeout: 120_000,
   }, async (t) => {
     const [installation] = await installations();
@@ -39,7 +39,7 @@ for (const [where, log] of Object.entries(logs))
     assert.match(refused.because, /could not create listen socket.*; port \d+ is taken: stop the program/);
   });
 
-test("with its log elsewhere a standby asks a new primary for WAL of the new timeline alone", {
+test("a standby that logs elsewhere requests only the new timeline's WAL from a new primary", {
   timeout: 120_000,
 }, async (t) => {
   const [installation] = await installations();

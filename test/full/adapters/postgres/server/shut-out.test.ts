@@ -7,7 +7,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 
 const [{ binDir } = { binDir: "" }] = await installations();
 
-test("a primary that may not enter its data folder does not count as one that serves", {
+test("a primary without access to its data directory does not count as healthy", {
   skip: process.getuid?.() !== 0 && "an agent that is not root is shut out itself",
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);

@@ -18,7 +18,7 @@ import { ok, within } from "../../../../contract/database.ts";
 
 const gibibyte = 1024 ** 3;
 
-test("shared_buffers is about a quarter of the memory, and the same with a kernel that keeps more", () => {
+test("shared_buffers is about a quarter of the memory, even if the kernel reserves slightly more", () => {
   for (const [gibibytes, buffers, wal, cache, maintenance] of [
     [0.1, "32MB", "512MB", "4096MB", "64MB"],
     [1.9, "512MB", "512MB", "4096MB", "64MB"],
@@ -45,7 +45,7 @@ test("members on one host share its memory", () => {
   assert.equal(memoryFor(topology("embedded", west, north), west), whole / 2);
 });
 
-test("settings of people and of adopted data come before those of the host", () => {
+test("user and adopted settings override the defaults sized for the host", () => {
   const member = { name: "pg-west", dataDir: "/data", address: { host: "10.1.0.7", port: 5432 } };
   const place = {
     member,
@@ -61,7 +61,7 @@ test("settings of people and of adopted data come before those of the host", () 
   assert.equal(buffersOf({ overrides: { shared_buffers: "4GB" } }), "4GB");
 });
 
-test("a host that gives one process less than it has gets a member all the same", {
+test("a member starts on a host that limits the memory of a process", {
   timeout: 60_000,
 }, async (t) => {
   const [installation] = await installations();

@@ -50,7 +50,7 @@ const loginTrigger = `
   alter event trigger note_login enable always`;
 
 for (const { name, binDir } of await installations())
-  void test(`${name}: a standby takes over whatever the shell and the database are set to`, {
+  void test(`${name}: a standby is promoted regardless of environment variables and database settings`, {
     timeout: 120_000,
   }, async (t) => {
     const before = { ...process.env };
@@ -108,7 +108,7 @@ for (const { name, binDir } of await installations())
     assert.doesNotMatch(log, /LOG: {2}(statement|execute)/);
   });
 
-test("a server without a free connection is not taken for a hung one, and one without the users' database lacks nothing", {
+test("a server without a free connection does not count as hung, and agents do not need the application database", {
   timeout: 120_000,
 }, async () => {
   const [installation] = await installations();
@@ -144,7 +144,7 @@ test("a server without a free connection is not taken for a hung one, and one wi
   await admin.end();
 });
 
-test("a commit waits for no question of its primary, whatever the standby's interval is", async () => {
+test("a standby acknowledges commits at once, regardless of wal_receiver_status_interval", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);
@@ -161,7 +161,7 @@ test("a commit waits for no question of its primary, whatever the standby's inte
   assert.ok(performance.now() - beganAt < 4000, "commits wait for the interval");
 });
 
-test("a standby is copied and takes over where the database postgres was dropped", async () => {
+test("a standby is seeded and promoted after the database postgres was dropped", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);
@@ -182,7 +182,7 @@ test("a standby is copied and takes over where the database postgres was dropped
   ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));
 });
 
-test("the agent gets the rights of a role that was made anew under its session", {
+test("the agent regains its privileges when its role is recreated during a session", {
   timeout: 60_000,
 }, async () => {
   const [installation] = await installations();

@@ -14,7 +14,7 @@ import { clientOf, startPostgres } from "../../../../edge/parts/postgres.ts";
 
 const binaries = await findBinaries({ account: findOsUser(undefined), major: 15 }).catch(() => null);
 
-test("two receivers under the name of one standby are named, if they stay", {
+test("two WAL receivers with the same standby name are reported if both stay connected", {
   skip: binaries === null && "there is no PostgreSQL 15 here",
 }, async (t) => {
   using state = folder();

@@ -8,7 +8,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: roles that hide warnings or cannot prove a commit are named, and no others`, {
+  test(`${name}: only roles that hide warnings or cannot prove a commit are reported`, {
     timeout: 300_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);

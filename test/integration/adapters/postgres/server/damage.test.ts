@@ -48,7 +48,7 @@ async function read(lab: Lab, name: string): Promise<string> {
 }
 
 for (const { name, binDir } of await installations()) {
-  void test(`${name}: a standby's damage outlives PostgreSQL and agent, and ends with a copy that is made anew`, {
+  void test(`${name}: a standby's corruption record survives PostgreSQL and agent restarts, and a reseed clears it`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -92,7 +92,7 @@ for (const { name, binDir } of await installations()) {
     assert.equal((await primary.inspect(1000)).damaged, undefined);
   });
 
-  void test(`${name}: a base backup finds a damaged page of its upstream, and the copy that was to be replaced stays`, {
+  void test(`${name}: a base backup detects a corrupt page on its upstream, and the standby keeps its old data`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

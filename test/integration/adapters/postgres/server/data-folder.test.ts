@@ -45,7 +45,7 @@ function contentOf(folder: string): readonly string[] {
     );
 }
 
-test("a data folder that holds anybody's files is refused, and nothing of it or beside it is touched", async () => {
+test("a data directory with foreign files is refused, and no file in or beside it changes", async () => {
   const put = (folder: string, path: string) => {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), "mine");
@@ -86,7 +86,7 @@ test("a data folder that holds anybody's files is refused, and nothing of it or 
   );
 });
 
-test("a parent folder that may not be written to is told with the folder that is needed in it", {
+test("the error for an unwritable parent directory names the directory to create", {
   skip: process.getuid?.() !== 0 && "only root can become another user",
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -105,7 +105,7 @@ test("a parent folder that may not be written to is told with the folder that is
   assert.match(said, /^HOLDFAST_PG_FOLDER .*install -d -m 700 -o postgres .*data\.holdfast" as root/);
 });
 
-test("while the disk for the data is not mounted, nothing is put where it belongs", {
+test("nothing is written to the mount point while the data disk is not mounted", {
   skip: spawnSync("unshare", ["--mount", "true"]).status !== 0 && "no mounts here",
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -134,7 +134,7 @@ test("while the disk for the data is not mounted, nothing is put where it belong
   assert.match(said, /^HOLDFAST_PG_DISK the disk for .*a disk, where .* is not mounted.*\nopened\n$/);
 });
 
-test("files that came there after the member was opened stop an initialization and a seeding", {
+test("foreign files that appear after the member was opened prevent initialization and seeding", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -160,7 +160,7 @@ test("files that came there after the member was opened stop an initialization a
   assert.equal(readFileSync(notes, "utf8"), "mine");
 });
 
-test("a mount and a link at the data folder stay, and so do files of people in it, through seeds and rewinds", {
+test("a mount or symlink at the data directory, and users' files in it, survive seeds and rewinds", {
   timeout: 180_000,
 }, async (t) => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -10,7 +10,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  void test(`${name}: databases, roles and extensions are made, and comparisons know all letters`, {
+  void test(`${name}: databases, roles and extensions are created, and comparisons handle non-ASCII letters`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -105,7 +105,7 @@ test("the default database and role are only for topologies that name no others"
   assert.deepEqual(defaultsOf({ databases: [{ ...own, name: "orders" }], roles: [role] }).hasDatabase, true);
 });
 
-test("the error of a broken connection says what it was for, and is gone once the member is no primary any more", async () => {
+test("a connection error names the failed operation, and is cleared once the member is no longer primary", async () => {
   const noted: string[] = [];
   const server = {
     context: { conf: { store: { roles: [] } } },

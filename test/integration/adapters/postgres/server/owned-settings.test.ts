@@ -18,7 +18,7 @@ const seen = (member: Database, isSo: (now: MemberInspection) => boolean) =>
   );
 
 for (const { name, binDir } of await installations()) {
-  test(`${name}: Holdfast's own settings are set back when somebody changes them, and others stay`, {
+  test(`${name}: external changes to managed settings are reverted, and other changes stay`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -62,7 +62,7 @@ for (const { name, binDir } of await installations()) {
     await admin.end();
   });
 
-  test(`${name}: whose commits wait for no standby is named until no session is left that does so`, {
+  test(`${name}: asynchronous commits are reported until the last affected session closes`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

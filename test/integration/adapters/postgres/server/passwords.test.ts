@@ -11,7 +11,7 @@ import { eventually, ok, within } from "../../../../contract/database.ts";
 const onProgress = () => undefined;
 const renewed = { admin: "new admin", replicator: "new:repl\\icator", app: "new app" };
 
-void test("passwords that are changed in one region after the other lock nobody out", {
+void test("rotating passwords one region at a time locks out no client", {
   timeout: 120_000,
 }, async () => {
   const [installation] = await installations();

@@ -136,7 +136,7 @@ test("names and texts with quotes, backslashes and dollar tags arrive unchanged,
     }
 });
 
-test("saving lost rows calls no cast of a user, and its file enters them under any table name", async () => {
+test("saving lost rows calls no user-defined cast, and its file restores them for any table name", async () => {
   const path = `public.${quoteIdentifier("a$path$ $do$ $holdfast$'")}`;
   await app.query(`
     create type public.mood as enum ('fine');

@@ -19,7 +19,7 @@ function openProbeFiles(): readonly string[] {
   });
 }
 
-test("a running member is measured without a visible file, and a stopped one keeps its volume free", async () => {
+test("the storage probe leaves no visible file, and keeps none open on a stopped member's volume", async () => {
   const [installation] = await installations();
   await using lab = await Lab.make(installation?.binDir ?? "", ["pg-a"]);
   const member = await lab.open("pg-a");

@@ -8,7 +8,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: unlogged tables of all databases are named within a moment, until their rows are logged`, {
+  test(`${name}: unlogged tables in all databases are reported promptly, until they are set to logged`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);
