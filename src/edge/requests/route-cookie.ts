@@ -7,8 +7,7 @@
  * - STICKY-3. The cookie chooses only among healthy targets that may serve the request. If its instance is gone, another
  *   instance in the same region is preferred.
  * - STICKY-4. Each session has a position from 0 to 1, and a partly drained region retains those below its share (`keeps`). The
- *   position follows
- *   from the session id, except that the cookie carries it for a session that the region admitted during the drain.
+ *   position follows from the session id, except that the cookie carries it for a session admitted during the drain.
  */
 import type { Target } from "../../core/model/routing.ts";
 import { affinityKey, attributesOfSetCookie } from "../../core/traffic/affinity.ts";
