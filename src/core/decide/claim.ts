@@ -311,7 +311,7 @@ function whyNotEligible(facts: ClaimFacts, name: MemberName): string {
   return whyNotPermitted(facts.dataStore, facts.regions, name) || whyDamaged(facts, name);
 }
 
-/** CLAIM-1. */
+/** Returns why page corruption prevents the member from taking over, or an empty string (CLAIM-1). */
 function whyDamaged(facts: ClaimFacts, name: MemberName): string {
   const { lease, reports } = facts;
   if (!reports.get(name)?.damaged || lease.primary?.member === name) return "";

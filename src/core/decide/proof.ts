@@ -73,7 +73,7 @@ export function trustedCopies(
     copies.push({ member, position: report.seal.position });
   };
   for (const copy of lease.durable.standbys) consider(copy);
-  // SURVIVE-2
+  // Followers are candidates too, although commits did not wait for them (SURVIVE-2).
   for (const { member, incarnation } of lease.durable.followers ?? []) {
     const report = reports.get(member);
     if (report?.incarnation !== incarnation || report.floor < (lease.primary?.epoch ?? 0)) continue;
@@ -172,12 +172,15 @@ export function prove(
   };
 }
 
-/** PROOF-3, PROOF-9 */
+/**
+ * The lowest position that a candidate may have: the published one (PROOF-3), or the start of the promotion's own WAL
+ * (PROOF-9).
+ */
 function requiredPosition({ durable: { position, promotion, publication, final } }: LeaseRecord): Lsn {
   return promotion?.to === position && !publication && !final ? promotion.from : position;
 }
 
-/** PROOF-4. */
+/** Whether a standby has all WAL of a primary that shut down cleanly (PROOF-4). */
 export function hasFinalPosition(
   lease: LeaseRecord,
   report: Pick<MemberReport, "state" | "position">,

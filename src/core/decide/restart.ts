@@ -33,7 +33,7 @@ export interface RestartFacts {
   readonly canHandOver: boolean;
   /** Whether enough time has passed since the last member's restart that all reports reflect it. */
   readonly isSettled?: boolean;
-  /** RESTART-5 */
+  /** Whether a package update caused the restart (RESTART-5). */
   readonly isAfterUpdate?: boolean;
 }
 

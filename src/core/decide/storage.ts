@@ -80,7 +80,7 @@ function decideStalled(facts: StorageFacts): StorageDecision {
   if (!target)
     return hold("no-better-target", finding, "no standby that could take over reports working storage");
   const comparison = `${finding}, while ${target.member.name} syncs in ${target.syncMs} ms`;
-  // PROOF-1.
+  // Enough standbys must be able to seal for a lossless failover (PROOF-1).
   const sealable = standbys.filter(({ member }) => isSealable(facts, member)).length;
   const isProvable =
     isAsynchronous || (0 < acknowledgements && standbys.length - acknowledgements < sealable);
@@ -145,7 +145,7 @@ function switchOver(facts: StorageFacts, target: Target, comparison: string): St
   );
 }
 
-/** STORAGE-5. */
+/** Returns a hold if the mode, the daily limit or the hold-down forbids an automatic move (STORAGE-5). */
 function holdByPolicy(
   { mode, policy, moveAgesMs }: StorageFacts,
   finding: string,
@@ -177,7 +177,10 @@ interface Target {
   readonly syncMs: SpanMs;
 }
 
-/** STORAGE-4: neighbours first, then in the order of the topology. Agents before 0.4.0 report no storage, so their standbys are no evidence. */
+/**
+ * The standbys that could take over (STORAGE-4): those in the primary's region first, then in topology order. Agents before
+ * 0.4.0 report no storage health, so their standbys are omitted.
+ */
 function targetsOf(facts: StorageFacts): readonly Target[] {
   const { dataStore, regions, reports } = facts;
   const isRemote = ({ region }: Member) => Number(region !== regionOf(dataStore, facts.lease.holder));

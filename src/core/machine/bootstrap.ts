@@ -60,7 +60,7 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
   });
 }
 
-/** ADOPT-4. Returns false if the local member has no cluster to adopt. */
+/** Claims a released data store for the local cluster (ADOPT-4). Returns false if the local member has no cluster to adopt. */
 export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { dataStore, member, local } = draft;
   const inspection = local.sight;
@@ -116,7 +116,10 @@ function cancelCommands(store: string, members: readonly MemberName[], reports: 
   return commands.join(", ");
 }
 
-/** ADOPT-1. `previousChoice` is the member that the previous attempt chose. */
+/**
+ * Chooses the first primary: a member with a cluster to adopt (ADOPT-1), else the previous attempt's choice, else the first
+ * promotable member.
+ */
 function firstMember(turn: Transition, draft: DataStoreDraft, previousChoice?: MemberName) {
   const promotable = draft.dataStore.members.filter((candidate) => candidate.promotable);
   const reports = reportsOf(turn, draft);
@@ -126,7 +129,7 @@ function firstMember(turn: Transition, draft: DataStoreDraft, previousChoice?: M
 
 /** Returns why Holdfast may not use the data in a member's directory, or an empty string. */
 export function whyForeign({ state, incarnation, adoptable, follows, problem }: MemberInspection): string {
-  // ADOPT-5
+  // A standby of an external primary waits for the operator's handover (ADOPT-5).
   if (follows && !adoptable) return problem || `it follows ${follows.address}, which is still the primary`;
   if (state !== "stopped" || incarnation !== null || (adoptable && problem === "")) return "";
   return problem || "its folder contains a cluster that Holdfast did not create";

@@ -65,7 +65,7 @@ function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }:
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
   const sealable = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   const isPublished = others.length < durable.standbys.length;
-  // PROOF-4, PROOF-1.
+  // One standby is enough after a clean shutdown (PROOF-4). Otherwise the proof needs a quorum (PROOF-1).
   const enough = durable.final ? 1 : copiesNeeded(durable);
   return (wasPrimary || isPublished) && sealable < enough;
 }

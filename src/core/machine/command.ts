@@ -35,6 +35,7 @@ export type Command =
     }
   /** Send the table to this region's data planes. Yields `table-applied`. */
   | { readonly kind: "apply-table"; readonly table: SignedTable }
+  /** Postpone the fencer, which kills the member at `deadline`. */
   | {
       readonly kind: "keepalive";
       readonly member: MemberName;
@@ -42,6 +43,7 @@ export type Command =
       readonly deadline: InstantMs;
     }
   | { readonly kind: "disarm"; readonly member: MemberName; readonly epoch: Epoch }
+  /** Set the gate's mode. Without a later command it pauses traffic at `holdAt`, and closes sessions at `cutAt`. */
   | {
       readonly kind: "gate";
       readonly member: MemberName;
@@ -83,6 +85,7 @@ export type Command =
       readonly revision: Revision;
       readonly timeoutMs: SpanMs;
     }
+  /** Respond to a lease holder's extension request. */
   | {
       readonly kind: "answer-peer";
       readonly id: number;
@@ -168,6 +171,7 @@ export type MemberOp =
   | { readonly kind: "drain" }
   /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` before that shutdown. */
   | { readonly kind: "prepare-stop"; readonly next?: NextPrimary }
+  /** Shuts the primary down cleanly, and reports its final WAL position. */
   | { readonly kind: "stop-in-order" }
   /** Restarts the member in the same role, with its current settings. `request` is the ID of the rolling restart. */
   | {
@@ -177,6 +181,7 @@ export type MemberOp =
       /** A standby's minimum values of coupled settings (COUPLED-1). */
       readonly atLeast?: Readonly<Record<string, number>>;
     }
+  /** Kills the member's processes. */
   | { readonly kind: "end" };
 
 export interface Upstream {

@@ -70,7 +70,7 @@ export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: S
   const { record } = lease;
   const { local, cutover: order } = draft;
   const inspection = local.sight;
-  // FOLLOWER-1 comes first, and an outdated control store must not switch any data.
+  // A local primary must be killed first (FOLLOWER-1), and an outdated control store must not switch any data.
   if (!inspection || inspection.state === "primary" || record.epoch < inspection.floor) return false;
   const change = pendingSwitch(draft);
   const isIdle = !local.op && !local.guard && (local.failures === 0 || local.retryAt <= turn.at);
@@ -93,7 +93,10 @@ export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: S
   return true;
 }
 
-/** CUTOVER-1 */
+/**
+ * Waits for the staged data, then names it in the lease (CUTOVER-1). Returns false if the primary has not stopped for this
+ * cutover, or the pause has timed out.
+ */
 function awaitTarget(
   turn: Transition,
   draft: DataStoreDraft,
@@ -135,7 +138,10 @@ function awaitTarget(
   return true;
 }
 
-/** CUTOVER-3 */
+/**
+ * Waits until all members run on the new data, and otherwise reverts to the old data (CUTOVER-3). Returns true while no
+ * member may claim.
+ */
 function awaitMembers(
   turn: Transition,
   draft: DataStoreDraft,

@@ -43,7 +43,7 @@ export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, latest:
     );
 }
 
-/** HOLDER-7. */
+/** Gives up the lease if the disk stays full or the gate unreachable, and the standbys can take over (HOLDER-7). */
 export function watchDiskAndGate(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
   const { tenure: holderState, local } = draft;
   const inspection = local.sight;

@@ -50,6 +50,7 @@ export type AgentEventBody =
     }
   /** The fencer killed the member in this epoch, and refuses further keepalives for it (TRAP-2). */
   | { readonly kind: "fencer-fired"; readonly member: MemberName; readonly epoch: Epoch }
+  /** A lease holder requests this agent's promise not to vote (LEASE-6). */
   | {
       readonly kind: "peer-asked";
       readonly id: number;
@@ -58,6 +59,7 @@ export type AgentEventBody =
       readonly epoch: Epoch;
       readonly revision: Revision;
     }
+  /** Another agent has granted or refused this agent's extension request. */
   | {
       readonly kind: "peer-answered";
       readonly id: number;
@@ -93,6 +95,7 @@ export type AgentEventBody =
       readonly roundTripMs?: AgentRecord["roundTripMs"];
       readonly silent?: readonly string[];
     }
+  /** Whether all links from this host to other regions lose packets; null if they do not. */
   | { readonly kind: "links-judged"; readonly lossy: LossyLinks | null }
   /** The result of a `validate` command: synthetic checks through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };

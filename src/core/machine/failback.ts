@@ -41,7 +41,7 @@ export function dueFailback(
   const { dataStore, tenure: holderState } = draft;
   const preferred = dataStore.members.find(({ promotable }) => promotable);
   if (failback.mode !== "auto" || mode !== "auto" || !holderState || !preferred) return null;
-  // FAILBACK-1.
+  // A primary that an operator chose stays (FAILBACK-1).
   if (preferred.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
   const { calmSince: wasHealthySince } = holderState;
   const degradedReason = whyDegraded(turn, draft, record, preferred);
@@ -77,7 +77,7 @@ export function dueFailback(
   };
 }
 
-/** FAILBACK-3. */
+/** Counts the automatic failbacks of the last 24 hours (FAILBACK-3). */
 function countRecentFailbacks({ at, state }: Transition, dataStore: string): number {
   return Object.values(state.requests).filter(
     ({ record, seenAt = at }) =>

@@ -6,14 +6,20 @@ import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
 import type { Transition } from "./turn.ts";
 
-/** FIT-2. Runs before the event is handled, so that a renewal in the same transition already states the longer lease. */
+/**
+ * Records how late the current timer or heartbeat is (FIT-2). Runs before the event is handled, so that a renewal in the
+ * same transition already states the longer lease.
+ */
 export function measureLateness({ at, state }: Transition): void {
   if (state.delays === undefined || !isMeasuring(state, at)) return;
   const lateMs = Math.max(0, at - state.wakeAt, at - (state.own.pending?.sentAt ?? at));
   state.delays = withDelay(state.delays, at, lateMs);
 }
 
-/** `before`: the state at the beginning of the transition. */
+/**
+ * Records the renewal latency, and derives the timing from the shortest lease. `before` is the state at the start of the
+ * transition.
+ */
 export function adaptTiming(turn: Transition, before: AgentState): void {
   const { delays, dataStores, topology, timing } = turn.state;
   if (delays === undefined) return;

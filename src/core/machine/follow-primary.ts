@@ -136,7 +136,7 @@ function isNeededForCommits(turn: Transition, draft: DataStoreDraft, { durable }
 function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: MemberInspection): Lsn | null {
   const { claim } = draft;
   if (!claim || claim.epoch !== lease.record.epoch || claim.position === null) return null;
-  // RESTORE-5
+  // Restored data may have a different history (RESTORE-5).
   if (lease.record.restored?.at === lease.record.epoch) return null;
   if (!claim.final && claim.basis !== inspection.sealedBasis) return null;
   // The member may have fetched WAL after its seal (PROOF-8).

@@ -82,7 +82,7 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
     );
   }
   if (lease.record.primary === null) return retryBootstrap(turn, draft, lease);
-  // FOLLOWER-8
+  // An active-active region that has lost all its data starts empty (FOLLOWER-8).
   if (draft.dataStore.shared && inspection?.state === "absent" && !hasOtherCopy(turn, draft))
     return retryBootstrap(turn, draft, { ...lease, record: withoutData(lease.record) });
   if (!draft.member || !inspection) return;
@@ -137,7 +137,7 @@ function reportedStopBasis({ toldEnd: stopReport }: DataStoreDraft, { record }: 
   return matchesLease ? stopReport.basis : null;
 }
 
-/** FOLLOWER-4. */
+/** Returns why this agent may not vote, seal or claim yet, or an empty string (FOLLOWER-4). */
 function whyCannotVote(turn: Transition, draft: DataStoreDraft, lease: SeenLease): string {
   // A vacant lease releases this agent from its promise, because the holder has given up.
   const isPromised = turn.at < draft.promisedUntil && lease.record.phase !== "vacant";
@@ -173,7 +173,7 @@ function clearHolderState(turn: Transition, draft: DataStoreDraft): void {
   draft.tenure = null;
 }
 
-/** FOLLOWER-1. */
+/** Kills the local member if it is a primary or may become one, and returns true in that case (FOLLOWER-1). */
 function killIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
   const { local } = draft;
   const inspection = local.sight;

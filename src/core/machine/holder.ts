@@ -113,14 +113,14 @@ export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
   else advancePrimary(turn, draft, lease.record);
 }
 
-/** HOLDER-1. */
+/** Gives up the lease if the member does not have the role that the lease implies (HOLDER-1). */
 function watchRole(turn: Transition, draft: DataStoreDraft): void {
   const { tenure: holderState, local } = draft;
   const lease = draft.lease;
   if (!holderState || isGivingUp(holderState) || !lease) return;
   if (local.firedEpoch >= holderState.epoch)
     return giveUpLease(draft, `the fencer killed ${draft.member} in epoch ${holderState.epoch}`);
-  // STORAGE-6
+  // The lease already records a failover because of stalled storage (STORAGE-6).
   const stall = stallIn(lease.record);
   if (stall) return giveUpLease(draft, stall.because);
   const inspection = local.sight;

@@ -58,7 +58,7 @@ function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseR
     if (isPrefix) (report.damaged ? damaged : intact).push({ member: name, incarnation });
   }
   if (dataStore.replication === "asynchronous") return intact;
-  // SURVIVE-1
+  // Prefer standbys outside the failure domain whose loss commits must survive (SURVIVE-1).
   const withRole = (role: string, copies: readonly CopyRef[]) =>
     copies.filter((copy) => standbyRole(turn.state.topology, dataStore, member, copy.member) === role);
   const counting = withRole("counts", intact);

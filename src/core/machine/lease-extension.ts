@@ -38,7 +38,7 @@ export function requestExtensionIfDue(turn: Transition, draft: DataStoreDraft): 
     (holderState.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
   );
   if (turn.at < requestAt) return wakeBy(draft, requestAt);
-  // VOTER-4
+  // An active-active primary that is its lease's only voter needs no other agent's promise (VOTER-4).
   if (draft.dataStore.shared && isMajority(turn, draft, holderState, [turn.state.self])) {
     patchHolderState(draft, { extendedAt: turn.at });
     renewGuards(turn, draft);

@@ -19,7 +19,7 @@ import { type DataStoreDraft, isAlive, nextId, patchHolderState, type Transition
 
 /**
  * Sends a compare-and-swap against the revision that this agent last saw. The caller must ensure that no other write is in
- * flight, except that a write which ends the tenure may supersede a renewal.
+ * flight, except that a write which gives up the epoch may supersede a renewal.
  */
 export function writeLease(
   turn: Transition,
@@ -47,7 +47,7 @@ export function writeLease(
   });
 }
 
-/** LEASE-8, LEASE-9. */
+/** The lease duration that the next write states (LEASE-8, LEASE-9). */
 function leaseDurationFor(
   turn: Transition,
   { lease, tenure: holderState }: DataStoreDraft,
@@ -60,7 +60,7 @@ function leaseDurationFor(
   return namedFittedMs(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
 }
 
-/** VOTER-2, VOTER-3. */
+/** The voters that the next write lists (VOTER-2, VOTER-3). */
 function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string[] {
   const { agents, self, topology } = turn.state;
   const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);

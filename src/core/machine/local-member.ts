@@ -203,7 +203,7 @@ function applyOperation(
       return;
     case "initialize":
     case "promote":
-      // RESTORE-4
+      // If the restored data does not start, the holder abandons its claim (RESTORE-4).
       if (!ok && op.kind === "initialize" && op.restores) {
         if (outcome.kind === "failed") failRestore(turn, draft, because);
         giveUpLease(draft, because);

@@ -1,5 +1,5 @@
 /**
- * Stores and reports this agent's observations of service health (`Sight`), and reads those of other agents.
+ * Stores and reports this agent's observations of service health, and reads those of other agents.
  *
  * Nearly all targets are up, so an agent that has probed all of them reports only the exceptions. A routine heartbeat
  * therefore has the same size for one service as for thousands.

@@ -23,7 +23,7 @@ import {
   wakeBy,
 } from "./turn.ts";
 
-/** HOLDER-2. */
+/** Performs the next step of giving up the lease (HOLDER-2). */
 export function relinquish(turn: Transition, draft: DataStoreDraft): void {
   const { tenure: holderState, lease, member, local } = draft;
   if (!holderState || !lease || !member) return;
@@ -64,7 +64,10 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
   if (final === null) patchLocal(draft, { failures: 0 });
 }
 
-/** HOLDER-8. Once the local fencer has fired in this epoch, no host is primary under this lease. */
+/**
+ * Whether another host may still be primary under this lease (HOLDER-8). None is, once the local fencer has fired in this
+ * epoch.
+ */
 function mayBePrimaryElsewhere(
   turn: Transition,
   draft: DataStoreDraft,

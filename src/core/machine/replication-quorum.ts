@@ -61,7 +61,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
       (actual.acknowledgements !== holderState.configured.acknowledgements ||
         actual.standbys.length !== expected.length ||
         hasOthers);
-    // QUORUM-1
+    // PostgreSQL's setting is weaker than the published one, which violates QUORUM-1.
     if (differs && (hasOthers || actual.acknowledgements < holderState.configured.acknowledgements)) {
       if (holderState.looseTo !== Number.POSITIVE_INFINITY)
         note(
@@ -73,7 +73,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
       patchHolderState(draft, { looseTo: Number.POSITIVE_INFINITY });
     } else if (isInForce && holderState.looseTo === Number.POSITIVE_INFINITY)
       patchHolderState(draft, { looseTo: inspection.inserted });
-    // TRAP-8, as below.
+    // An unconfirmed lease write may publish a stronger set, so wait for its outcome (TRAP-8).
     if (differs && !local.op && !hasUnconfirmedWrite(draft) && turn.at >= local.retryAt)
       configure(turn, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
@@ -203,7 +203,7 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
   const tiers = needed < intact.attached ? [intact] : [intact, wal];
   if (intact.attached + wal.attached < needed) tiers.push(spare);
   const counting = tiers.flatMap((tier) => tier.standbys);
-  // SURVIVE-1
+  // Standbys that would be lost together with the primary are the last resort (SURVIVE-1).
   const standbys = counting.length > 0 ? counting : fallback.standbys;
   const attached = tiers.reduce((sum, tier) => sum + tier.attached, 0);
   const acknowledgements = Math.min(dataStore.acknowledgements, standbys.length);

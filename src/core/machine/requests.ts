@@ -57,7 +57,7 @@ export function handleRequestOutcome(turn: Transition, id: number, outcome: Writ
   return true;
 }
 
-/** REQUEST-1. */
+/** Resends the updates whose outcome is unknown (REQUEST-1). */
 export function retryRequestUpdates(turn: Transition): void {
   for (const seen of Object.values(turn.state.requests))
     if (seen.answer && seen.answer.retryAt <= turn.at) send(turn, seen);

@@ -123,7 +123,7 @@ export function waitFor(
   return true;
 }
 
-/** Members that have not restarted get their new settings at their next start. */
+/** Fails the request. Members that have not restarted get their new settings at their next start. */
 export function fail(turn: Transition, { record, revision }: SeenRequest, because: string): void {
   const { members = [], done = [] } = record.restart ?? {};
   const remaining = [...new Set(members)].filter((name) => !done.includes(name));

@@ -34,7 +34,10 @@ export function isRestored({ phase, restored }: LeaseRecord, request: string): b
   return phase === "committed" && restored?.request === request;
 }
 
-/** RESTORE-4. The member must have shut down cleanly, and `record` must contain its final position. */
+/**
+ * Claims the next epoch for the restored data (RESTORE-4). The member must have shut down cleanly, and `record` must contain
+ * its final position.
+ */
 export function claimRestored(
   turn: Transition,
   draft: DataStoreDraft,

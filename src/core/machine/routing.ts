@@ -116,7 +116,10 @@ export function advanceRouting(turn: Transition): void {
   publishIfDue(turn);
 }
 
-/** TRIAL-1. This runs in every transition, because no event signals that an agent's heartbeats have stopped. */
+/**
+ * Tracks whether every serving region has a live agent, which a canary requires (TRIAL-1). This runs in every transition,
+ * because no event signals that heartbeats have stopped.
+ */
 function watchTrials(turn: Transition): void {
   const { topology, routing } = turn.state;
   if (trialsOf(turn.state).length === 0) return;
@@ -271,7 +274,7 @@ function factsOf(turn: Transition): RoutingFacts {
         health[name] = { ...health[name], [region]: "down" };
     }
   }
-  // FORMAT-3
+  // A table includes canaries only if every agent reads that format (FORMAT-3).
   const supportedTrials = everyAgentReads(turn.state, "versions") ? trialsOf(turn.state) : [];
   const trials = supportedTrials.filter(({ percent }) => routing.isWhole === true || percent === 100);
   const levels = Object.fromEntries(

@@ -49,7 +49,7 @@ export function rpoDueAt(draft: DataStoreDraft): InstantMs {
   return bound && oldestUnreplicated ? oldestUnreplicated[0] + bound.maxMs / 2 : Number.POSITIVE_INFINITY;
 }
 
-/** Holds or releases writes. `replicated`: the position that the next renewal would publish. */
+/** Holds or releases writes. `replicated` is the position that the next renewal would publish. */
 export function enforceRpo(turn: Transition, draft: DataStoreDraft, replicated: Lsn): void {
   const { tenure: holderState } = draft;
   if (!holderState) return;

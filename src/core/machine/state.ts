@@ -97,6 +97,7 @@ export interface AgentState {
    * of them yet.
    */
   readonly unlisted?: "up";
+  /** The state of this agent's heartbeat writes. */
   readonly own: HeartbeatState;
   readonly routing: Routing;
   readonly dataStores: Readonly<Record<StoreName, DataStoreState>>;
@@ -243,8 +244,9 @@ export interface HolderState {
   /** When the holder sent the last extension request that a majority granted (LEASE-6). */
   readonly extendedAt: InstantMs;
   readonly nextRenewAt: InstantMs;
+  /** Why writes are frozen: the lease was not renewed, or the RPO would be exceeded. Empty if they are not frozen. */
   readonly frozen: "" | "lease" | "rpo";
-  /** Why the holder is giving up the lease, or empty. Once set, it never renews: it kills its member and then writes `vacant`. */
+  /** Why the holder is giving up the lease, or empty. Once this is set, the holder stops renewing, kills its member and then writes `vacant`. */
   readonly over: string;
   /** Whether the member is confirmed to have stopped, so that the holder may vacate the lease. */
   readonly ended: boolean;
@@ -272,13 +274,16 @@ export interface HolderState {
   readonly vacatedOn: Revision | null;
   /** The holder's recent lease extension requests, with the hosts that granted each (LEASE-6). */
   readonly asks: readonly ExtensionRequest[];
+  /** The commit quorum that this agent last set in PostgreSQL, or will set at the promotion. */
   readonly configured: QuorumSet;
+  /** When that setting took effect; `NEVER` while it is being applied. */
   readonly configuredAt: InstantMs;
   /**
    * The position up to which commits may have waited for fewer standbys than published, because `synchronous_standby_names`
    * was changed outside Holdfast. Infinite until the setting is restored.
    */
   readonly looseTo?: Lsn;
+  /** Since when each standby has not streamed in this epoch, or has had no live agent. */
   readonly detachedSince: Readonly<Record<MemberName, InstantMs>>;
   /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
@@ -290,7 +295,10 @@ export interface HolderState {
   /** When the holder last wrote a reason for waiting into a request. */
   readonly saidAt?: InstantMs;
   readonly gateOpen: boolean;
-  /** While an RPO is enforced: (instant, position) of the primary, oldest first, bounded. */
+  /**
+   * Samples of the primary's unreplicated WAL positions with their times, oldest first. Recorded only while an RPO is
+   * enforced.
+   */
   readonly track: readonly (readonly [InstantMs, Lsn])[];
   /** When the position was last measured. */
   readonly trackedAt: InstantMs;

@@ -47,7 +47,7 @@ export function watchStorage(turn: Transition, draft: DataStoreDraft, record: Le
   if (isNew) note(turn, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
 }
 
-/** STORAGE-7. */
+/** Whether an outstanding sync explains why the primary does not respond, so that it does not count as hung (STORAGE-7). */
 export function isBlockedByStorage(
   turn: Transition,
   draft: DataStoreDraft,

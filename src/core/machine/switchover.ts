@@ -275,7 +275,7 @@ function nextPrimaryOf(
   return { next: { member: member.name, region: member.region, gate: member.gate } };
 }
 
-/** Steps that end when the agent observes their effect, without a reply. */
+/** Completes the `hold` step, which has no reply, once all edges hold requests or its time is up. */
 function pollStep(
   turn: Transition,
   draft: DataStoreDraft,

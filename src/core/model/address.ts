@@ -1,7 +1,7 @@
-/** Addresses as URLs write them. */
+/** Converts between network addresses and URLs. */
 import type { Address } from "./topology.ts";
 
-/** `http://10.1.0.5:7400`, `http://[::1]:7400`. */
+/** Returns a URL such as `http://10.1.0.5:7400` or `http://[::1]:7400`. */
 export function urlOf({ host, port }: Address): string {
   return `http://${host.includes(":") ? `[${host}]` : host}:${port}`;
 }

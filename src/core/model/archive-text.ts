@@ -8,10 +8,10 @@ export interface ArchivePhrase {
   readonly isBad: boolean;
 }
 
-/** Shorter restores get no figure. */
+/** A shorter estimated restore time is displayed as "some seconds". */
 export const briefRestoreMs = 10_000;
 
-/** The parts of one line, with semicolons between them. */
+/** Returns the phrases of one status line, which the caller joins with semicolons. */
 export function describeArchive(
   archive: ArchiveView,
   now: WallMs,
@@ -35,7 +35,7 @@ export function describeArchive(
     isBad: false,
   }));
   if (problem !== "") return [{ text: `archive ${destination} stands still: ${problem}`, isBad: true }];
-  // A base backup counts once the WAL up to its end is there too.
+  // A base backup is restorable only once the WAL up to its end is archived.
   if (behindMs === null || from === null || now - behindMs < from) {
     const unknownStartText =
       "the earliest restorable time is not known yet: the agents are looking for a base backup, or taking one";

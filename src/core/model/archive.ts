@@ -85,7 +85,7 @@ export interface ArchiveKeys {
   readonly recipients: readonly string[];
   /** All public keys of the file, including those used only for decryption. */
   readonly listed: readonly string[];
-  /** Whether it has a secret key. */
+  /** Whether the file contains a secret key. */
   readonly canDecrypt: boolean;
 }
 
@@ -127,9 +127,10 @@ export interface RestoreTestResult {
 }
 
 export interface FailedArchiveTask {
+  /** `back-up` is a base backup, and `prove` a restore test. */
   readonly kind: "back-up" | "prove";
   readonly text: string;
-  /** A trial restore keeps failing to run, although the keys allow it. */
+  /** Set if restore tests keep failing to run, although this host has the necessary keys. */
   readonly isPersistent?: true | undefined;
 }
 
@@ -149,7 +150,7 @@ export interface ArchivedBackup {
   readonly systemId: string;
   /** The source of the backup. */
   readonly member: MemberName;
-  /** Number of the timeline in which it began. */
+  /** The PostgreSQL timeline on which the backup began. */
   readonly timeline: number;
   /** The backup needs the WAL from `begin` up to `end`, and can be restored to any moment after that. */
   readonly begin: Lsn;
@@ -158,7 +159,7 @@ export interface ArchivedBackup {
   readonly endedAt: WallMs;
   readonly bytes: number;
   readonly major: number;
-  /** Version of Holdfast that took it. */
+  /** The Holdfast version that took the backup. */
   readonly by: string;
   readonly pieceBytes: number;
   /** `base.tar`, one file per tablespace, then `backup_manifest`, with the SHA-256 of each piece before compression. */
@@ -204,7 +205,7 @@ export interface ArchiveView {
   readonly isPlaceFault?: true;
   /** Why the last base backup or restore test could not run. */
   readonly undone?: FailedArchiveTask;
-  /** Which part of the archive no listed key opens, and the fix. The field is absent if there is no such part. */
+  /** Describes the part of the archive that no listed key can decrypt, and the fix. Absent if there is no such part. */
   readonly keyless?: string;
   /** A note for operators about the destination itself. */
   readonly note?: string;

@@ -1,14 +1,14 @@
-/** Failure domains that several regions share: one failure takes them all. */
+/** Finds failure domains that several regions share, so that one failure would affect all of those regions. */
 
 import type { RegionName } from "./id.ts";
 import { groupBy } from "./primitives/group-by.ts";
 import type { Topology } from "./topology.ts";
 
 export interface SharedDomain {
-  /** `power` */
+  /** The kind of failure domain, such as `power`. */
   readonly kind: string;
   readonly name: string;
-  /** Two or more. */
+  /** At least two regions. */
   readonly regions: readonly RegionName[];
 }
 

@@ -4,7 +4,10 @@ import { hostOf } from "./hosts.ts";
 import type { HostName, MemberName, StoreName } from "./id.ts";
 import type { DataStore, Topology } from "./topology.ts";
 
-/** What the data of a data store needs. The topology cannot say it, so the primary's agent records it. */
+/**
+ * The PostgreSQL version and extensions that the stored data needs. The topology does not list all of them, so the primary's
+ * agent records them.
+ */
 export interface DataRequirements {
   readonly major: number;
   /** The extensions of all databases, including those that were created with SQL. */

@@ -1,4 +1,7 @@
-/** The hosts of a topology, and what is on which of them. A region that lists no hosts is one host and one zone, both named like it. */
+/**
+ * Looks up the hosts of a topology, and the host of each component. A region that lists no hosts has one host and one zone,
+ * both with the region's name.
+ */
 
 import type { HostName, MemberName, RegionName } from "./id.ts";
 import { copiesIn, type DataStore, type Host, type Placed, type Region } from "./topology.ts";
@@ -8,7 +11,7 @@ export interface Regions {
   readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[];
 }
 
-/** The state machine asks several times per event, and a topology never changes. */
+/** The state machine calls `hostsOf` several times per event, and a topology is immutable. */
 const cache = new WeakMap<Regions["regions"], readonly Host[]>();
 
 /** All hosts with an agent, in the order of the file. */

@@ -39,7 +39,7 @@ export function shutdownBlockers(view: ClusterView, scope: Scope): readonly Shut
   ];
 }
 
-/** VOTER-5 */
+/** Checks that a majority of regions could still vote (VOTER-5). */
 function votingBlockers(
   view: ClusterView,
   scope: Scope,

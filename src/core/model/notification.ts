@@ -82,7 +82,7 @@ export interface SentNotification {
   readonly isDone: boolean;
   /** The regions that could not deliver the notification, if any. */
   readonly failedBy?: readonly RegionName[];
-  /** See `Notice.alert`. */
+  /** See `NotificationMessage.alert`. */
   readonly alert?: number;
   /** For an acknowledgement: when the preceding notification about the problem was sent. */
   readonly newsAt?: WallMs;
@@ -121,7 +121,7 @@ export interface AlertLink {
 
 /** One condition, for systems such as Alertmanager that group and repeat alerts themselves. */
 export interface Alert {
-  /** CONDITION-1. */
+  /** The key of the underlying diagnostic (CONDITION-1). */
   readonly key: string;
   readonly urgency: Urgency;
   readonly text: string;

@@ -80,7 +80,7 @@ export type ExternalAction =
   /** A manual step. */
   | { readonly kind: "person"; readonly text: string };
 
-/** What agents can measure. */
+/** A condition that agents can check, and that a step can wait for. */
 export type Condition =
   /** Another region has taken over. */
   | { readonly kind: "led-elsewhere"; readonly dataStore: StoreName; readonly from: RegionName }
@@ -196,7 +196,7 @@ export interface PlanStepView extends Pick<PlanStep, "id" | "after" | "only"> {
   readonly text: string;
   /** The equivalent manual command, or empty if `text` is the instruction. */
   readonly command: string;
-  /** What is true when it is done. */
+  /** Describes the step's postcondition. */
   readonly until: string;
   /** How the step is rolled back, or null if it needs no rollback. */
   readonly undo: string | null;
@@ -216,11 +216,11 @@ export interface PastDuration {
 }
 
 export interface PlanView {
-  /** `leave eu-west` */
+  /** The plan's name, such as `leave eu-west`. */
   readonly name: string;
   /** The case that applies now. */
   readonly now: PlanCase;
-  /** What changes for customers and data: sentences. */
+  /** One sentence for each effect on clients and data. */
   readonly effects: readonly string[];
   readonly steps: readonly PlanStepView[];
 }
@@ -268,7 +268,7 @@ export function runbookFileName({ name }: Pick<PlanView, "name">): string {
   return `${name.replaceAll(" ", "-")}.md`;
 }
 
-/** Where the parts of a region are. */
+/** The addresses and paths of a region's components. */
 export interface RegionAddresses {
   readonly region: RegionName;
   readonly hasVote: boolean;

@@ -143,7 +143,7 @@ export interface CopyRef {
   readonly flushed?: Lsn | undefined;
 }
 
-/** CUTOVER-1 */
+/** A replacement of all members' data directories, as in a major upgrade (CUTOVER-1). */
 export interface Cutover {
   readonly id: string;
   /** The last epoch of the replaced data. */
@@ -164,7 +164,7 @@ export interface Cutover {
 
 export interface Handover {
   readonly to: MemberName;
-  /** Id of the request that asked for it. */
+  /** The ID of the request that started the handover. */
   readonly request: string;
 }
 
@@ -256,7 +256,7 @@ export interface MemberFacts {
    * the replay.
    */
   readonly replay?: ReplayLag | undefined;
-  /** Digest of the passwords that its agent has. */
+  /** The digest of the passwords that the member's agent has. */
   readonly passwords?: string | undefined;
   /** Configuration that could not be applied, such as settings, roles or collation, with the reasons. */
   readonly refused?: string | undefined;
@@ -441,7 +441,7 @@ export const recordKeys = {
   secrets: "secrets",
   /** Users and permissions: see `access/users.ts`. Read only by `features/auth/`. */
   people: "people",
-  /** An entry of the audit trail, by its number: see `audit.ts`. Read by `features/auth/` alone. */
+  /** An entry of the audit log, by its number: see `audit.ts`. Read only by `features/auth/`. */
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
   /** The latest alert: see `notification.ts`. Read only by `features/alerts/controller.ts`. */
   alarm: "alarm",
@@ -456,7 +456,10 @@ export const recordKeys = {
   fault: "fault",
   /** A region's load history: see `demand.ts`. Read only by `agent/history/demand.ts`. */
   demand: (region: RegionName) => `demand/${region}`,
-  /** What an agent's edges show of requests, and the evacuations of the last day. Read by `features/traffic-failover/` alone. */
+  /**
+   * The request measurements of an agent's edges, and the evacuations of the last day. Read only by
+   * `features/traffic-failover/`.
+   */
   traffic: (region: RegionName) => `traffic/${region}`,
   evacuations: "evacuations",
   /** The state of an archive destination: see `archive.ts`. Read only by `features/archive/`. */

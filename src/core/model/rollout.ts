@@ -32,7 +32,7 @@ export interface RolloutRecord {
   readonly regions: readonly RegionName[];
   /** How many of those regions have applied the topology, or are about to. */
   readonly reached: number;
-  /** Whether all regions are healthy with it, and only an operator's confirmation is missing. */
+  /** Whether all regions are healthy with the new topology, and only an operator's confirmation is missing. */
   readonly isWell: boolean;
   /** Problems that predate the rollout (`features/rollout/decisions/progress.ts`). */
   readonly known: readonly string[];
@@ -102,7 +102,10 @@ export type TopologyBody =
   | {
       readonly act: "apply";
       readonly text: string;
-      /** Digest of the topology that the plan was made for: refused if another one is in force meanwhile. */
+      /**
+       * The digest of the topology that the change was planned against. The request is refused if another topology is active
+       * by then.
+       */
       readonly after: string;
       readonly confirmWithinMs: SpanMs;
       readonly by: string;

@@ -88,7 +88,7 @@ export interface ServiceRoute {
    * fenced (TABLE-2).
    */
   readonly targets: readonly Target[];
-  /** Hard limit (SAFE-14). */
+  /** The only regions that may serve the service (SAFE-14). */
   readonly allow: readonly RegionName[];
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;

@@ -11,10 +11,11 @@ export interface Run {
   readonly request: string;
   /** Counts the writes of this record. The version with the highest count is valid (RUN-5). */
   readonly writes: number;
-  /** `leave eu-west` */
+  /** The plan's name, such as `leave eu-west`. */
   readonly plan: string;
   /** The region that the run concerns, or null if it concerns no region. */
   readonly region: RegionName | null;
+  /** The case, planned or unplanned, in which the plan runs. */
   readonly now: PlanCase;
   readonly by: string;
   readonly why: string;
@@ -43,12 +44,12 @@ export interface StepProgress {
    * is done, and its postcondition is awaited. `asks`: an operator must decide. `unknown`: a value from a newer version.
    */
   readonly state: "ready" | "begun" | "ordered" | "asks" | "done" | "skipped" | "unknown";
-  /** `REGION/BOOT` of the agent that does it, or did. */
+  /** The agent process that performs or performed the step, as `REGION/BOOT`. */
   readonly by: string;
   /** The attempt number, from 1. A retry after an unknown outcome keeps its number, and so its idempotency key. */
   readonly tries: number;
   readonly at: WallMs;
-  /** When the run finished. The field is absent until then. */
+  /** When the step finished. The field is absent until then. */
   readonly endedAt?: WallMs | undefined;
   /** The step's result, or the question for the operator. */
   readonly because: string;

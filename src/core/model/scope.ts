@@ -1,10 +1,16 @@
-/** What maintenance applies to: a region, or one of its hosts. A host may have its region's name, so it is written `REGION:HOST`. */
+/**
+ * A scope is the target of maintenance: a region, or one of its hosts. A host may have its region's name, so its scope is
+ * written `REGION:HOST`.
+ */
 import { hostOf } from "./hosts.ts";
 import type { HostName, RegionName } from "./id.ts";
 import type { RegionView, StatusView } from "./status.ts";
 import type { Placed } from "./topology.ts";
 
-/** Drain records and plans have it in their field `region`. No route has a host's scope as its region, so that drain moves no request. */
+/**
+ * Drain records and plans store a scope in their field `region`. Routes name only regions, so draining a host's scope moves
+ * no requests.
+ */
 export type Scope = string;
 
 /** A topology or a status. */
@@ -21,7 +27,7 @@ export const regionOfScope = (scope: Scope): RegionName => scope.split(":")[0] ?
 
 export const scopeOf = (location: Placed): Scope => `${location.region}:${hostOf(location)}`;
 
-/** The scope of exactly this host. A region that lists no hosts is its own. */
+/** Returns the scope of exactly this host, which is the region's name if that region lists no hosts. */
 export function hostScope({ regions }: RegionList, hostName: HostName): Scope {
   const region = regions.find(({ hosts }) => hosts?.some(({ name }) => name === hostName));
   return region ? scopeOf({ region: region.name, hostName }) : hostName;

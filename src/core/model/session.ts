@@ -10,7 +10,7 @@ export interface SessionInfo {
   readonly region: RegionName | null;
   /** The backend's process ID, as in `pg_stat_activity.pid`, or null before authentication. */
   readonly backendPid: number | null;
-  /** Inside a transaction, or a statement is under way. */
+  /** Whether the session has an open transaction or a running statement. */
   readonly busy: boolean;
   readonly forMs: SpanMs;
   /** Set if the session has turned off synchronous commits. Absent from older gates. */

@@ -8,9 +8,11 @@ export interface SituationView {
   readonly writes?: readonly string[];
   /** `act`: an operator must act now. `wait`: recovery is in progress. `rest`: no action is needed before morning. */
   readonly you: "act" | "wait" | "rest";
+  /** Tasks that need an operator immediately. */
   readonly now: readonly Todo[];
   /** What Holdfast will do automatically, one sentence each. */
   readonly byItself: readonly string[];
+  /** Tasks that can wait until the next morning. */
   readonly byMorning: readonly Todo[];
   /** Tasks without a deadline. Absent from older agents. */
   readonly whenYouLike?: readonly Todo[];

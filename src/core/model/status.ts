@@ -113,7 +113,7 @@ export interface StatusView {
   readonly account?: SituationView;
   /** Steps of user-defined plans that failed this agent's daily dry run. */
   readonly planTroubles?: readonly PlanProblem[];
-  /** Absent, like `hostChecks`: the agent is older than 0.5.0. */
+  /** This field and `hostChecks` are absent if the agent is older than 0.5.0. */
   readonly requirements?: RequirementsByStore;
   /** The check results of the hosts whose agent is running. */
   readonly hostChecks?: readonly HostCheck[];
@@ -180,7 +180,7 @@ export interface LinkView {
 /** All links from one host to other regions lose packets. */
 export interface LossyLinks {
   readonly lostPercent: number;
-  /** The links between other hosts that do not, in both directions. */
+  /** The links between other hosts that are healthy in both directions. */
   readonly clean: readonly Pick<LinkView, "from" | "to">[];
 }
 

@@ -9,5 +9,5 @@ export type SpanMs = number;
 /** Milliseconds since 1970 on the wall clock: for reports and audit, never for a decision. */
 export type WallMs = number;
 
-/** The instant that never comes. */
+/** An instant after all others, for a timer that is not set. */
 export const NEVER: InstantMs = Number.POSITIVE_INFINITY;

@@ -233,7 +233,9 @@ export interface ArchivePolicy {
   readonly backupHour: number;
   /** Interval between base backups. The default is one day. */
   readonly backupEveryMs?: SpanMs;
+  /** The retention period. */
   readonly keepMs: SpanMs;
+  /** The interval between restore tests. */
   readonly proveEveryMs: SpanMs;
   /** The restore time objective, if any. */
   readonly restoreWithinMs?: SpanMs;
@@ -334,7 +336,7 @@ export interface Member extends Placed {
 
 export interface Service {
   readonly name: ServiceName;
-  /** 0 matters most. */
+  /** The service's importance; tier 0 is the most important. */
   readonly tier: number;
   readonly objectives: Objectives;
   /** Data stores that its unsafe requests write to. */
@@ -495,7 +497,7 @@ export interface DnsZone {
   readonly failingTtlMs: SpanMs;
   /** Proximity rules. Without them, no region is preferred for any client. */
   readonly near?: readonly NearRule[];
-  /** Absolute path of a zone file with everything else. */
+  /** The absolute path of a zone file with the zone's other records. */
   readonly file?: string;
   readonly secondaries?: readonly Secondary[];
   readonly dnssec?: SigningRules;
@@ -527,7 +529,7 @@ export interface Secondary {
   readonly name?: string;
   /** The address that receives NOTIFY messages and may transfer the zone. */
   readonly address: Address;
-  /** Absolute path of the TSIG key that both have. */
+  /** The absolute path of the TSIG key that the edges share with this server. */
   readonly keyFile: string;
 }
 
@@ -550,7 +552,7 @@ export interface DnsProvider {
   readonly credentialsFile: string;
   /** The URL of the API. The default is the provider's own address. */
   readonly url?: string;
-  /** Edges that write there. */
+  /** The edges that may update the zone at the provider. */
   readonly edges: readonly EdgeName[];
 }
 

@@ -86,7 +86,7 @@ export function isVoteQuorum(voters: Electorate, votes: (host: HostName) => bool
   return majorityOf(voters) <= countVotes(voters, votes);
 }
 
-/** VOTER-5. */
+/** Whether a majority of regions promise, each with more than half of its hosts (VOTER-5). */
 export function isPromiseQuorum(voters: Electorate, promises: (host: HostName) => boolean): boolean {
   const regions = voters.filter((hosts) => majorityOf(hosts) <= hosts.filter(promises).length);
   return majorityOf(voters) <= regions.length;

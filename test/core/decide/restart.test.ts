@@ -205,7 +205,7 @@ test("a standby starts with the highest value that any other member currently wa
   assert.equal(needed({}), undefined);
 });
 
-test("a standby that commits do not wait for is back when it streams", () => {
+test("a restarted standby outside the commit quorum is ready once it streams", () => {
   const durable = { standbys: [{ member: "pg-east", incarnation: "pg-east" }] };
   const after = {
     ...facts({ done: ["pg-central"] }),

@@ -121,6 +121,6 @@ test("a target without its gate is refused", () => {
   refuses(decide({ reports }), /the gate of pg-east does not answer/);
 });
 
-test("a request from the previous epoch is told that its target is already primary", () => {
+test("a request from the previous epoch is refused because its target is already primary", () => {
   refuses(decide({}, { toRegion: "west", ifEpoch: 2 }), /is already pg-west in west/);
 });

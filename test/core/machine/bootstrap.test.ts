@@ -80,7 +80,7 @@ function beginsWith(adopts: readonly string[], self: string, problem = "") {
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
-test("a cluster that is to be adopted becomes the first primary, wherever it stands in the topology", () => {
+test("a cluster that is to be adopted becomes the first primary, regardless of its position in the topology", () => {
   assert.equal(beginsWith(["central"], "central")?.holder, "pg-central");
   assert.equal(beginsWith(["central"], "west"), undefined);
 });
@@ -177,7 +177,7 @@ test("FOLLOWER-7: a released primary gets a minute to shut down cleanly, and any
   assert.equal(ends("pg-central", 0), true);
 });
 
-test("a cluster is taken over under the lease, and promoted when its fencer has been armed for it", () => {
+test("a cluster is adopted under the lease, and promoted when its fencer has been armed for it", () => {
   const claimed: LeaseRecord = {
     ...committedLease,
     epoch: 1,

@@ -32,7 +32,7 @@ function detectedBy(startedAt: number) {
   return opened.incident?.record.chronicle.t1Detected;
 }
 
-test("writes are not back while the only standby is connected and has confirmed nothing", () => {
+test("a new primary does not count as writable while its only standby has confirmed no position", () => {
   const writableWith = (more: object) => {
     const record = { epoch: 2, status: "running", chronicle: emptyChronicle, steps: [] };
     const draft = {

@@ -71,7 +71,7 @@ for (const [told, more, isShort] of [
     assert.equal(record?.unlisted, isShort ? "up" : undefined);
   });
 
-test("a record of two thousand services names only those that are not up", () => {
+test("with two thousand services, a heartbeat lists only those that are not up", () => {
   const record = toldOf(2000, { "s7/east": "down" });
   assert.deepEqual([record?.sees, record?.unlisted], [{ "s7/east": "down" }, "up"]);
 });

@@ -27,7 +27,7 @@ function agentOf(region: string, member: string, lease: LeaseRecord) {
   return { tell, look };
 }
 
-test("PUBLISH-1: a standby is told to save each publication until an inspection confirms it", () => {
+test("PUBLISH-1: the command to save a publication number is repeated until an inspection confirms it", () => {
   const { look } = agentOf("central", "pg-central", published(4));
   const first = look(inspectionOf("c#1")).filter(isRemembering);
   assert.deepEqual(first, [{ kind: "remember", member: "pg-central", epoch, publication: 4 }]);

@@ -24,7 +24,7 @@ function schedulesAfter(dueAt: readonly number[], lateMs: number, alignsRenewals
   return new Set(tenures.map(({ nextRenewAt }) => nextRenewAt)).size;
 }
 
-test("the leases of an agent come to share one schedule, and no renewal is postponed for that", () => {
+test("the renewal schedules of an agent's leases converge without postponing any renewal", () => {
   fc.assert(fc.property(phases, fc.nat(20), (dueAt, lateMs) => schedulesAfter(dueAt, lateMs, true) === 1));
 });
 

@@ -19,7 +19,7 @@ const table: RoutingTable = {
   services: {},
 };
 
-test("the same table with another signature is handed to the data planes, once, and an older one is not", () => {
+test("a re-signed table is sent to the data planes once, and an older table is not sent", () => {
   const agent = startAgent("west");
   let revision = 1;
   const handedOut = (record: SignedTable) => {

@@ -38,7 +38,7 @@ function unanswered() {
 const deadlines = (commands: readonly Command[]) =>
   commands.flatMap((command) => (command.kind === "keepalive" ? [command.deadline] : []));
 
-test("the fencer's deadline is at most a stop span after the renewal was sent", () => {
+test("the fencer's deadline is at most stopMs after the renewal was sent", () => {
   const { agent, first, hear } = unanswered();
   assert.ok(first.sentAt < agent.at - 100, "it is seen a while after it was sent, or nothing is shown");
   assert.deepEqual(deadlines(hear(first.record)), [first.sentAt + stopMs]);

@@ -16,7 +16,7 @@ for (const [told, expected, why] of [
   [{ west: ["open-records"], east: ["open-records"], gone: old }, true, "a region that is no more"],
   [{}, false, "the store has not been read"],
 ] as readonly (readonly [Readonly<Record<string, Reads>>, boolean, string])[])
-  test(`a new form is ${expected ? "" : "not "}written: ${why}`, () => {
+  test(`a new format is ${expected ? "" : "not "}written: ${why}`, () => {
     const agents = Object.fromEntries(
       Object.entries(told).map(([region, reads]) => [region, { record: { reads }, revision: 1 }]),
     );

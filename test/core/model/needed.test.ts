@@ -77,7 +77,7 @@ test("an agent that is known to be down does not count as a voter, despite a rec
   ]);
 });
 
-test("a witness is needed while commits wait for its WAL alone, and is back when that streams", () => {
+test("a witness may not be shut down while commits wait only for its WAL copy, and is ready once that copy streams", () => {
   const view = viewOf(["a", "b"], []);
   const [store] = view.dataStores;
   const withCopies = (isStandbyWell: boolean, streaming = true) => {

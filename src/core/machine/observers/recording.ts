@@ -4,7 +4,7 @@
  * A recording is JSON lines:
  *
  *     {"kind":"start","schema":1,"version":"0.3.0","options":{self, boot, ...}}   as given to `initialState`
- *     {"kind":"state","schema":1,"version":"0.3.0","state":{...}}                 instead of it, later in a life
+ *     {"kind":"state","schema":1,"version":"0.3.0","state":{...}}                 a snapshot of a running agent
  *     {"kind":"step","event":{...},"commands":3,"digest":"9f3c..."}               one for each `transition`
  *
  * A recording begins with `start` or `state`. Each further `start` or `state` begins a new part, after a restart or at the head of a

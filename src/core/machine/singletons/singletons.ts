@@ -1,5 +1,5 @@
 /**
- * What follows the primary on an agent's host: whether its singletons run, and which role its hooks receive.
+ * Decides whether this host runs its singletons (commands that run only beside the primary), and which role its hooks receive.
  *
  * SINGLETON-1. A singleton starts only while its member holds a committed lease, and only after the armed fencer has confirmed that it
  *     sees the process. The fencer kills it at the member's deadline.
@@ -24,7 +24,7 @@ export function singletonOrder({ lease, tenure: holderState, local }: Facts): Si
   const inspection = local.sight;
   if (lease === null) return { kind: "keep" };
   if (!holderState || isGivingUp(holderState) || lease.record.phase !== "committed") return { kind: "stop" };
-  // The preparation stops them itself, after its checkpoints.
+  // The `prepare` step of a planned change stops the singletons itself, after its checkpoints.
   if (holderState.change) return { kind: isPreparing(holderState.change) ? "keep" : "stop" };
   if (inspection?.state !== "primary" || holderState.frozen === "lease") return { kind: "keep" };
   return { kind: "run", epoch: holderState.epoch };

@@ -151,7 +151,7 @@ export interface BreakGlassAccess {
   readonly until: WallMs;
 }
 
-/** The sender of a request, as the agent sees them. */
+/** The identity and permissions of the user who sent a request. */
 export interface CurrentUser extends Grant {
   readonly name: string;
   readonly how: Actor["how"];

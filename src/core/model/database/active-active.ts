@@ -43,7 +43,7 @@ export interface LostVersion {
   readonly values: Readonly<Record<string, string | null>> | null;
   /** The values of the winning version. */
   readonly instead: Readonly<Record<string, string | null>> | null;
-  /** Where it was written, and when by the clock there. */
+  /** The region that wrote this version. `at` is the time of the write by that region's clock. */
   readonly from: RegionName;
   readonly at: WallMs;
   readonly winner: RegionName;
@@ -65,7 +65,7 @@ interface PartMember {
 export const writersOf = <M extends PartMember>(all: readonly M[]): readonly M[] =>
   all.filter(({ standbyOf }) => standbyOf === undefined);
 
-/** `writer`, then its standby. */
+/** Returns `writer`, followed by its standby. */
 export const membersOfPart = <M extends PartMember>(writer: M, all: readonly M[]): readonly M[] => [
   writer,
   ...all.filter(({ standbyOf }) => standbyOf === writer.name),

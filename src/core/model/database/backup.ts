@@ -19,7 +19,7 @@ export interface BackupRecord {
   readonly bytes: number;
   /** The PostgreSQL major version, such as 15. */
   readonly major: number;
-  /** Version of Holdfast that took it. */
+  /** The Holdfast version that took the backup. */
   readonly by: string;
   /** Files that PostgreSQL's own manifest leaves out: WAL. */
   readonly unlisted: readonly ListedFile[];
@@ -41,11 +41,11 @@ export interface BackupTest {
   readonly schema: 1;
   readonly backup: string;
   readonly outcome: "passed" | "failed";
-  /** What is wrong, 100 at most; empty when it passed. */
+  /** Up to 100 defects. The list is empty if the test passed. */
   readonly damages: readonly Damage[];
   /** When the test began. */
   readonly testedAt: WallMs;
-  /** Version of Holdfast that tested it. */
+  /** The Holdfast version that ran the test. */
   readonly by: string;
   /** The PostgreSQL version used, such as `15.18`. Empty if the test failed before starting it. */
   readonly postgres: string;

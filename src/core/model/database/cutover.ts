@@ -9,7 +9,7 @@ export interface DataCopies {
   readonly position: Lsn;
 }
 
-/** What a feature asks of the lease machine. */
+/** A feature's request that the state machine perform a cutover. */
 export interface CutoverOrder {
   readonly id: string;
   /** The epoch whose primary must stop. If it is null, no primary stops, and edges only keep their longer hold time. */

@@ -50,7 +50,7 @@ export function reapplyCommand(file: string): string {
 /** The losses that operators have settled, under the key `losses`. Only `agent/history/losses.ts` reads it. */
 export interface LossesRecord {
   readonly schema: 1;
-  /** The newest 100. */
+  /** The 100 most recently settled losses. */
   readonly settled: readonly {
     readonly id: string;
     readonly by: string;

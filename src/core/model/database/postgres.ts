@@ -189,7 +189,7 @@ export function whyNoHbaRule(line: string): string {
 
 /** Commits that a user has configured to be acknowledged before a standby has them. */
 export interface AsyncCommits {
-  /** `role app`, `database orders`, `subscription stock in database orders` */
+  /** The source of the commits, such as `role app`, `database orders` or `subscription stock in database orders`. */
   readonly who: string;
   /** The statement or action that makes them synchronous again. */
   readonly mend: string;
@@ -199,6 +199,7 @@ export interface AsyncCommits {
 
 /** The connection usage of one PostgreSQL server. */
 export interface ConnectionCount {
+  /** The number of connections in use. */
   readonly taken: number;
   /** The limit for ordinary clients, without the slots reserved for superusers. */
   readonly max: number;

@@ -60,9 +60,9 @@ export interface StoragePolicy {
   readonly onSlow: boolean;
   readonly slowAboveMs: SpanMs;
   readonly slowForMs: SpanMs;
-  /** Slow storage is only left for storage that is this many times faster. */
+  /** The primary moves away from slow storage only to storage that is this many times faster. */
   readonly slowFactor: number;
-  /** Least time between two moves. */
+  /** The minimum time between two moves. */
   readonly holdDownMs: SpanMs;
   readonly perDayMax: number;
 }

@@ -11,7 +11,7 @@ export interface CheckView {
   readonly kind: "journey" | "dependency";
   readonly service: ServiceName;
   readonly name: string;
-  /** The oldest first; those without a run are left out. */
+  /** The intervals, oldest first. Intervals without a run are omitted. */
   readonly slots: readonly CheckSlot[];
 }
 

@@ -1,17 +1,17 @@
 /** Stored drill results: the failure that was tested, and whether the objectives were met. */
 import type { SpanMs, WallMs } from "../time.ts";
 
-/** Key `drill/ID`. */
+/** A drill result, stored under the key `drill/ID`. */
 export interface DrillRecord extends DrillBody {
   readonly schema: 1;
   readonly id: string;
-  /** Who filed it. */
+  /** The user or agent that submitted the result. */
   readonly by: string;
 }
 
-/** What is filed. */
+/** A drill result as it is submitted. */
 export interface DrillBody {
-  /** When it began. */
+  /** When the drill began. */
   readonly at: WallMs;
   /** The fault of a demo, such as `region-kill`, or the scenario of a lab. */
   readonly failure: string;
@@ -24,7 +24,7 @@ export interface DrillBody {
    * inconclusive, for example because the machine was overloaded.
    */
   readonly outcome: "met" | "missed" | "done" | "unproven";
-  /** Why it was missed or proves nothing, a sentence each. */
+  /** One sentence for each reason why the outcome is `missed` or `unproven`. */
   readonly problems: readonly string[];
   readonly objectives: readonly DrillObjective[];
   /** The time from the fault to its detection, or null if it was not detected or the time was not measured. */

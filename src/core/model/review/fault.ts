@@ -26,7 +26,7 @@ export interface RequestFault {
 
 export type LiveFault = CrashFault | RequestFault;
 
-/** What an operator orders. */
+/** An operator's request to start a live drill. */
 export interface FaultBody {
   /** Chosen by the client, so that a retried request starts one drill. */
   readonly id: string;

@@ -37,7 +37,7 @@ export interface ReadinessView {
     readonly version: string;
     /** The topology's digest. */
     readonly topology: string;
-    /** At all edges, in the busiest hour of the last week. */
+    /** The request rate of all edges together, in the busiest hour of the last week. */
     readonly peakRps: number;
     /** The total size of all data stores. */
     readonly bytes: number;
@@ -51,7 +51,7 @@ export interface Unprotected {
   readonly advice: string;
 }
 
-/** What a region is ready for. */
+/** A region's disaster recovery tier, and how soon it could serve. */
 export interface StandbyView {
   readonly region: RegionName;
   readonly mode: "active" | "hot" | "warm" | "pilot-light" | "archive" | "witness";

@@ -1,4 +1,4 @@
-/** What one agent has seen in the last hour, for the console. */
+/** Types for the console: one agent's history of the last hour, and the predicted effect of losing each region. */
 import type { Epoch, MemberName, RegionName, StoreName } from "../id.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
@@ -31,7 +31,7 @@ export interface RecentView {
   }[];
 }
 
-/** What would happen if a region died now. */
+/** The predicted effect of losing each region now. */
 export interface OutlookView {
   readonly regions: readonly RegionOutlook[];
 }
@@ -47,6 +47,6 @@ export interface RegionOutlook {
   readonly severity: "fine" | "pause" | "worse" | "down" | "gone";
   /** The worst-case write pause. Null if writes continue, or would not resume automatically. */
   readonly writesWithinMs: SpanMs | null;
-  /** A sentence each. */
+  /** One sentence per effect. */
   readonly effects: readonly string[];
 }

@@ -15,6 +15,7 @@ export interface EvidenceRecord {
 }
 
 export interface RequestCounts {
+  /** The number of responses. */
   readonly answered: number;
   readonly failed: number;
   readonly held: number;
@@ -60,7 +61,7 @@ export type ReviewBody =
   /** `person` defaults to the requesting user. */
   | { readonly add: "role"; readonly role: string; readonly person?: string | undefined };
 
-/** `roles`: who has each role now. */
+/** A complete review. `roles` lists only the current assignment of each role. */
 export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   readonly id: string;
   readonly title: string;

@@ -3,7 +3,10 @@ import type { RegionName } from "../id.ts";
 import type { OrderRecord, TimedOrder } from "../order.ts";
 import type { SpanMs } from "../time.ts";
 
-/** `critical` is never shed for another's sake; `sheddable` goes first. */
+/**
+ * Under overload, `sheddable` requests are rejected first. `critical` requests are never rejected in favour of another
+ * class.
+ */
 export type Priority = "critical" | "standard" | "sheddable";
 
 export type ClassName = string;
@@ -19,7 +22,7 @@ export interface TrafficClass {
   readonly header?: { readonly name: string; readonly value: string | null };
   /** Slower responses are counted as late, and a request waits at most this long for capacity. */
   readonly latencyTargetMs?: SpanMs;
-  /** Where `divert` sends it. */
+  /** The regions that serve this class under the treatment `divert`. */
   readonly divertTo?: readonly RegionName[];
 }
 
@@ -76,14 +79,14 @@ export interface Degradation extends LevelOrder {
   readonly service: string;
 }
 
-/** The newest first; an order for level 0 only ended another. */
+/** Lists a service's degradations, newest first. An order for level 0 only ends a degradation, and is omitted. */
 export function degradationsOf({ service, order, before }: LevelRecord): readonly Degradation[] {
   return [order, ...before]
     .filter(({ level }) => level > 0)
     .map((each) => ({ kind: "degradation", id: `${service}-level-${each.number}`, service, ...each }));
 }
 
-/** The level that the record asks for now. */
+/** The currently ordered level, or 0 if the last order has ended. */
 export function orderedLevel(record: LevelRecord): number {
   return record.order.ended === null ? record.order.level : 0;
 }

@@ -4,7 +4,10 @@ import type { WallMs } from "../time.ts";
 
 export interface DemandRecord {
   readonly schema: 1;
-  /** The Holdfast version and the topology's digest. `since` is 0 if no change is known. */
+  /**
+   * The Holdfast version and the digest of the topology that the region runs. `since` is the time of their last change, or 0
+   * if none is known.
+   */
   readonly runs: { readonly version: string; readonly topology: string; readonly since: WallMs };
   /** Times of earlier version or topology changes, oldest first. Absent if there were none. */
   readonly changedAt?: readonly WallMs[];
@@ -30,8 +33,8 @@ export interface DemandHour {
   /** The start of the hour. */
   readonly at: WallMs;
   /**
-   * Regions that were silent or drained, joined by commas: the hour has one entry for each such set. The field is absent
-   * if there were no such regions.
+   * The regions that were down or drained, separated by commas; absent if there were none. An hour has one entry for each
+   * such set.
    */
   readonly away?: string;
   /** Client requests received by the region's edges. */

@@ -1,4 +1,4 @@
-/** What a passed health check is, for agents, edges and HAProxy alike. The defaults are those of a Kubernetes probe. */
+/** Defines when a health check passes, for agents, edges and HAProxy. The defaults are those of a Kubernetes probe. */
 import type { SpanMs } from "../time.ts";
 
 /** The health check timeout for a service without `checks.timeout`. */

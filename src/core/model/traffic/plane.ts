@@ -27,7 +27,7 @@ export type AbilityName = (typeof abilityNames)[number];
 
 export interface Ability {
   readonly can: "yes" | "partly" | "no";
-  /** How it does it, or what happens instead. */
+  /** How the data plane implements the capability, or what it does instead. */
   readonly how: string;
 }
 
@@ -62,7 +62,7 @@ export interface VersionCounts {
   readonly within: readonly (readonly [seconds: number, count: number])[];
 }
 
-/** What a data plane has done since it started. */
+/** A data plane's counters since its start. */
 export interface TrafficCounts {
   /** `region` is the region that responded, or `none` for the plane itself. `failed` counts 5xx responses. */
   readonly requests: readonly {
@@ -73,7 +73,7 @@ export interface TrafficCounts {
   }[];
   /** Attempts by version, where several versions share a region's requests. */
   readonly versions?: readonly VersionCounts[];
-  /** Requests that it holds now, and that it has ever held. */
+  /** `holding` counts the requests that are on hold now, and `held` all that ever were. */
   readonly holding: number;
   readonly held: number;
   /** Responses slower than their class's latency target, if the plane counts them. */
@@ -93,7 +93,7 @@ export interface PlaneView {
   /** The table that the plane reports, or null. */
   readonly table: TableMark | null;
   readonly drift: readonly string[];
-  /** Why it is not `current`; empty when it is. */
+  /** Why the state is not `current`, or empty. */
   readonly because: string;
   /** How often the agent has corrected the plane since it started, and the last problem. */
   readonly mended: number;

@@ -25,7 +25,7 @@ export function routesInOrder(
     .sort((a, b) => rankOf(b) - rankOf(a) || b.prefix.length - a.prefix.length);
 }
 
-/** `path` may have a query. */
+/** Whether `path`, which may include a query, starts with the whole segments of `prefix`. */
 export function hasPrefix(path: string, prefix: string): boolean {
   return prefix === "" || (path.startsWith(prefix) && "/?#".includes(path.charAt(prefix.length)));
 }

@@ -2,9 +2,9 @@
 import type { SpanMs } from "../time.ts";
 
 export interface ServiceRules {
-  /** A held request waits this long at most, then 503 with Retry-After. */
+  /** The longest time that a request is held. The edge then responds with 503 and Retry-After. */
   readonly holdMaxMs: SpanMs;
-  /** Requests held at once by one edge, at most. */
+  /** The maximum number of requests that one edge holds at a time. */
   readonly holdMaxCount: number;
   /** The edge abandons an attempt after its target has sent nothing, on any request, for this long. */
   readonly tryTimeoutMs: SpanMs;
