@@ -17,6 +17,7 @@ import { readTextIfAny } from "../host/files/text-file.ts";
 import { makeId } from "../host/random.ts";
 import { readToken } from "../host/token.ts";
 import type { Router } from "../ports/router.ts";
+import type { RecordSigner } from "../ports/secrets.ts";
 import type { Store } from "../ports/store.ts";
 import { openAccess } from "./etcd/access.ts";
 import { rotatedFrom } from "./etcd/endpoint-selector.ts";
@@ -112,23 +113,33 @@ export { inspectHostFeatures, nearestDirectory, timeFsync } from "./survey/host.
 export { type ProbeKind, probeListener } from "./survey/listener-probe.ts";
 export { surveyProvider } from "./survey/provider-records.ts";
 export { timeCommits, timeReads } from "./survey/store.ts";
+export { createAdminKey, renewalKeyFor } from "./system/admin-key.ts";
 export { FileAuditCopy } from "./system/audit-file.ts";
-export { canIssue, extendCertificate, issueLeaf, makeAuthority } from "./system/certificate-authority.ts";
+export {
+  canIssue,
+  extendCertificate,
+  issueLeaf,
+  type LeafRequest,
+  leafValidityMs,
+  makeAuthority,
+} from "./system/certificate-authority.ts";
 export { systemClock } from "./system/clock.ts";
 export { findFreePorts } from "./system/free-port.ts";
 export { findCommand, openHostCommands } from "./system/host-commands.ts";
 export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";
-export { operatorConnector } from "./system/operator.ts";
+export { anonymousCredentials, operatorConnector } from "./system/operator.ts";
 export { openSingletons, singletonRefusal } from "./system/singletons.ts";
 export {
   isTlsRequired,
   leafFileOf,
   makeTrust,
+  needsRenewal,
   openCredentials,
   readAuthority,
   readTrust,
+  requestsCertificates,
   trustDirectoryOf,
   trustFiles,
 } from "./system/trust-directory.ts";
@@ -207,6 +218,16 @@ export function recordSignerOf(secrets: Pick<SecretsDirectory, "signingKey" | "v
     sign: (text: string) => ({ keyId: secrets.signingKey.keyId, signature: secrets.signingKey.sign(text) }),
     verify: (text: string, keyId: string, signature: string) =>
       verifyingKeys(secrets.verifyingKeys).verify(text, keyId, signature),
+  };
+}
+
+/** For topologies and sessions, which a witness must not sign. They need both keys, so retiring the signing key still revokes them. */
+export function adminSignerOf(secrets: SecretsDirectory): RecordSigner {
+  const shared = recordSignerOf(secrets);
+  return {
+    sign: (text) => ({ ...shared.sign(text), ...secrets.admin.sign(text) }),
+    verify: (text, keyId, signature, adminSignature) =>
+      shared.verify(text, keyId, signature) && secrets.admin.verify(text, adminSignature),
   };
 }
 

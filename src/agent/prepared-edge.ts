@@ -65,7 +65,7 @@ export function filesNamedIn(part: unknown): readonly string[] {
   return [...new Set(textsIn(part, (key) => key.endsWith("File")))];
 }
 
-function textsIn(value: unknown, isWanted: (key: string) => boolean): readonly string[] {
+export function textsIn(value: unknown, isWanted: (key: string) => boolean): readonly string[] {
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, inner]) =>
     typeof inner === "string" && isWanted(key) ? [inner] : textsIn(inner, isWanted),

@@ -216,7 +216,10 @@ function connectionTo(
           if (!(error instanceof HoldfastError)) throw error;
           isInDoubt ||= error.code === "HOLDFAST_REQUEST_OUTCOME_UNKNOWN";
           // A refusal does not tell whether an agent before it accepted the request.
-          if (!isInDoubt && error.code !== "HOLDFAST_AGENT_UNREACHABLE") throw error;
+          const triesNext =
+            error.code === "HOLDFAST_AGENT_UNREACHABLE" ||
+            (error.code === "HOLDFAST_REQUEST_NO_KEY" && inTurn.length > 1);
+          if (!isInDoubt && !triesNext) throw error;
           silent.push(`${agent.name}: ${error.message}`);
         }
       }

@@ -1,13 +1,15 @@
 /**
- * What a witness's secrets folder lacks: all database passwords but that for replication, and the key to their changes.
+ * The allow lists of witnesses and edges (ADR 0063). A database host has every secret.
  *
- * Only installations with that key (`holdfast init` creates it) withhold anything. Without it, a change carries all passwords to all hosts.
+ * An installation is restricted if its hosts have `admin.pub`. In an earlier one a witness also has the CA keys, and without
+ * `passwords.key` all passwords.
  */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hostOf, regionOfHost } from "../core/model/hosts.ts";
 import type { RegionName } from "../core/model/id.ts";
+import type { Rotation } from "../core/model/secrets.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { jsonIfAny } from "./files/json.ts";
 import { readTextIfAny } from "./files/text-file.ts";
@@ -17,6 +19,51 @@ export const rolesFile = "roles.json";
 export const passwordsKeyFile = "passwords.key";
 /** The first two files, encrypted with the third. A witness keeps it, and passes it on with a change of another secret. */
 export const sealedPasswordsFile = "passwords.sealed";
+
+export const adminPublicFile = "admin.pub";
+/** Lets one host request its own certificates. */
+export const renewalKeyFile = "renewal.key";
+/** Stands in for `etcd-ca.key` as the sign that Holdfast runs etcd. */
+export const managedEtcdFile = "etcd-managed";
+/** Instructs the agent of a witness that has `passwords.key` to delete it. */
+export const giveUpKeysFile = "give-up-keys";
+
+export const edgeFiles = [
+  "token",
+  "holdfast.pub",
+  "acme.key",
+  "trust/authority.pem",
+  "trust/revoked.pem",
+  "trust/required",
+];
+const witnessFiles = [...edgeFiles, "holdfast.key", adminPublicFile, "rotation.json"];
+/** Made for one witness, which requests them from a database host instead of reading them from the control store. */
+export const requestedFiles = [renewalKeyFile, managedEtcdFile, passwordsFile];
+/** What a witness deletes when its installation becomes restricted. */
+export const databaseKeyFiles = [
+  "trust/authority.key",
+  "etcd-ca.key",
+  "login-client-secret",
+  passwordsKeyFile,
+];
+
+type Files = Readonly<Record<string, string>>;
+
+export function pickFiles(files: Files, names: readonly string[]): Files {
+  return Object.fromEntries(Object.entries(files).filter(([name]) => names.includes(name)));
+}
+
+/** The part of the secrets, or of a change to them, that every witness may read. */
+export function sharedWithWitnesses(files: Files): Files {
+  const shared = pickFiles(files, witnessFiles);
+  const rotation = JSON.parse(shared["rotation.json"] ?? "{}") as Partial<Rotation>;
+  if (rotation.next?.authority === undefined) return shared;
+  // A staged CA includes its private key.
+  const next = { ...rotation.next, authority: "" };
+  return { ...shared, "rotation.json": `${JSON.stringify({ ...rotation, next }, null, 2)}\n` };
+}
+
+export const isRestricted = (folder: string) => existsSync(join(folder, adminPublicFile));
 
 export const hasPasswordsKey = (folder: string) => existsSync(join(folder, passwordsKeyFile));
 
@@ -29,9 +76,9 @@ export function isWitness({ regions, dataStores }: Topology, region: RegionName)
 }
 
 /** A witness's `postgres.json`, from a complete one. */
-export function withheldPasswords(text: string): string {
+export function withheldPasswords(text: string, replicates = true): string {
   const { replicator } = JSON.parse(text) as { readonly replicator: string };
-  return `${JSON.stringify({ replicator, isWitness: true }, null, 2)}\n`;
+  return `${JSON.stringify({ ...(replicates && { replicator }), isWitness: true }, null, 2)}\n`;
 }
 
 export function isWithheld(text: string): boolean {

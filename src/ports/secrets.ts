@@ -26,6 +26,12 @@ export interface Secrets {
   readonly keyId: string;
   /** Certificates that were revoked on this host alone, while the control store was away. */
   readonly revokedHere: readonly RevokedCertificate[];
+  /** Whether topologies, users, sessions and rotations need the admin key's signature. */
+  readonly isRestricted: boolean;
+  /** Whether this witness has yet to delete keys. */
+  readonly hasSurplusKeys: boolean;
+  /** False if the record lacks a signature that it needs. */
+  isAuthentic(record: SecretsRecord): boolean;
   /** What edges are to accept. */
   trust(): SignedTrust;
   sights(): readonly SecretMetadata[];
@@ -50,8 +56,19 @@ export type SecretsChange =
   | { readonly kind: "changed"; readonly record: SecretsRecord }
   | { readonly kind: "unchanged"; readonly because: string };
 
-/** Signs records with the key that all regions share. */
+/** Signs records with the key that all regions share, and some also with the admin key. */
 export interface RecordSigner {
-  sign(text: string): { readonly keyId: string; readonly signature: string };
-  verify(text: string, keyId: string, signature: string): boolean;
+  sign(text: string): {
+    readonly keyId: string;
+    readonly signature: string;
+    readonly adminSignature?: string;
+  };
+  verify(text: string, keyId: string, signature: string, adminSignature?: string): boolean;
+}
+
+/** The key that only database hosts have. Unless the installation is restricted, it signs nothing and accepts everything. */
+export interface AdminSigner {
+  /** Adds no signature on a witness. */
+  sign(text: string): { readonly adminSignature?: string };
+  verify(text: string, adminSignature: string | undefined): boolean;
 }

@@ -20,7 +20,7 @@ import type { ReviewBody, ReviewView } from "../../core/model/review/review.ts";
 import type { TrendsView } from "../../core/model/review/trends.ts";
 import type { TopologyBody, TopologyView } from "../../core/model/rollout.ts";
 import type { AnswerBody, RunBody, RunView } from "../../core/model/run.ts";
-import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
+import type { CertificateRequest, HostSecrets, SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
 import type { DrainBody, LevelBody, Problem, RequestBody, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -85,6 +85,12 @@ export class AgentClient {
   /** The newest order applies, as with levels. */
   readonly drain = (region: string, body: DrainBody) =>
     this.#call<DrainRecord>("PUT", `/v1/drains/${encodeURIComponent(region)}`, body);
+
+  readonly issueCertificate = (body: CertificateRequest) =>
+    this.#call<{ readonly certificate: string }>("POST", "/v1/peer/certificate", body);
+
+  readonly hostSecrets = (etcdCertificate: string) =>
+    this.#call<HostSecrets>("POST", "/v1/peer/secrets", { etcdCertificate });
 
   /** The secrets that this agent's region has. */
   readonly secrets = () => this.#call<SecretsView>("GET", "/v1/secrets");

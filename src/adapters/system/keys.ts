@@ -103,3 +103,7 @@ function readKey(path: string, pem: string, read: (pem: string) => KeyObject): K
   }
   return key;
 }
+
+export function isSignedWith(publicKey: string, text: string, signature: string): boolean {
+  return verifyBytes(null, Buffer.from(text), publicKey, Buffer.from(signature, "base64"));
+}

@@ -6,8 +6,10 @@ import { dirname, join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { type Connector, connectorTo } from "../../host/trust/connector.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
+import { agentOf } from "../../host/trust/identity.ts";
 import type { ClientCredentials } from "../../host/trust/known-servers.ts";
 import { listsIn } from "../../host/trust/revocations.ts";
+import { isRestricted } from "../../host/witness-secrets.ts";
 import {
   openCredentials,
   readAuthority,
@@ -48,7 +50,7 @@ async function open(folder: string | null): Promise<Connector> {
 
 /** null: the host has no trust folder. Without a certificate of its own it still finds out whom it speaks to. */
 async function shownIn(folder: string): Promise<ClientCredentials | null> {
-  const { authorities, revoked } = readTrust(folder);
+  const { authorities } = readTrust(folder);
   if (authorities === null) return null;
   const topology = topologyOf(authorities);
   const name = hostname();
@@ -57,14 +59,28 @@ async function shownIn(folder: string): Promise<ClientCredentials | null> {
     const isIssuedHere = topology !== "" && readAuthority(folder) !== null;
     if (isIssuedHere || readdirSync(folder).includes(`operator-${name}.pem`))
       return await openCredentials(folder, { identity, hosts: [] });
+    // A witness has no operator certificate. That of its agent allows all but administration.
+    const [, host] = readdirSync(folder).flatMap((file) => /^agent-(.+)\.pem$/.exec(file) ?? []);
+    if (host !== undefined && isRestricted(dirname(folder)) && readAuthority(folder) === null)
+      return await openCredentials(folder, {
+        identity: agentOf(topology, decodeURIComponent(host)),
+        hosts: [],
+      });
   } catch (error) {
     // A person who may read the token, and not the keys, has a token of their own.
     if (!/EACCES|EPERM|permission/.test(String(error))) throw error;
   }
+  return anonymousCredentials(folder);
+}
+
+/** Verifies servers, and presents no certificate. */
+export function anonymousCredentials(folder: string): ClientCredentials {
+  const { authorities, revoked } = readTrust(folder);
   const crl = listsIn(revoked);
   return {
     context: createSecureContext({
-      ...{ ca: authorities, minVersion: "TLSv1.3" },
+      ca: authorities ?? [],
+      minVersion: "TLSv1.3",
       ...(crl.length > 0 && { crl: [...crl] }),
     }),
   };

@@ -45,7 +45,7 @@ export function hidePasswords(files: Files, folder: string): Files {
   if (!hasPasswordsKey(folder)) return files;
   return {
     [passwordsFile]: withheldPasswords(files[passwordsFile] ?? ""),
-    [sealedPasswordsFile]: seal(files, passwordsKeyIn(folder), 0),
+    [sealedPasswordsFile]: seal(files, derivedKey(folder, "passwords"), 0),
   };
 }
 
@@ -55,7 +55,7 @@ export function revealPasswords(files: Files, folder: string): Files {
   const sealed = files[sealedPasswordsFile];
   // A witness made the change, and it has no newer passwords.
   if (sealed === undefined || sealed === readTextIfAny(join(folder, sealedPasswordsFile))) return others;
-  const revealed = hasPasswordsKey(folder) ? unseal(sealed, passwordsKeyIn(folder), 0) : null;
+  const revealed = hasPasswordsKey(folder) ? unseal(sealed, derivedKey(folder, "passwords"), 0) : null;
   if (revealed === null)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
@@ -64,12 +64,12 @@ export function revealPasswords(files: Files, folder: string): Files {
   return { ...others, ...revealed };
 }
 
-function passwordsKeyIn(folder: string): Buffer {
-  const text = readTextFile(join(folder, passwordsKeyFile)).trim();
+export function derivedKey(folder: string, purpose: string, file = passwordsKeyFile): Buffer {
+  const text = readTextFile(join(folder, file)).trim();
   if (text.length < 24)
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
-      `${join(folder, passwordsKeyFile)} has fewer than 24 characters: copy it from another host with a database`,
+      `${join(folder, file)} has fewer than 24 characters: copy it from another host with a database`,
     );
-  return Buffer.from(hkdfSync("sha256", text, "", "holdfast passwords", 32));
+  return Buffer.from(hkdfSync("sha256", text, "", `holdfast ${purpose}`, 32));
 }

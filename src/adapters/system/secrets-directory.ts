@@ -4,7 +4,7 @@
  * Changes travel between hosts encrypted, with a key derived from the signing key, which never leaves its host.
  */
 import { createHash, createHmac } from "node:crypto";
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { chown, mkdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -26,21 +26,40 @@ import { loadOrMakeToken, makeToken } from "../../host/token.ts";
 import { certificatesIn } from "../../host/trust/credentials.ts";
 import { revokedIn } from "../../host/trust/revocations.ts";
 import {
+  adminPublicFile,
+  giveUpKeysFile,
   hasPasswordsKey,
   isWithheld,
   passwordsFile,
+  passwordsKeyFile,
+  renewalKeyFile,
   rolesFile,
   sealedPasswordsFile,
   withheldPasswords,
 } from "../../host/witness-secrets.ts";
-import type { NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
+import type { AdminSigner, NextSecrets, Secrets, SecretsChange } from "../../ports/secrets.ts";
 import { acmeAccountFile, loadOrMakeAcmeAccount } from "./acme-account.ts";
+import { adminKeyIn } from "./admin-key.ts";
 import { type Authority, makeAuthority } from "./certificate-authority.ts";
-import { loadOrMakeSigningKey, makeSigningKey, publicKeysOf, type SigningKey, signingKeyIn } from "./keys.ts";
+import {
+  isSignedWith,
+  loadOrMakeSigningKey,
+  makeSigningKey,
+  publicKeysOf,
+  type SigningKey,
+  signingKeyIn,
+} from "./keys.ts";
+import {
+  pendingKeyFile,
+  restrictedPurpose,
+  sealRestricted,
+  signedTextOf,
+  unsealRestricted,
+} from "./restricted-change.ts";
 import { readRolePasswords } from "./role-passwords.ts";
 import { type Files, hidePasswords, revealPasswords, seal, unseal } from "./sealed-files.ts";
 import { loadOrMakePasswords, makePassword, type Passwords, passwordsIn } from "./secrets.ts";
-import { readTrust, trustDirectoryOf } from "./trust-directory.ts";
+import { isTlsRequired, readTrust, trustDirectoryOf } from "./trust-directory.ts";
 import {
   authorityIn,
   revokedTexts,
@@ -57,6 +76,7 @@ const tokenFile = "token";
 const keyFile = "holdfast.key";
 const publicKeyFile = "holdfast.pub";
 const rotationFile = "rotation.json";
+const shareKeyForMs = 3_600_000;
 
 export class SecretsDirectory implements Secrets {
   readonly folder: string;
@@ -70,6 +90,19 @@ export class SecretsDirectory implements Secrets {
 
   /** A witness that still has the passwords gives them up with the first change that hides them. */
   isWitness: () => boolean = () => false;
+
+  #hasUnreadableChange = false;
+
+  readonly admin: AdminSigner = {
+    sign: (text) =>
+      this.isRestricted && hasPasswordsKey(this.folder)
+        ? { adminSignature: this.#adminKey().sign(text) }
+        : {},
+    verify: (text, signature = "") => {
+      const { adminPublicKey } = this.#read;
+      return adminPublicKey === null || isSignedWith(adminPublicKey, text, signature);
+    },
+  };
 
   /** Creates missing secrets, as the first agent of the first region does. */
   constructor(folder: string, wall: () => number = Date.now) {
@@ -96,6 +129,38 @@ export class SecretsDirectory implements Secrets {
   /** False: it has only the replicator's (`witness-secrets.ts`). */
   get hasPasswords(): boolean {
     return !isWithheld(this.#read.texts[passwordsFile]);
+  }
+
+  get isRestricted(): boolean {
+    return this.#read.adminPublicKey !== null;
+  }
+
+  get hasSurplusKeys(): boolean {
+    if (!this.isRestricted || !this.isWitness()) return false;
+    const has = (name: string) => existsSync(join(this.folder, name));
+    return has(passwordsKeyFile) ? has(giveUpKeysFile) : !has(renewalKeyFile);
+  }
+
+  /** Installations from before 0.4.0 get `passwords.key` when they become restricted. */
+  get needsPasswordsKey(): boolean {
+    return this.#hasUnreadableChange && !hasPasswordsKey(this.folder);
+  }
+
+  get sharesPasswordsKey(): boolean {
+    return this.#wall() < (this.#read.rotation.sharesKeyUntil ?? 0);
+  }
+
+  isAuthentic(record: SecretsRecord): boolean {
+    return this.admin.verify(signedTextOf(record), record.adminSignature);
+  }
+
+  #adminKey(): SigningKey {
+    const key = adminKeyIn(this.folder);
+    if (key.publicKey === this.#read.adminPublicKey) return key;
+    throw new HoldfastError(
+      code,
+      `${passwordsKeyFile} in ${this.folder} does not match ${adminPublicFile}: copy both from another database host`,
+    );
   }
 
   /** Tokens that are accepted, including the one in use. */
@@ -174,7 +239,11 @@ export class SecretsDirectory implements Secrets {
       sightOf("token", tokenFile, digestOf(this.#read.token)),
       sightOf("signing-key", keyFile, signingKey.keyId),
     ];
-    return sights.filter(({ name }) => this.hasPasswords || (name !== "app" && name !== "holdfast"));
+    const withheld = [
+      ...(this.hasPasswords ? [] : ["app", "holdfast"]),
+      ...(postgres.replicator ? [] : ["replicator"]),
+    ];
+    return sights.filter(({ name }) => !withheld.includes(name));
   }
 
   async look(): Promise<void> {
@@ -188,15 +257,29 @@ export class SecretsDirectory implements Secrets {
 
   async take(record: SecretsRecord): Promise<void> {
     if (record.number <= this.number) return;
+    if (!this.isAuthentic(record))
+      throw new HoldfastError(code, `"${record.did}" is not signed by a database host`);
     const { signingKey, rotation } = this.#read;
     const { "signing-key": next } = rotation.next;
     // If an earlier attempt was interrupted, the next key may already have replaced this host's own.
     const keys = [signingKey, ...(next === undefined ? [] : [signingKeyIn(next, rotationFile)])];
-    const files = this.#ownPartOf(filesOf(record, keys, this.folder));
+    const shared = filesOf(record, keys, this.folder);
+    const files = record.adminSignature ? this.#restrictedPartOf(shared, record) : this.#ownPartOf(shared);
     // Checks the passwords before anything is written.
     passwordsIn(files[passwordsFile] ?? this.#read.texts[passwordsFile], `${passwordsFile} of ${record.did}`);
     await this.#write(files);
     this.#made = null;
+  }
+
+  #restrictedPartOf(shared: Files, { number, did }: SecretsRecord): Files {
+    if (!hasPasswordsKey(this.folder) && (this.isWitness() || !this.hasPasswords)) return shared;
+    const files = unsealRestricted(shared, number, this.folder);
+    this.#hasUnreadableChange = files === null;
+    if (files !== null) return files;
+    throw new HoldfastError(
+      code,
+      `cannot decrypt "${did}" yet; if this lasts, copy ${passwordsKeyFile} into ${this.folder} from a host with a database`,
+    );
   }
 
   #ownPartOf(files: Files): Files {
@@ -215,7 +298,7 @@ export class SecretsDirectory implements Secrets {
   }
 
   /** The password files for a change. A witness passes on what it has. */
-  #passwordFiles({ postgres, roles }: SecretsContents): Files {
+  #passwordFiles({ postgres, roles }: SecretsContents, isRestricted: boolean): Files {
     const text = this.#read.texts[passwordsFile];
     if (!this.hasPasswords) {
       const sealed = readTextIfAny(join(this.folder, sealedPasswordsFile));
@@ -226,7 +309,7 @@ export class SecretsDirectory implements Secrets {
       [passwordsFile]: textOf({ ...(JSON.parse(text) as object), ...postgres }),
       ...(Object.keys(roles).length > 0 && { [rolesFile]: textOf(roles) }),
     };
-    return hidePasswords(files, this.folder);
+    return isRestricted ? files : hidePasswords(files, this.folder);
   }
 
   async change(
@@ -236,9 +319,12 @@ export class SecretsDirectory implements Secrets {
   ): Promise<SecretsChange> {
     const { postgres, token, rotation, texts } = this.#read;
     const at = this.#wall();
+    const isRestricted = this.isRestricted || told.did === "restrict authority";
+    if (isRestricted) this.#prepareAdminKey();
+    const sharing = isRestricted && !hasPasswordsKey(this.folder) && { sharesKeyUntil: at + shareKeyForMs };
     // The files are rewritten, so the age of the unchanged secrets has to be noted first.
     const ages = Object.fromEntries(this.sights().map(({ name, changedAt }) => [name, changedAt ?? at]));
-    const known = { ...rotation, changedAt: { ...ages, ...rotation.changedAt } };
+    const known = { ...rotation, ...sharing, changedAt: { ...ages, ...rotation.changedAt } };
     const roles = readRolePasswords(this.folder);
     const authority = authorityIn(this.folder);
     const made = told.did === "rotate authority" ? await this.#makeAuthority(topology) : "";
@@ -258,20 +344,38 @@ export class SecretsDirectory implements Secrets {
     await this.#replace(rotationFile, texts[rotationFile] ?? textOf(rotation));
     const { signingKey } = changed.contents;
     const files = {
-      ...this.#passwordFiles(changed.contents),
+      ...this.#passwordFiles(changed.contents, isRestricted),
       [acmeAccountFile]: loadOrMakeAcmeAccount(this.folder, this.signingKey),
       [tokenFile]: `${changed.contents.token}\n`,
       [keyFile]: signingKey,
       [publicKeyFile]: makers.publicHalf(signingKey),
       ...trustTexts(changed.contents),
-      ...(told.did.endsWith(" authority")
+      ...(/^(rotate|retire|revoke) authority$/.test(told.did)
         ? await revokedTexts(contents, changed.contents, this.folder, at)
         : storedRevocations(this.folder)),
       [rotationFile]: textOf(changed.contents.rotation),
     };
     // Encrypted with the key that all hosts have by the time that it is used (ROTATE-3).
-    const sealed = seal(files, signingKeyIn(signingKey, keyFile).derive("secrets"), told.number);
-    return { kind: "changed", record: { schema: 1, ...told, at, sealed } };
+    const key = signingKeyIn(signingKey, keyFile);
+    const header = { schema: 1, ...told, at } as const;
+    const record = isRestricted
+      ? sealRestricted(header, files, key, this.folder)
+      : { ...header, sealed: seal(files, key.derive("secrets"), told.number) };
+    return { kind: "changed", record };
+  }
+
+  /** Throws unless this host can sign a restricted change. */
+  #prepareAdminKey(): void {
+    const hasKey = hasPasswordsKey(this.folder);
+    if (!hasKey && (this.isRestricted || this.isWitness() || !this.hasPasswords))
+      throw new HoldfastError("HOLDFAST_REQUEST_NO_KEY", `this host has no ${passwordsKeyFile}`);
+    if (this.isRestricted) this.#adminKey();
+    else if (!isTlsRequired(trustDirectoryOf(this.folder)))
+      throw new HoldfastError(
+        code,
+        'hosts are told apart by their certificates: run "holdfast security tls upgrade" first',
+      );
+    if (!hasKey) loadOrMakeToken(join(this.folder, pendingKeyFile));
   }
 
   /** Rejects where another authority issues the certificates. */
@@ -316,6 +420,7 @@ export class SecretsDirectory implements Secrets {
 }
 
 interface Read {
+  readonly adminPublicKey: string | null;
   readonly token: string;
   readonly signingKey: SigningKey;
   readonly postgres: Passwords;
@@ -335,12 +440,12 @@ const makers: Omit<SecretGenerators, "authority"> = {
   certificateOf: (authority) => certificatesIn(authority).join(""),
 };
 
-const watched = [passwordsFile, tokenFile, keyFile, rotationFile] as const;
+const watched = [passwordsFile, tokenFile, keyFile, adminPublicFile, rotationFile] as const;
 /** The files that a change may replace, in this order. */
 const written = [
   ...[passwordsFile, rolesFile, sealedPasswordsFile, acmeAccountFile, tokenFile, keyFile, publicKeyFile],
   // The key first: an authority without one would pass for a person's. Then the lists: OpenSSL believes no authority that lacks one.
-  ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, rotationFile],
+  ...[trustKeyFile, trustRevokedFile, trustAuthoritiesFile, adminPublicFile, rotationFile],
 ] as const;
 
 function readFolder(folder: string): Read {
@@ -352,6 +457,7 @@ function readFolder(folder: string): Read {
     readTextIfAny(join(folder, name)),
   );
   return {
+    adminPublicKey: readTextIfAny(join(folder, adminPublicFile)),
     token,
     signingKey,
     postgres,
@@ -388,9 +494,13 @@ function rotationIn(text: string, path: string): Rotation {
   };
 }
 
-function filesOf({ sealed, number, did }: SecretsRecord, keys: readonly SigningKey[], folder: string): Files {
+function filesOf(
+  { sealed, number, did, adminSignature }: SecretsRecord,
+  keys: readonly SigningKey[],
+  folder: string,
+): Files {
   for (const key of keys) {
-    const files = unseal(sealed, key.derive("secrets"), number);
+    const files = unseal(sealed, key.derive(adminSignature ? restrictedPurpose : "secrets"), number);
     if (files !== null) return files;
   }
   throw new HoldfastError(

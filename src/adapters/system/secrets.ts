@@ -44,7 +44,9 @@ export function readPasswords(folder: string): Passwords {
     throw new HoldfastError(code, `${because}: run this command on a host with a database`);
   };
   return {
-    replicator: passwords.replicator,
+    get replicator() {
+      return passwords.replicator || refuse();
+    },
     get admin() {
       return refuse();
     },
@@ -56,7 +58,10 @@ export function readPasswords(folder: string): Passwords {
 
 /** Those that a witness lacks are empty. */
 export function passwordsIn(text: string, path: string): Passwords {
-  if (isWithheld(text)) return { admin: "", app: "", ...textsIn(text, path, ["replicator"]) };
+  if (isWithheld(text)) {
+    const replicates = Object.hasOwn(JSON.parse(text) as object, "replicator");
+    return { admin: "", app: "", replicator: "", ...(replicates && textsIn(text, path, ["replicator"])) };
+  }
   const required = textsIn(text, path, passwordNames);
   const hasSecond = Object.hasOwn(JSON.parse(text) as object, "app_b");
   return hasSecond ? { ...required, ...textsIn(text, path, ["app_b"]) } : required;

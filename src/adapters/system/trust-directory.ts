@@ -4,15 +4,17 @@
  * | file | |
  * |---|---|
  * | `authority.pem` | certificates of the authorities that are believed; the first one issues |
- * | `authority.key` | the private key of the first; missing where another authority issues, and on hosts without an agent |
+ * | `authority.key` | the private key of the first; missing where another authority issues, and on witnesses and edges |
  * | `revoked.pem` | lists of revoked certificates, one an authority; missing: none |
  * | `agent-eu-west.pem`, `edge-edge-west.pem` ... | key and certificate of one process |
  *
  * - With the authority's key a process makes its certificate itself, and the next one long before it ends.
- * - Without that key the files are a person's: nothing is written.
+ * - Without that key nothing is written here: the host requests its certificates, or an operator provides them.
  */
 import { X509Certificate } from "node:crypto";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { isIP } from "node:net";
+import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import { readBytesIfAny, readFileIfAny, replaceFile } from "../../host/files/atomic-file.ts";
@@ -20,6 +22,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { Credentials, certificatesIn, type TrustTexts } from "../../host/trust/credentials.ts";
 import { type Identity, uriOf } from "../../host/trust/identity.ts";
 import { isRevoked, revocationsIn } from "../../host/trust/revocations.ts";
+import { hasPasswordsKey, renewalKeyFile } from "../../host/witness-secrets.ts";
 import { type Authority, issueLeaf, type LeafRequest, makeAuthority } from "./certificate-authority.ts";
 
 export const trustFiles = {
@@ -53,8 +56,25 @@ export function readTrust(folder: string): { readonly authorities: string | null
   };
 }
 
+/** Whether database hosts issue this host's certificates. A CA key that is left on such a host may be outdated. */
+export function requestsCertificates(folder: string): boolean {
+  if (!existsSync(join(dirname(folder), renewalKeyFile))) return false;
+  if (hasPasswordsKey(dirname(folder)) && existsSync(join(folder, trustFiles.key))) return false;
+  const [first] = certificatesIn(readTextIfAny(join(folder, trustFiles.authorities)) ?? "");
+  return first !== undefined && new X509Certificate(first).subject.includes("CN=Holdfast authority");
+}
+
+/** Whether the certificate is missing, damaged or due. */
+export function needsRenewal(folder: string, wish: LeafRequest, at: WallMs = Date.now()): boolean {
+  const { authorities, revoked } = readTrust(folder);
+  if (authorities === null) return false;
+  const found = foundIn(join(folder, leafFileOf(wish.identity)), { authorities, revoked }, true);
+  return found === null || isDue(found, wish, { certificate: authorities }, at);
+}
+
 /** The authority that issues here; null: none does. */
 export function readAuthority(folder: string): Authority | null {
+  if (requestsCertificates(folder)) return null;
   const authorities = readTextIfAny(join(folder, trustFiles.authorities));
   const key = readTextIfAny(join(folder, trustFiles.key));
   const [certificate] = certificatesIn(authorities ?? "");
@@ -97,6 +117,8 @@ export async function openCredentials(
   const found = foundIn(path, { authorities, revoked }, authority !== null);
   if (authority === null) {
     if (found !== null) return found;
+    // Database hosts issue the certificate of a new WAL copy only once the rollout has reached them.
+    if (wish.identity.role === "member" && requestsCertificates(folder)) return null;
     throw new HoldfastError(
       "HOLDFAST_SECRET_INVALID",
       `${path} is missing, and so is the CA's key: ask the issuer of your certificates for one with the URI ${uriOf(wish.identity)}`,
@@ -129,13 +151,13 @@ function foundIn(path: string, believed: Omit<TrustTexts, "leaf">, isOurs: boole
 function isDue(
   { certificate, identity, beganAt, endsAt, texts }: Credentials,
   wish: LeafRequest,
-  authority: Authority,
+  authority: Pick<Authority, "certificate">,
   at: WallMs,
 ): boolean {
   if (beganAt + ((endsAt - beganAt) * 2) / 3 <= at) return true;
   const names = certificate.subjectAltName ?? "";
-  const misses = wish.hosts.some(
-    (host) => !names.includes(`DNS:${host}`) && !names.includes(`IP Address:${host}`),
+  const misses = wish.hosts.some((host) =>
+    isIP(host) ? !certificate.checkIP(host) : !names.includes(`DNS:${host}`),
   );
   return (
     misses ||

@@ -29,6 +29,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { problem, problemResponse, refusal } from "../../runtime/problem.ts";
 import { actionOf, type RequestedAction } from "./actions.ts";
 import { parseBody } from "./body.ts";
+import { callerOf, type HostKeys, loginRoutes, sharedTokenRefusal, signedActions } from "./host-keys.ts";
 import type { BodyOf, RouteName } from "./routes.ts";
 import { type Route, routes } from "./routes.ts";
 import { sessionOf } from "./session-cookie.ts";
@@ -93,11 +94,15 @@ export interface Guard {
 
 const unguarded: Guard = { does: () => [], against: () => null };
 
+const noKey = () =>
+  refusal("HOLDFAST_REQUEST_NO_KEY", "a witness cannot sign topologies, users, sessions or rotations");
+
 export function createAccessMiddleware(
   clock: Clock,
   access: Access,
   isShared: (token: string) => boolean,
   guard: Guard = unguarded,
+  keys?: HostKeys,
 ): AccessMiddleware {
   const refusals = new Map<string, number>();
 
@@ -157,6 +162,7 @@ export function createAccessMiddleware(
     because: string,
     needs?: readonly Role[],
   ) => {
+    if (keys?.canSign() === false) return noKey();
     const { why = "" } = (body ?? {}) as { readonly why?: string };
     const made = await access.propose({
       act: asked.did,
@@ -196,6 +202,7 @@ export function createAccessMiddleware(
     knows: (c) => whoAsks(c).kind === "known",
     async pass(c, name, answer) {
       const { needs, takes }: Route = routes[name];
+      if (loginRoutes.has(name) && keys?.canSign() === false) return noKey();
       if (needs.length === 0) {
         const read = await parseBody(c, takes);
         return read.kind === "refused"
@@ -224,6 +231,10 @@ export function createAccessMiddleware(
       const asked = actionOf(name, needs, id, body, access.people);
       const judgement = judge(actor, asked);
       if (judgement.kind === "refused") return await refuse(actor, asked, body, judgement.because);
+      const wrongHost =
+        keys && actor.how === "shared-token" && sharedTokenRefusal(keys, callerOf(c), name, asked.act);
+      if (wrongHost) return await refuse(actor, asked, body, wrongHost);
+      if (signedActions.has(asked.act) && keys?.canSign() === false) return noKey();
       if (judgement.kind === "needs-second") return await propose(c, actor, asked, body, judgement.because);
       const acts = isWritten(asked.act) ? guard.does(asked, body) : [];
       // PEOPLE-3: a plan does nothing that its starter may not do.

@@ -28,6 +28,7 @@ import {
 import { bearerOf, createAccessMiddleware, type Guard, openAccess, type ServeRoute } from "./access.ts";
 import { serveAuthRoutes } from "./auth-handlers.ts";
 import type { ApiHandlers } from "./handlers.ts";
+import { callerOf, type HostKeys } from "./host-keys.ts";
 import { guardProcesses, type ProcessTrust } from "./process-guard.ts";
 import { openApi, routes } from "./routes.ts";
 
@@ -45,6 +46,8 @@ export interface ApiOptions {
   readonly guard?: Guard;
   /** Certificates of the processes that ask. Absent: everybody speaks plain text. */
   readonly trust?: ProcessTrust;
+  /** Absent: all hosts have the same rights, and none is issued anything. */
+  readonly keys?: HostKeys;
   /** Answers what no route does: the console. null: 404. */
   readonly otherwise?: (request: Request) => Response | null | Promise<Response | null>;
 }
@@ -86,7 +89,13 @@ export function createApi(options: ApiOptions): Api {
   const app = new Hono();
 
   const access = options.access ?? openAccess;
-  const door = createAccessMiddleware(clock, access, (given) => isOneOf(tokens(), given), options.guard);
+  const door = createAccessMiddleware(
+    clock,
+    access,
+    (given) => isOneOf(tokens(), given),
+    options.guard,
+    options.keys,
+  );
   const serve: ServeRoute = (name, answer) => {
     const { method, path } = routes[name];
     app.on(method.toUpperCase(), path, (c) => door.pass(c, name, (asking) => answer(c, asking)));
@@ -181,6 +190,17 @@ export function createApi(options: ApiOptions): Api {
     if (outcome.kind === "refused") return problemResponse(outcome.problem);
     const { number, because } = outcome;
     return c.json({ number, because });
+  });
+  const noKeys = () => refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent issues no certificates or keys");
+  serve("issueCertificate", async (c, { body }) =>
+    options.keys ? reply(c, "response", await options.keys.issueCertificate(body)) : noKeys(),
+  );
+  serve("hostSecrets", async (c, { body }) => {
+    if (!options.keys) return noKeys();
+    const caller = callerOf(c);
+    if (caller?.role !== "agent")
+      return refusal("HOLDFAST_REQUEST_PROCESS", "this route needs an agent's certificate");
+    return reply(c, "response", await options.keys.secretsFor(caller.name, body.etcdCertificate));
   });
   const noRollout = () =>
     refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent does not support topology rollouts");

@@ -5,6 +5,7 @@
  *   tokens of their own, and need no certificate.
  * - An agent speaks for its own region only.
  * - Health, figures and the description are open, in plain text too: they hold no secret.
+ * - A request for a certificate carries its own proof, because the requester's last one may have expired.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -22,7 +23,9 @@ export interface ProcessTrust {
 }
 
 const open: ReadonlySet<string> = new Set(
-  [routes.live, routes.ready, routes.metrics, routes.openapi].map(({ path }) => path),
+  [routes.live, routes.ready, routes.metrics, routes.openapi, routes.issueCertificate].map(
+    ({ path }) => path,
+  ),
 );
 const ofAgents: ReadonlySet<string> = new Set([
   routes.peer.path,

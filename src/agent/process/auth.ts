@@ -1,7 +1,7 @@
 /** Assembles what an agent knows of people and of the audit, from the files of its host. */
 
 import { join } from "node:path";
-import { AgentClient, FileAuditCopy, recordSignerOf, systemClock } from "../../adapters/adapters.ts";
+import { AgentClient, adminSignerOf, FileAuditCopy, systemClock } from "../../adapters/adapters.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { UsersRecord } from "../../core/model/access/users.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
@@ -60,7 +60,8 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
     store,
     clock,
     log,
-    seal: recordSignerOf(secrets),
+    seal: adminSignerOf(secrets),
+    admin: secrets.admin,
     disk: { load: () => loadCopy(file, log), save: (text) => replaceFileAsync(file, text) },
     glass: {
       isEnded: (id) => audit.isGlassEnded(id),

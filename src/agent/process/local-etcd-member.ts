@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { managedEtcdFile } from "../../host/witness-secrets.ts";
 
 export interface LocalEtcdMember {
   readonly name: string;
@@ -15,7 +16,8 @@ export interface LocalEtcdMember {
  * Whether `holdfast init` has set up the etcd of this installation: it has an authority of its own. A cluster of somebody else may run on the
  * hosts of the regions too.
  */
-export const hasManagedEtcd = (secretsDir: string) => existsSync(join(secretsDir, "etcd-ca.key"));
+export const hasManagedEtcd = (secretsDir: string) =>
+  ["etcd-ca.key", managedEtcdFile].some((name) => existsSync(join(secretsDir, name)));
 
 /** null: no endpoint is on this host. The port for peers follows that for clients. */
 export function localEtcdMember({ store, regions }: Topology, hostName: string): LocalEtcdMember | null {

@@ -5,12 +5,14 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import {
+  adminSignerOf,
   createLogger,
   FileJournal,
   findRefusedSettings,
-  recordSignerOf,
+  requestsCertificates,
   SecretsDirectory,
   systemClock,
+  trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -31,6 +33,7 @@ import { describeUnreachable, peerFacingHosts, unreachableNames } from "./addres
 import { renewEtcdCertificates } from "./etcd-renewal.ts";
 import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
 import { startJoinServer } from "./join/join-server.ts";
+import { startKeyUpkeep } from "./keys/upkeep.ts";
 import { MemberCache } from "./member-cache.ts";
 import { type RunAgentOptions, type RunningAgent, runAgent } from "./run-agent.ts";
 import { releaseMembers, unusableStoreReason } from "./store-change.ts";
@@ -70,10 +73,11 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const secrets = new SecretsDirectory(options.secretsDir);
   secrets.isWitness = () => isWitness(inForce.topology, region);
   const lackingPasswords = (topology: Topology) =>
-    secrets.hasPasswords || membersIn(topology, region).length === 0
+    (secrets.hasPasswords && !requestsCertificates(trustDirectoryOf(secrets.folder))) ||
+    membersIn(topology, region).length === 0
       ? []
       : [
-          `${region} was a witness, and a member needs the passwords: copy postgres.json, roles.json and passwords.key into ${secrets.folder} from a host with a database`,
+          `${region} was a witness, and a member needs the passwords and keys: copy passwords.key, then postgres.json, roles.json, etcd-ca.key and trust/authority.key into ${secrets.folder} from a host with a database`,
         ];
   const requirements = (topology: Topology) =>
     withLocalData(topology, region, life.agent.view().requirements ?? {});
@@ -100,7 +104,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     inForce: () => inForce,
     compile: (text) => compileInThread(file, text),
     change,
-    seal: recordSignerOf(secrets),
+    seal: adminSignerOf(secrets),
     keep: () => storeAppliedTopology(stateDir, file, inForce),
     whyNoStore: (next) => unusableStoreReason(inForce.topology, next, options.secretsDir),
     lacks: async (next) => {
@@ -240,6 +244,13 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   background.every("renewing the certificates of etcd", 3_600_000, async () => {
     for (const file of await renewEtcdCertificates(options.secretsDir, Date.now()))
       log("info", `renewed ${file}`);
+  });
+  startKeyUpkeep(background, {
+    host: region,
+    secrets,
+    trust: trust.live,
+    topology: () => inForce.topology,
+    haveAllJoined: () => hostsOf(inForce.topology).every(({ name }) => name in life.agent.state().agents),
   });
   trust.keep(() => life.agent.state(), background);
   await askedToEnd;

@@ -44,6 +44,7 @@ import { archiveTasks } from "./archive-task.ts";
 import { startAuth } from "./auth.ts";
 import { openPlanes, prepareRouters } from "./data-planes.ts";
 import { createHostCheck } from "./host-checks/host-checks.ts";
+import { createHostKeys } from "./keys/issuer.ts";
 import { livePasswords, withToken } from "./live-secrets.ts";
 import { openerOf } from "./member-unit.ts";
 import { openMembers } from "./open-members.ts";
@@ -203,6 +204,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
       against: (acts) => running().planning.guard.against(acts),
     },
     rollout,
+    keys: createHostKeys(topology, secrets),
     trust: { live: trust.live, topology: topology.name },
     logger: (text, details) => log("info", text, details),
     otherwise: async (request) => (await alarmPage(request)) ?? consoleFiles(request),

@@ -8,14 +8,16 @@ import {
   EdgeCertifier,
   HostTrust,
   issueLeaf,
+  needsRenewal,
   readAuthority,
   readTrust,
+  requestsCertificates,
   type SecretsDirectory,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import type { Readers } from "../../core/model/formats.ts";
 import { isTlsRequired } from "../../core/model/formats.ts";
-import { hostsOf } from "../../core/model/hosts.ts";
+import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Edge, Member, Topology } from "../../core/model/topology.ts";
@@ -29,6 +31,8 @@ import { overlapOf } from "../../host/trust/overlap.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Certificates } from "../parts.ts";
+import { certificatesOf, edgeCertificate } from "./keys/entitlements.ts";
+import { renewByRequest, requestCertificate } from "./keys/requests.ts";
 import {
   fetchRemoteLists,
   overdueRemoteLists,
@@ -103,6 +107,10 @@ export class AgentTrust implements Certificates {
     const own = hostsOf(topology).find(({ name }) => name === region)?.agent;
     const wish = { identity: agentOf(topology.name, region), hosts: own ? [own.host] : [] };
     const folder = trustDirectoryOf(secrets.folder);
+    if (requestsCertificates(folder) && needsRenewal(folder, wish))
+      await renewByRequest(topology, secrets.folder, wish).catch((error: Error) =>
+        log("warning", `cannot renew the certificate of this agent yet: ${error.message}`),
+      );
     const host = await HostTrust.open(folder, wish, (text) => log("warning", text));
     return new AgentTrust(host, topology, region, secrets, log);
   }
@@ -185,8 +193,14 @@ export class AgentTrust implements Certificates {
     if (authorities === null) return [];
     const newest = believedIn({ authorities, revoked });
     const { credentials } = this.live;
-    const isCurrent = credentials !== null && believedIn(credentials.texts) === newest;
-    const others = this.#edges.filter(({ believes }) => believes !== newest).map(({ edge }) => edge.name);
+    const { folder } = this.#host;
+    const awaitsRenewal =
+      requestsCertificates(folder) &&
+      certificatesOf(this.#topology, this.#region).some((wanted) => needsRenewal(folder, wanted));
+    const isCurrent = !awaitsRenewal && credentials !== null && believedIn(credentials.texts) === newest;
+    const others = this.#certifiedEdges()
+      .filter(({ believes }) => believes !== newest)
+      .map(({ edge }) => edge.name);
     return [...(isCurrent ? [] : [`the agent of ${this.#region}`]), ...others].map(
       (name) => `${name} does not have the newest CAs and revocations yet`,
     );
@@ -209,7 +223,7 @@ export class AgentTrust implements Certificates {
       member.require(this.live.isRequired);
     }
     await Promise.all([
-      ...this.#edges.map((tended) => this.#certify(tended)),
+      ...this.#certifiedEdges().map((tended) => this.#certify(tended)),
       ...(this.#othersAt + lookAtOthersEveryMs < performance.now() ? [this.#lookAtOthers()] : []),
     ]);
   }
@@ -220,7 +234,7 @@ export class AgentTrust implements Certificates {
     if (this.live.credentials === null) return;
     const others = hostsOf(this.#topology).filter(({ name }) => name !== this.#region);
     // Lists of our own authority reach every region by themselves.
-    const isOurs = readAuthority(this.#host.folder) !== null;
+    const isOurs = readAuthority(this.#host.folder) !== null || requestsCertificates(this.#host.folder);
     if (!isOurs && this.#listsAt + askForListsEveryMs < performance.now()) {
       this.#listsAt = performance.now();
       await fetchRemoteLists(this.#lists, others, this.#secrets.token, this.toAgents);
@@ -239,18 +253,25 @@ export class AgentTrust implements Certificates {
     }
   }
 
+  /** A witness gets no certificate for the edge of another host, and leaves that edge to the database hosts. */
+  #certifiedEdges(): readonly TendedEdge[] {
+    return this.#edges.filter(
+      ({ edge }) => hostOf(edge) === this.#region || !requestsCertificates(this.#host.folder),
+    );
+  }
+
   async #certify(tended: TendedEdge): Promise<void> {
     const { edge, certifier } = tended;
     const authority = readAuthority(this.#host.folder);
     const { credentials, isRequired } = this.live;
     if (credentials === null) return;
     const { authorities, revoked } = credentials.texts;
-    const { name, region } = edge;
-    const identity = { topology: this.#topology.name, region, role: "edge", name } as const;
-    const wish = { identity, hosts: [edge.admin.host] };
-    const issue =
-      authority &&
-      (async (publicKey: string) => (await issueLeaf(authority, { ...wish, publicKey })).certificate);
+    const { name } = edge;
+    const wish = edgeCertificate(this.#topology, edge);
+    const issue = requestsCertificates(this.#host.folder)
+      ? (publicKey: string) => requestCertificate(this.#topology, this.#secrets.folder, wish, publicKey)
+      : authority &&
+        (async (publicKey: string) => (await issueLeaf(authority, { ...wish, publicKey })).certificate);
     const { because, endsAt } = await certifier
       .certify({ authorities, revoked, isRequired, number: this.#secrets.number }, issue, (text) =>
         this.#sign(text),

@@ -1,17 +1,23 @@
 /** `holdfast edge`: run the data plane of a region. */
 
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Command } from "commander";
 import {
   leafFileOf,
+  leafValidityMs,
+  needsRenewal,
   openCredentials,
   readAuthority,
   readEdgeSecrets,
   readTrust,
+  requestsCertificates,
   trustDirectoryOf,
   trustFiles,
 } from "../../adapters/adapters.ts";
 import { shareWithEdge, sharingRefusal } from "../../agent/prepared-edge.ts";
+import { edgeCertificate } from "../../agent/process/keys/entitlements.ts";
+import { renewByRequest } from "../../agent/process/keys/requests.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -101,6 +107,7 @@ function certificateFiles(topology: Topology, options: Options): TrustTexts | un
   const folder = trustDirectoryOf(options.secretsDir);
   if (own === undefined || readTrust(folder).authorities === null || readAuthority(folder) !== null)
     return undefined;
+  if (requestsCertificates(folder)) return undefined;
   const [authorities, revoked] = [trustFiles.authorities, trustFiles.revoked].map((name) =>
     join(folder, name),
   );
@@ -113,9 +120,21 @@ async function firstCertificate(topology: Topology, options: Options) {
   const { secretsDir } = options;
   const own = ownIn(topology, options);
   if (own === undefined) return undefined;
-  const identity = { topology: topology.name, region: own.region, role: "edge", name: own.name } as const;
-  const wish = { identity, hosts: [own.admin.host] };
-  return (await openCredentials(trustDirectoryOf(secretsDir), wish))?.texts;
+  const [wish, folder] = [edgeCertificate(topology, own), trustDirectoryOf(secretsDir)];
+  // Agents renew the certificate of a running edge, but cannot reach one whose certificate has expired.
+  const deliveredAt = await stat(join(own.stateDir, "certificate.json")).then(
+    ({ mtimeMs }) => mtimeMs,
+    () => 0,
+  );
+  if (
+    requestsCertificates(folder) &&
+    deliveredAt + (leafValidityMs * 2) / 3 < Date.now() &&
+    needsRenewal(folder, wish)
+  )
+    await renewByRequest(topology, secretsDir, wish).catch((error: Error) =>
+      process.stderr.write(`warning: cannot renew the certificate of ${own.name}: ${error.message}\n`),
+    );
+  return (await openCredentials(folder, wish))?.texts;
 }
 
 /** Reads a JSON object; the edge itself validates the fields. */

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { exit, reportError } from "../exit.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
+import { hardenSecrets } from "../secrets/restrict.ts";
 import { runningIn } from "../setup/background.ts";
 import { harden, undoHardening } from "../setup/harden.ts";
 import { filesIn, hostOptions, isRoot, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
@@ -39,7 +40,7 @@ export function register(program: Command): void {
     .action(run);
 }
 
-function run({ configDir, undo, ...given }: Options): void {
+async function run({ configDir, undo, ...given }: Options): Promise<void> {
   if (!isRoot())
     return reportError("only root can create accounts and units: run this command with sudo", exit.refused);
   const installed = unitsOf({ configDir, stateDir: "" });
@@ -104,5 +105,6 @@ function run({ configDir, undo, ...given }: Options): void {
   const services = units.filter(({ file }) => !file.startsWith("holdfast-backup.")).map((unit) => unit.file);
   const restart =
     units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast server run"';
+  if (!undo) await hardenSecrets(topology, region, file, filesIn(configDir).secrets);
   printStep("next", `on one host at a time, while it has no primary: ${restart}`);
 }

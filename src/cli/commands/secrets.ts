@@ -19,6 +19,7 @@ import { exit, exitWith, fail, reportError } from "../exit.ts";
 import { secretsDir } from "../host-options.ts";
 import { print, printJson } from "../output/print.ts";
 import { awaitPropagation, connectToAll, requireSurvey, surveyOf } from "../secrets/propagation.ts";
+import { restrictSecrets } from "../secrets/restrict.ts";
 import {
   countOf,
   describeLagging,
@@ -62,6 +63,12 @@ export function register(program: Command): void {
     .option("--no-wait", "do not wait until all regions refuse the old secret")
     .option("--force", "retire it even if clients still use it. Open sessions stay; the next login fails")
     .action((name: string, options: ChangeOptions) => change("retire", secretOf(name), options));
+  agentCommand(secrets, "restrict")
+    .description("take the CA keys, and the right to sign topologies and users, from witnesses")
+    .action(async (options: ConnectOptions) => {
+      const obstacles = await restrictSecrets(options);
+      if (obstacles.length > 0) reportError(`${obstacles.join("\n")}\nNothing was changed.`, exit.refused);
+    });
   agentCommand(secrets, "fetch")
     .description("update the secrets directory of a host without an agent, such as a backup host")
     .addOption(
@@ -108,6 +115,9 @@ export async function change(
   const survey = await requireSurvey(allAgents);
   const outdated = survey.find(({ isOutdated }) => isOutdated);
   if (outdated) return reportError(`${outdated.region}: ${outdated.because}`, exit.refused);
+  const downgraded = survey.find(({ view }) => view !== null && view.isRestricted === undefined);
+  if (downgraded && survey.some(({ view }) => view?.isRestricted))
+    return reportError(`the agent of ${downgraded.region} is older than 0.5.0: upgrade it`, exit.refused);
   if (name === "app" && !hasAppRole(survey))
     return reportError(
       "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",

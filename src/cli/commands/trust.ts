@@ -8,11 +8,12 @@ import {
   leafFileOf,
   readAuthority,
   readEdgeSecrets,
-  readTrust,
+  requestsCertificates,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
+import { edgeRequester } from "../../agent/process/keys/entitlements.ts";
+import { readEdgeBundle } from "../../agent/process/secrets-bundle.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import { readTextFile } from "../../host/files/text-file.ts";
 import { agentCommand, type ConnectOptions } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { absolutePath, secretsDir } from "../host-options.ts";
@@ -90,18 +91,16 @@ async function packEdge(name: string, { out, topology: file, secretsDir }: PackO
   if (!edge) return reportError(`${file} has no edge ${name}`, exit.invalid);
   const trust = trustDirectoryOf(secretsDir);
   const authority = readAuthority(trust);
-  const { authorities, revoked } = readTrust(trust);
-  if (authority === null || authorities === null)
+  if (requestsCertificates(trust))
+    return reportError(`${trust} has no CA key: run this command on a database host`, exit.refused);
+  if (authority === null)
     return reportError(`${trust} has no CA: "holdfast security tls upgrade" makes one`, exit.invalid);
   const identity = { topology: topology.name, region: edge.region, role: "edge", name } as const;
   const { acmeAccount } = readEdgeSecrets(secretsDir);
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [edge.admin.host] });
   const files = {
-    token: readTextFile(join(secretsDir, "token")),
-    "holdfast.pub": readTextFile(join(secretsDir, "holdfast.pub")),
+    ...readEdgeBundle(secretsDir, edgeRequester(name)),
     ...(acmeAccount !== null && { "acme.key": acmeAccount }),
-    "trust/authority.pem": authorities,
-    ...(revoked !== "" && { "trust/revoked.pem": revoked }),
     [`trust/${leafFileOf(identity)}`]: key + certificate,
   };
   for (const [path, text] of Object.entries(files)) replaceFile(join(out, path), text);

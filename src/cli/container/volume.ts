@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
+import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 

@@ -1,6 +1,6 @@
 /** The two values files of a region: one for version control, and one with its secrets. */
 import { isMap, parseDocument, stringify } from "yaml";
-import { readSecretsBundleFor } from "../../agent/process/join/secrets-bundle.ts";
+import { readSecretsBundleFor } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { secretSeparator } from "../container/volume.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";

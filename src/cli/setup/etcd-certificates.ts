@@ -7,16 +7,14 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { issueLeaf, makeAuthority } from "../../adapters/adapters.ts";
+import { makeAuthority } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
-import { etcdCertificateMs, renewEtcdCertificates } from "../../agent/process/etcd-renewal.ts";
-import { hostNamed } from "../../core/model/hosts.ts";
+import { issueEtcdCertificate, renewEtcdCertificates } from "../../agent/process/etcd-renewal.ts";
+import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import { readTextFile } from "../../host/files/text-file.ts";
-import { agentOf } from "../../host/trust/identity.ts";
 
-/** The names under which agents read them from the secrets folder, and the authority's key, with which each host makes its own. */
+/** The names under which agents read them from the secrets folder, and the authority's key, with which each database host makes its own. */
 const files = {
   authority: "etcd-ca.pem",
   authorityKey: "etcd-ca.key",
@@ -32,7 +30,7 @@ export async function makeEtcdAuthority(secretsDir: string, topology: Topology):
   replaceFile(join(secretsDir, files.authority), certificate, 0o644);
 }
 
-/** On each host, for its member and its agent. Without the authority's key the files are a person's, and stay. */
+/** On each host, for its member and its agent. Without the authority's key the files were issued elsewhere, and stay. */
 export async function makeEtcdCertificate(
   secretsDir: string,
   topology: Topology,
@@ -40,21 +38,8 @@ export async function makeEtcdCertificate(
 ): Promise<void> {
   // A recovery kit, or the Secret of a pod, may be years old.
   await renewEtcdCertificates(secretsDir, Date.now());
-  const [keyFile, certificateFile] = [join(secretsDir, files.key), join(secretsDir, files.certificate)];
-  if (existsSync(certificateFile) || !existsSync(join(secretsDir, files.authorityKey))) return;
-  const authority = {
-    certificate: readTextFile(join(secretsDir, files.authority)),
-    key: readTextFile(join(secretsDir, files.authorityKey)),
-  };
-  const host = hostNamed(topology, hostName)?.agent.host ?? "";
-  const { certificate, key } = await issueLeaf(authority, {
-    identity: agentOf(topology.name, hostName),
-    // A member compares the address that another one connects from, which may be any of its host.
-    hosts: [...new Set([host, "127.0.0.1", ...ownAddresses()])],
-    forMs: etcdCertificateMs,
-  });
-  replaceFile(keyFile, key);
-  replaceFile(certificateFile, certificate, 0o644);
+  if (existsSync(join(secretsDir, files.certificate))) return;
+  writeSecretsBundle(secretsDir, await issueEtcdCertificate(secretsDir, topology, hostName, ownAddresses()));
 }
 
 /** Settings of a member. Empty: it speaks plain text. */

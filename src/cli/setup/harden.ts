@@ -2,7 +2,13 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { nearestDirectory, readAuthority, readTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
+import {
+  nearestDirectory,
+  readAuthority,
+  readTrust,
+  requestsCertificates,
+  trustDirectoryOf,
+} from "../../adapters/adapters.ts";
 import { filesReadBy, sharingRefusal } from "../../agent/prepared-edge.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
@@ -68,7 +74,7 @@ function findObstacles(
   if (setpriv === null) return ["this host lacks the program setpriv: install the package util-linux"];
   const { secrets } = filesIn(configDir);
   const trust = trustDirectoryOf(secrets);
-  if (readTrust(trust).authorities !== null && readAuthority(trust) === null)
+  if (readTrust(trust).authorities !== null && readAuthority(trust) === null && !requestsCertificates(trust))
     return [`${trust} has no CA key, so the edge reads its renewed certificate from the secrets directory`];
   const shared = sharingRefusal(topology, edge, [stateDir, secrets]);
   if (shared !== "") return [shared];

@@ -2,8 +2,15 @@
 
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { loadOrMakeSecrets, makeTrust, probeListener, trustDirectoryOf } from "../../adapters/adapters.ts";
+import { dirname } from "node:path";
+import {
+  createAdminKey,
+  loadOrMakeSecrets,
+  makeTrust,
+  probeListener,
+  requestsCertificates,
+  trustDirectoryOf,
+} from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
@@ -14,10 +21,9 @@ import type { Address, PolicyMode, Topology } from "../../core/model/topology.ts
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost } from "../../host/network/nat.ts";
-import { loadOrMakeToken } from "../../host/token.ts";
-import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { exit, fail, reportError } from "../exit.ts";
 import { statusOf } from "../fetch-status.ts";
+import { markKeysForDeletion } from "../secrets/restrict.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
@@ -121,8 +127,12 @@ export async function init(given: InitArguments): Promise<void> {
   if (kit) unpackKit(kit, files.secrets, serviceUserOf(options.stateDir));
   const hadSecrets = existsSync(files.token);
   loadOrMakeSecrets(files.secrets);
-  if (isNew && !kit) loadOrMakeToken(join(files.secrets, passwordsKeyFile));
-  await makeTrust(trustDirectoryOf(files.secrets), topology.name);
+  if (isNew) {
+    createAdminKey(files.secrets);
+    markKeysForDeletion(topology, region, files.secrets);
+  }
+  const trust = trustDirectoryOf(files.secrets);
+  if (!requestsCertificates(trust)) await makeTrust(trust, topology.name);
   if (isNew) hardenNewHost(topology, region, options);
   // Before the topology: a run that is interrupted in between must still know whose etcd it is.
   if (member !== null) await makeEtcdAuthority(files.secrets, topology);
@@ -213,6 +223,11 @@ async function inviteOthers(
   const others = votersOf(topology).filter(
     (name) => name !== own && (view === null || absentAgents(view).includes(name)),
   );
+  if (others.length > 0 && requestsCertificates(trustDirectoryOf(dirname(token))))
+    return printStep(
+      "next",
+      `a witness cannot invite ${others.join(", ")}: run "holdfast invite" on a database host`,
+    );
   const invitations = [];
   for (const region of others)
     invitations.push({ region, ...(await invite(topology, region, own, options)) });

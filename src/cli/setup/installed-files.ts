@@ -33,7 +33,7 @@ const names = {
   edge: /^(tables|evacuate|(names|trust|certificate)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
-    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|acme\.key|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
+    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|(acme|renewal)\.key|admin\.pub|etcd-managed|give-up-keys|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
 } as const;
 
 /** What `replaceFile` leaves beside a file when its process is killed. */

@@ -13,7 +13,7 @@ import { hostNamed } from "../../core/model/hosts.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
-import { isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
+import { isRestricted, isWitness, whyNoPasswords } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
 import { statusOf } from "../fetch-status.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
@@ -68,10 +68,11 @@ export async function inviteOne(region: string, options: HostDirectories): Promi
   const voters = votersOf(topology);
   if (!voters.includes(region)) return reportError(whyNobody(topology, region), exit.invalid);
   if (region === own) return reportError(`this is the host of ${own}: name the other host`, exit.refused);
-  const lacking = isWitness(topology, region) ? "" : whyNoPasswords(files.secrets);
+  const lacking =
+    isWitness(topology, region) && !isRestricted(files.secrets) ? "" : whyNoPasswords(files.secrets);
   if (lacking !== "")
     return reportError(
-      `${lacking}, which ${region} needs: run this command on a host with a database`,
+      `${lacking}, so it cannot invite ${region}: run this command on a host with a database`,
       exit.refused,
     );
   const view = await statusOf(topology, files.token);

@@ -3,9 +3,10 @@
 import { existsSync, rmSync } from "node:fs";
 import { join as pathOf } from "node:path";
 import { makeId } from "../../adapters/adapters.ts";
+import { ownAddresses } from "../../agent/process/addresses.ts";
 import type { JoinResponse } from "../../agent/process/join/protocol.ts";
-import { writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -153,7 +154,7 @@ async function acceptInvitation(token: Token, given: JoinArguments): Promise<Kno
     );
   prepareHost(withUser(given));
   replaceFile(guestFile(configDir), `${guest}\n`);
-  const welcome = await callInviter(token, { guest, step: "take" });
+  const welcome = await callInviter(token, { guest, step: "take", addresses: [...ownAddresses()] });
   if (welcome.kind !== "welcome") return refused(welcome);
   for (const moved of setEarlierWalAside(topology, region)) printStep("moved", moved);
   writeSecretsBundle(files.secrets, welcome.secrets);

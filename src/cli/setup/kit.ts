@@ -7,7 +7,7 @@ import { chownSync, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { discover } from "../../adapters/adapters.ts";
 import { filesNamedIn } from "../../agent/prepared-edge.ts";
-import { readSecretsBundle, writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
+import { readSecretsBundle, writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { compileTopology } from "../../core/config/spec.ts";
 import type { StarterRegion } from "../../core/config/starter.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";

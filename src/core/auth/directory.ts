@@ -131,7 +131,7 @@ export function withoutProposal(record: UsersRecord, id: string, at: WallMs): Us
 }
 
 export function viewUsers(record: UsersRecord, at: WallMs): UsersView {
-  const { schema: _, ...rest } = tidied(record, at);
+  const { schema: _, adminSignature: _signature, ...rest } = tidied(record, at);
   return {
     ...rest,
     accounts: rest.accounts.map((account) => ({

@@ -407,6 +407,11 @@ export const errorCodes = {
     advice:
       'Ask a second user to run the "holdfast auth confirm" command in the detail. "holdfast status" shows pending actions.',
   },
+  HOLDFAST_REQUEST_NO_KEY: {
+    means: "This agent runs on a witness, which lacks the key that the request needs.",
+    retryable: false,
+    advice: "Send the request to the agent of a database host, or open the console there.",
+  },
   HOLDFAST_REQUEST_OUTCOME_UNKNOWN: {
     means: "The control store did not confirm the request, so agents may or may not carry it out.",
     retryable: false,

@@ -18,6 +18,8 @@ export interface StoredTopology {
   /** The writing agent signs all these fields, so that write access to the control store is not enough to configure hosts. */
   readonly keyId: string;
   readonly signature: string;
+  /** Present in a restricted installation. */
+  readonly adminSignature?: string;
 }
 
 export interface RolloutRecord {

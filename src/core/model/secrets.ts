@@ -1,4 +1,4 @@
-/** The secrets that all regions share, and their rotation. Records and API responses never hold a secret in clear text. */
+/** The secrets that all regions share, and their rotation. Records and responses to users never hold a secret in clear text. */
 import type { MemberName, RegionName, StoreName } from "./id.ts";
 import type { WallMs } from "./time.ts";
 
@@ -37,6 +37,28 @@ export interface SecretsRecord {
   readonly at: WallMs;
   /** The directory's files, encrypted with a key derived from the signing key, which is never sent in clear text. */
   readonly sealed: string;
+  /** Present in a restricted installation. */
+  readonly adminSignature?: string;
+}
+
+/** A witness's or an edge's request for one of its own certificates. */
+export interface CertificateRequest {
+  /** The identity of the process. */
+  readonly uri: string;
+  /** PEM. */
+  readonly publicKey: string;
+  /** The hexadecimal HMAC-SHA-256 of both under the requester's renewal key. */
+  readonly proof: string;
+}
+
+/** The secrets that a database host sends to one other agent, over mutual TLS. */
+export interface HostSecrets {
+  /** The number of the sender's last change. */
+  readonly number: number;
+  /** Name in the secrets directory -> text. */
+  readonly files: Readonly<Record<string, string>>;
+  /** Name -> SHA-256, of keys that the sender has and the receiver must not keep. */
+  readonly withheld: Readonly<Record<string, string>>;
 }
 
 /** A certificate that is rejected before its expiry, because its key may be compromised. */
@@ -49,8 +71,8 @@ export interface RevokedCertificate {
 
 /** An operator's request to change a secret. */
 export interface SecretsBody {
-  readonly act: "rotate" | "retire" | "revoke";
-  /** For `revoke` this is `authority`, the CA that signs the revocation list. */
+  readonly act: "rotate" | "retire" | "revoke" | "restrict";
+  /** For `revoke` and `restrict` this is `authority`. */
   readonly name: SecretName;
   /** The certificates to revoke. Only `revoke` sets this field. */
   readonly certificates?: readonly RevokedCertificate[] | undefined;
@@ -107,6 +129,8 @@ export interface SecretsView {
   readonly members: readonly MemberLogins[];
   /** Set if the request used a token that is still accepted, but is not the current one. */
   readonly isTokenOld?: boolean;
+  /** Whether only database hosts sign topologies and users. Absent before 0.5.0. */
+  readonly isRestricted?: boolean;
   /** One sentence for each component in this region that does not accept the new secrets yet, or still needs the old ones. */
   readonly waitsFor: readonly string[];
 }
@@ -167,6 +191,8 @@ export interface Rotation {
   readonly before: Readonly<Partial<Record<StagedName, string>>>;
   /** Revoked certificates of the current CA. */
   readonly revoked: readonly (RevokedCertificate & { readonly at: WallMs })[];
+  /** Until when database hosts may request a newly created `passwords.key`. */
+  readonly sharesKeyUntil?: WallMs;
 }
 
 export const firstRotation: Rotation = {

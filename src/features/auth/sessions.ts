@@ -1,5 +1,5 @@
 /**
- * Sessions of people: who it is and until when, signed with the key that all regions have. So every agent accepts a session, also one that
+ * Sessions of people: who it is and until when, signed with keys that all regions can verify. So every agent accepts a session, also one that
  * was made while the control store, the identity provider or the other regions were away.
  */
 
@@ -36,15 +36,18 @@ const session = z.object({
 
 export function sessionToken(given: Session, seal: RecordSigner): string {
   const text = Buffer.from(JSON.stringify(given)).toString("base64url");
-  const { keyId, signature } = seal.sign(signed(text));
-  return `${sessionPrefix}${text}.${keyId}.${Buffer.from(signature, "base64").toString("base64url")}`;
+  const { keyId, signature, adminSignature } = seal.sign(signed(text));
+  const signatures = [signature, ...(adminSignature ? [adminSignature] : [])];
+  return `${sessionPrefix}${text}.${keyId}.${signatures.map((one) => Buffer.from(one, "base64").toString("base64url")).join(".")}`;
 }
 
 /** null: no region of ours signed it. Whether it is over is another question. */
 export function sessionIn(token: string, seal: RecordSigner): Session | null {
-  const [text = "", keyId = "", signature = ""] = token.slice(sessionPrefix.length).split(".");
-  const isOurs = seal.verify(signed(text), keyId, Buffer.from(signature, "base64url").toString("base64"));
-  if (!isOurs) return null;
+  const [text = "", keyId = "", ...signatures] = token.slice(sessionPrefix.length).split(".");
+  const [signature = "", adminSignature] = signatures.map((one) =>
+    Buffer.from(one, "base64url").toString("base64"),
+  );
+  if (!seal.verify(signed(text), keyId, signature, adminSignature)) return null;
   return session.safeParse(JSON.parse(Buffer.from(text, "base64url").toString())).data ?? null;
 }
 

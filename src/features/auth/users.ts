@@ -3,6 +3,7 @@
  * lets people in while the store is away.
  *
  * - ACCOUNT-1. The copy with the highest number stands. An agent brings it back to a store that has an older one, or none.
+ * - In a restricted installation, a stored record counts only with the admin key's signature.
  * - Each request is judged by the current record, so removing an account ends its tokens and sessions at once.
  */
 
@@ -20,9 +21,10 @@ import {
   type UsersRecord,
 } from "../../core/model/access/users.ts";
 import { recordKeys } from "../../core/model/record.ts";
+import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { digest } from "../../host/digest.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { RecordSigner } from "../../ports/secrets.ts";
+import type { AdminSigner, RecordSigner } from "../../ports/secrets.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
 import { failureOf, updateRecord } from "../../runtime/writes.ts";
@@ -53,6 +55,7 @@ export interface UsersParts {
   readonly store: Store;
   readonly clock: Clock;
   readonly seal: RecordSigner;
+  readonly admin: AdminSigner;
   readonly log: Log;
   /** The copy on this host. */
   readonly disk: { readonly load: () => string | null; readonly save: (text: string) => Promise<void> };
@@ -76,6 +79,7 @@ const peopleRecord = z.looseObject({
   provider: z.looseObject({ issuer: z.string(), clientId: z.string(), claim: z.string() }).nullable(),
   sharedToken: z.enum(["admin", "processes"]),
   sessionsSince: z.number(),
+  adminSignature: z.string().optional(),
   proposals: z.array(z.looseObject({ id: z.string(), until: z.number() })),
 });
 
@@ -84,8 +88,8 @@ const tokenPrefix = "hfp_";
 export class Users {
   readonly #parts: UsersParts;
   #record: UsersRecord;
-  /** Of the store's record; 0: none. `number`: what the store has. */
-  #stored = { revision: 0, number: -1 };
+  /** What the store has, which may lack a valid signature. */
+  #stored: UsersRecord | null = null;
 
   #logins = 0;
 
@@ -99,12 +103,33 @@ export class Users {
   }
 
   /** A record of the control store has changed. */
-  hear({ key, value, revision }: StoredRecord): void {
+  hear({ key, value }: StoredRecord): void {
     if (key !== recordKeys.people) return;
     const read = this.#read(value, "the control store's record");
     if (read === null) return;
-    this.#stored = { revision, number: read.number };
-    if (read.number > this.#record.number) this.#take(read, value);
+    this.#stored = read;
+    if (read.number <= this.#record.number) return;
+    if (this.#isAuthentic(read)) this.#take(read, value);
+    else this.#parts.log("alarm", `ignored an invalid record: ${key} is not signed by a database host`);
+  }
+
+  #isAuthentic(record: UsersRecord): boolean {
+    try {
+      return this.#parts.admin.verify(signedText(record), record.adminSignature);
+    } catch {
+      // It has a value without a canonical form, which no agent writes.
+      return false;
+    }
+  }
+
+  #sign(record: UsersRecord): UsersRecord {
+    return { ...record, ...this.#parts.admin.sign(signedText(record)) };
+  }
+
+  #isStored(): boolean {
+    return (
+      this.#stored !== null && this.#record.number <= this.#stored.number && this.#isAuthentic(this.#stored)
+    );
   }
 
   /** ACCOUNT-1. Called regularly once the store was read. */
@@ -115,16 +140,16 @@ export class Users {
       await Promise.all([import("./identity-provider.ts"), import("./browser-login.ts")]).catch(
         () => undefined,
       );
-    if (number === 0 || number <= this.#stored.number) return;
+    if (number === 0 || this.#isStored() || !this.#isAuthentic(this.#sign(this.#record))) return;
     const outcome = await updateRecord(this.#parts, recordKeys.people, (found) => {
       if (found) this.hear(found);
-      return this.#record.number <= this.#stored.number ? "" : this.#record;
+      return this.#isStored() ? "" : this.#sign(this.#record);
     });
     if (outcome.kind !== "succeeded") return;
-    this.#stored = { revision: outcome.revision, number };
+    this.#stored = outcome.record;
     this.#parts.log(
       "warning",
-      "the control store had an older record of users, or none: it was replaced with this region's record",
+      "the control store had an older or unsigned record of users, or none: it was replaced with this region's record",
       {
         number,
       },
@@ -286,7 +311,7 @@ export class Users {
     const change = (found: StoredRecord | null) => {
       if (found) this.hear(found);
       changed = next(this.#record);
-      return changed.kind === "refused" ? "" : changed.record;
+      return changed.kind === "refused" ? "" : this.#sign(changed.record);
     };
     const outcome = await updateRecord(this.#parts, recordKeys.people, change, signal);
     if (outcome.kind === "succeeded")
@@ -320,6 +345,10 @@ export class Users {
       return null;
     }
   }
+}
+
+function signedText({ adminSignature: _signature, ...record }: UsersRecord): string {
+  return `holdfast users ${canonicalJson(record)}`;
 }
 
 function actorOf(name: string, how: Actor["how"], { role, services, regions }: Grant): Actor {

@@ -16,6 +16,7 @@ import type { HostCommands } from "../../ports/host-commands.ts";
 import type { Refused } from "../../runtime/problem.ts";
 import { retry, sleep } from "../../runtime/waiting.ts";
 import type { StepTask } from "./decisions/controller.ts";
+import { isDeclared, undeclaredReason } from "./decisions/declared.ts";
 import { drainOrder, movedWithinMs } from "./decisions/maintenance.ts";
 import { isDrained, whyNotDone } from "./decisions/measure.ts";
 import { alreadyDone, type Effect, isIdempotent } from "./decisions/run.ts";
@@ -134,6 +135,7 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
         return await parts.commands.run(act.run, told, signal);
       }
       case "request":
+        if (!isDeclared(parts.state().topology, act)) return { kind: "failed", because: undeclaredReason };
         return await send(clock, act, key, signal);
       default:
         return { kind: "done", because: "" };

@@ -19,6 +19,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Database } from "../../ports/database.ts";
 import type { Prober } from "../../ports/prober.ts";
 import { compareResponses, type ResponseStats } from "./decisions/compare.ts";
+import { isDeclared, undeclaredReason } from "./decisions/declared.ts";
 import { isDrained, primaryHostsOf, unmetReason } from "./decisions/measure.ts";
 
 export interface Measurements {
@@ -209,6 +210,7 @@ export function createMeasurements({ topology, region, parts, view }: Options): 
       const known = unmetReason(condition, status);
       if (known !== null && (condition.kind !== "served" || known !== "")) return known;
       if (!isMeasuredIn(region, condition, topology, status)) return null;
+      if (!isDeclared(topology, condition)) return undeclaredReason;
       const key = JSON.stringify(condition);
       const last = measured.get(key);
       const now = clock.now();

@@ -19,6 +19,7 @@ const stored = z.looseObject({
   packed: z.string(),
   keyId: z.string(),
   signature: z.string(),
+  adminSignature: z.string().optional(),
 });
 
 const record = z.looseObject({
@@ -60,7 +61,7 @@ export function packTopology(
 
 /** Throws if it is not the work of `packTopology`, with a key that is accepted. */
 export function unpackTopology(stored: StoredTopology, seal: RecordSigner): string {
-  if (!seal.verify(signedText(stored), stored.keyId, stored.signature))
+  if (!seal.verify(signedText(stored), stored.keyId, stored.signature, stored.adminSignature))
     throw new Error("it is not signed by a key that this region accepts; apply it again");
   return inflateRawSync(Buffer.from(stored.packed, "base64"), { maxOutputLength: topologyBytesMax }).toString(
     "utf8",

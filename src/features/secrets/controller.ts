@@ -3,6 +3,7 @@
  * saves it in the folder of its host, also after an absence.
  */
 
+import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import {
@@ -93,6 +94,8 @@ export function startSecrets(
   const hear = ({ key, value }: Pick<StoredRecord, "key" | "value">): Promise<void> => {
     const read = readSecrets(value);
     if (read === null) log("alarm", `ignored an invalid record: ${key} does not match its schema`);
+    else if (!secrets.isAuthentic(read))
+      log("alarm", `ignored an invalid record: ${key} is not signed by a database host`);
     else last = read;
     return take();
   };
@@ -124,6 +127,7 @@ export function startSecrets(
   };
 
   const waitsFor = (): readonly string[] => {
+    if (secrets.hasSurplusKeys) return [`the witness ${region} has not deleted its keys yet`];
     const awaited = awaitedBy(last, [...secrets.staged, ...secrets.alsoBefore]);
     if (awaited === "certificates") return parts.certificates?.lag() ?? [];
     if (awaited === null) return [];
@@ -171,11 +175,14 @@ export function startSecrets(
         roles: Object.fromEntries(rolesIn(topology).map((role) => [role, secrets.logins[role] ?? role])),
         alsoBefore: secrets.alsoBefore,
         staged: secrets.staged,
+        isRestricted: secrets.isRestricted,
         waitsFor: waitsFor(),
         members: await everyLogins(),
       };
     },
     async change(body, signal) {
+      if (body.act === "restrict" && body.name !== "authority")
+        return refuse("HOLDFAST_REQUEST_INVALID", "restrict takes the name authority");
       const role = roleOf(body.name);
       if (role !== null && !rolesIn(topology).includes(role))
         return refuse(
@@ -204,7 +211,8 @@ export function startSecrets(
           topology.name,
         );
       } catch (error) {
-        return refuse("HOLDFAST_REQUEST_UNAVAILABLE", (error as Error).message);
+        const { code, message } = error as HoldfastError;
+        return refuse(code === "HOLDFAST_REQUEST_NO_KEY" ? code : "HOLDFAST_REQUEST_UNAVAILABLE", message);
       }
       if (next.kind === "unchanged") return { kind: "answered", number, because: next.because };
       const text = JSON.stringify(next.record);

@@ -42,6 +42,9 @@ export function changeSecrets(
 ): Rotated {
   const { rotation } = contents;
   const isDouble = rotation.alsoBefore.includes(name);
+  // No secret changes, only who can read it.
+  if (act === "restrict")
+    return { kind: "changed", contents: { ...contents, rotation: { ...rotation, number } } };
   if (act === "revoke") return revoke(contents, certificates, number, at);
   if (act === "rotate" && isDouble)
     return { kind: "unchanged", because: `the old ${name} is not retired yet` };

@@ -10,6 +10,7 @@ const secretsRecord = z.looseObject({
   by: z.string(),
   at: z.number(),
   sealed: z.string(),
+  adminSignature: z.string().optional(),
 });
 
 export const readSecrets = (text: string) => readAs<SecretsRecord>(secretsRecord, text);

@@ -5,9 +5,9 @@ import { by, millis, openEnum, readRoute, text, wholeNumber, writeRoute } from "
 
 const secretsBodySchema = z.strictObject({
   act: z
-    .enum(["rotate", "retire", "revoke"])
+    .enum(["rotate", "retire", "revoke", "restrict"])
     .describe(
-      "retire: the previous secret is no longer accepted; revoke: revokes individual certificates of the CA",
+      "retire: the previous secret is no longer accepted; revoke: revokes individual certificates of the CA; restrict: only database hosts keep the CA keys, and sign topologies and users",
     ),
   name: z
     .union([z.enum(secretNames), z.templateLiteral(["role:", z.string().min(1).max(63)])])
@@ -44,6 +44,7 @@ const secretsAnswer = z.looseObject({
       by: text,
       at: millis.describe("since 1970"),
       sealed: text.describe("the secrets directory, encrypted with a key that only the regions have"),
+      adminSignature: text.optional().describe("by the key that only database hosts have"),
     })
     .nullable()
     .describe("the last change that the agent has received"),
@@ -64,6 +65,7 @@ const secretsAnswer = z.looseObject({
   alsoBefore: z.array(secretName).describe("secrets whose previous value is still accepted"),
   staged: z.array(secretName).describe("secrets whose next value is already accepted, but not used yet"),
   isTokenOld: z.boolean().optional().describe("this request used a token that is due to be retired"),
+  isRestricted: z.boolean().optional().describe("only database hosts sign topologies and users"),
   waitsFor: z.array(text).describe("processes in this region that do not accept its secrets yet"),
   members: z.array(
     z.looseObject({
@@ -112,5 +114,33 @@ export const secretsRoutes = {
       503: "the change could not be saved to the control store, or the directory cannot be written",
       504: "the control store has not confirmed the order",
     },
+  },
+  issueCertificate: {
+    ...writeRoute,
+    path: "/v1/peer/certificate",
+    gives: z.looseObject({ certificate: text.describe("PEM") }),
+    summary: "A witness or an edge requests one of its own certificates",
+    needs: ["process"],
+    takes: z.strictObject({
+      uri: z.string().max(1000).describe("the identity of the process"),
+      publicKey: z.string().max(1000).describe("P-256, PEM"),
+      proof: z.string().max(64).describe("HMAC of both under the host's renewal key"),
+    }),
+    answers: { 200: "the certificate", 422: "an invalid body", 503: "another certificate is being issued" },
+  },
+  hostSecrets: {
+    ...writeRoute,
+    path: "/v1/peer/secrets",
+    gives: z.looseObject({
+      number: wholeNumber.describe("number of the last change"),
+      files: z.record(text, text).describe("name in the secrets directory -> text"),
+      withheld: z.record(text, text).describe("name -> SHA-256, of keys that the caller must not keep"),
+    }),
+    summary: "Another host's agent requests the secrets of its role, over mutual TLS",
+    needs: ["process"],
+    takes: z.strictObject({
+      etcdCertificate: z.string().describe("PEM, to be extended if it is due; may be empty"),
+    }),
+    answers: { 200: "the secrets", 422: "an invalid body", 503: "another certificate is being issued" },
   },
 } as const;

@@ -1,20 +1,25 @@
-/** A witness has no password but the replicator's: not when it joins, and not after any change of the secrets. */
+/** What a witness gets of the secrets: when it joins, and after each change. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import {
+  createAdminKey,
+  makeTrust,
   readOwnPasswords,
   readReplicatorPassword,
   SecretsDirectory,
+  trustDirectoryOf,
 } from "../../../src/adapters/adapters.ts";
+import { restrictedPurpose } from "../../../src/adapters/system/restricted-change.ts";
 import { unseal } from "../../../src/adapters/system/sealed-files.ts";
+import { applyAllowList } from "../../../src/agent/process/keys/upkeep.ts";
 import {
   readSecretsBundle,
   readSecretsBundleFor,
   writeSecretsBundle,
-} from "../../../src/agent/process/join/secrets-bundle.ts";
+} from "../../../src/agent/process/secrets-bundle.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import type { SecretName, SecretsRecord } from "../../../src/core/model/secrets.ts";
@@ -49,7 +54,7 @@ function topologyWith(keyFile: string) {
   return compiled.topology;
 }
 
-/** As `init` and `join` set them up. */
+/** As `init` and `join` of 0.4.0 set them up. */
 function installation(name: string, hasKey = true) {
   const west = new SecretsDirectory(join(root, name, "west"));
   writeSecretsBundle(west.folder, { ...userSecrets, ...(hasKey && { "passwords.key": makeToken() }) });
@@ -160,4 +165,66 @@ test("an earlier installation shares all passwords until its database hosts get 
   cpSync(join(west.folder, "passwords.key"), join(east.folder, "passwords.key"));
   await east.take(record);
   assert.deepEqual(east.postgres, west.postgres);
+});
+
+async function restrictedInstallation(name: string) {
+  const directory = join(root, name, "west");
+  writeSecretsBundle(directory, {
+    ...userSecrets,
+    "etcd-ca.key": "key of etcd",
+    "unknown.key": "not listed",
+  });
+  createAdminKey(directory);
+  await makeTrust(trustDirectoryOf(directory), "shop");
+  return { ...installation(name, false), topology: topologyWith(join(directory, "archive.key")) };
+}
+
+test("in a restricted installation, witnesses and edges get only their allow list, also during rotations", async () => {
+  const { west, east, north, topology } = await restrictedInstallation("restricted");
+  const bundleOf = (host: string) => readSecretsBundleFor(topology, host, west.folder);
+  const ofEdge = ["acme.key", "holdfast.pub", "renewal.key", "token", "trust/authority.pem"];
+  const ofWitness = [...ofEdge, "admin.pub", "etcd-managed", "holdfast.key", "postgres.json"];
+  assert.deepEqual(Object.keys(bundleOf("region-without-agent")).sort(), ofEdge);
+  assert.deepEqual(Object.keys(bundleOf("north")).sort(), ofWitness.sort());
+  const seen: unknown[] = [];
+  for (const name of ["authority", "authority", "holdfast", "signing-key", "signing-key"] as const) {
+    const record = await rotate(west, name, east, north);
+    const opened = unseal(record.sealed, north.signingKey.derive(restrictedPurpose), record.number);
+    assert.ok(opened && !JSON.stringify(opened).includes(west.postgres.replicator));
+    seen.push(opened, bundleOf("north"), readSecretsBundle(north.folder));
+    assert.deepEqual(readSecretsBundle(east.folder), readSecretsBundle(west.folder));
+    assert.deepEqual([north.keyId, north.staged], [west.keyId, west.staged]);
+  }
+  const [, , caKey = ""] = readFileSync(join(west.folder, "trust/authority.key"), "utf8").split("\n");
+  for (const secret of [caKey, west.postgres.admin, "password of clerk"])
+    assert.ok(!JSON.stringify(seen).includes(secret));
+});
+
+test("a restricted installation takes no rotation that was made with a witness's files", async () => {
+  const { west, north } = await restrictedInstallation("unsigned");
+  await assert.rejects(rotate(north, "token"), { code: "HOLDFAST_REQUEST_NO_KEY" });
+  rmSync(join(north.folder, "admin.pub"));
+  await north.look();
+  await assert.rejects(rotate(north, "token", west), { code: "HOLDFAST_SECRET_INVALID" });
+  createAdminKey(north.folder);
+  await north.look();
+  await assert.rejects(rotate(north, "token", west), { code: "HOLDFAST_SECRET_INVALID" });
+  assert.deepEqual([north.number, west.number], [2, 0]);
+});
+
+test("a witness deletes an archive key only if a database host has the same one", () => {
+  const { folder } = installation("deletion").north;
+  const keyFile = join(folder, "archive.key");
+  writeFileSync(keyFile, "own key");
+  for (const [theirs, isKept] of [
+    ["another key", true],
+    ["own key", false],
+  ] as const) {
+    applyAllowList(topologyWith(keyFile), "north", folder, {
+      number: 0,
+      files: {},
+      withheld: { "archive.key": digest(theirs) },
+    });
+    assert.equal(existsSync(keyFile), isKept);
+  }
 });

@@ -29,14 +29,19 @@ export class TopologyEdits {
     this.#documents = parseAllDocuments(text).map((one) => one.toJS());
   }
 
+  addAgent(region: string, host: string): this {
+    const spec = this.#spec("Region", region);
+    spec.hosts ??= [{ name: region, zone: region, agent: spec.agent }];
+    spec.agent = undefined;
+    spec.hosts.push({ name: host, zone: host, agent: `${this.#site.machines.address(host)}:7400` });
+    return this;
+  }
+
   /** With a member and an edge, in a zone of its own. */
   addHost(region: string, host: string): this {
     const at = (port: number) => `${this.#site.machines.address(host)}:${port}`;
     const directory = (name: string) => join(this.#site.stateDir(host), name);
-    const spec = this.#spec("Region", region);
-    spec.hosts ??= [{ name: region, zone: region, agent: spec.agent }];
-    spec.agent = undefined;
-    spec.hosts.push({ name: host, zone: host, agent: at(7400) });
+    this.addAgent(region, host);
     const member = { name: `pg-${host}`, region, host, address: at(7434), gate: at(7433) };
     this.#spec("DataStore").members?.push({ ...member, dataDir: directory("pg") });
     this.#documents.push({

@@ -67,6 +67,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
     clock,
     log: say,
     seal: recordSignerOf(secrets),
+    admin: secrets.admin,
     disk: {
       load: () => readFileIfAny(join(folder, "people.json")),
       save: (text) => replaceFileAsync(join(folder, "people.json"), text),

@@ -59,6 +59,8 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   breakGlass: { "break-glass": { by: "x", why: "a test", forMs: 0 } },
   peer: { process: question },
   wal: { process: { copy: "orders-db-wal", from: 0, length: 1 } },
+  issueCertificate: { process: { uri: "", publicKey: "", proof: "" } },
+  hostSecrets: { process: { etcdCertificate: "" } },
   upgradePiece: { process: { member: "pg-west", index: 0 } },
   upgradeMajor: {
     "upgrade-postgres": { id: "one", dataStore: "orders-db", action: "upgrade", by: "x", why: "a test" },

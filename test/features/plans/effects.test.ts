@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { PlanStep, StepAct } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
+import { undeclaredReason } from "../../../src/features/plans/decisions/declared.ts";
 import { describeStep } from "../../../src/features/plans/decisions/step-description.ts";
 import { type EffectParts, perform } from "../../../src/features/plans/effects.ts";
 import { readResponseText } from "../../../src/host/network/response-text.ts";
@@ -101,4 +102,24 @@ test("a failover is approved in the name of the person who did it", async () => 
   } as unknown as EffectParts;
   await perform(parts, { ...run, answers: [given] }, step, "k");
   assert.equal(asked, "anna (plan return west)");
+});
+
+test("a run cannot send a file that the topology's plans do not send", async () => {
+  const act = {
+    kind: "request",
+    url: "http://127.0.0.1:1/",
+    method: "POST",
+    headers: {},
+    body: null,
+    expectStatus: null,
+    tokenFile: "/nonexistent/pay",
+    repeatable: false,
+  } as const;
+  const state = () => ({ topology: { plans: [{ steps: [{ do: act }] }] } });
+  const parts = { clock: systemClock, state } as unknown as EffectParts;
+  const isRefused = async (changes: object) =>
+    (await perform(parts, run, { id: "notify", after: [], act: { ...act, ...changes } }, "k")).because ===
+    undeclaredReason;
+  const variants = [{}, { tokenFile: "/nonexistent/key" }, { url: "http://127.0.0.1:2/" }];
+  assert.deepEqual(await Promise.all(variants.map(isRefused)), [false, true, true]);
 });

@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../../src/adapters/adapters.ts";
+import { undeclaredReason } from "../../../src/features/plans/decisions/declared.ts";
 import { createMeasurements } from "../../../src/features/plans/measurements.ts";
 import { seen, topology } from "./decisions/seen.ts";
 
@@ -24,7 +25,13 @@ test("a response that is no result is reported with its status, and never as a s
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   t.after(() => server.close().closeAllConnections());
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const options = { topology, region: "west", view: () => seen({}), parts: { clock: systemClock } };
+  const steps: object[] = [];
+  const options = {
+    topology: { ...topology, plans: [{ steps }] },
+    region: "west",
+    view: () => seen({}),
+    parts: { clock: systemClock },
+  };
   const measurements = createMeasurements(options as unknown as Parameters<typeof createMeasurements>[0]);
   for (const [query, [, , expected]] of Object.entries(responses)) {
     const condition = {
@@ -34,6 +41,8 @@ test("a response that is no result is reported with its status, and never as a s
       atLeast: 1,
       atMost: null,
     } as const;
+    assert.equal(measurements.whyNot(condition), undeclaredReason);
+    steps.push({ do: { kind: "wait", for: condition } });
     const waiting = measurements.whyNot(condition);
     while (measurements.whyNot(condition) === waiting) await pause(10, undefined, { signal: t.signal });
     assert.match(measurements.whyNot(condition) ?? "", expected);

@@ -17,7 +17,7 @@ import {
 import { inviterCertificate } from "../../../src/agent/process/join/inviter-certificate.ts";
 import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
 import type { JoinResponse } from "../../../src/agent/process/join/protocol.ts";
-import { writeSecretsBundle } from "../../../src/agent/process/join/secrets-bundle.ts";
+import { writeSecretsBundle } from "../../../src/agent/process/secrets-bundle.ts";
 import { callInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -26,7 +26,11 @@ import { timedRuntime } from "../../runtime/runtimes.ts";
 
 const home = mkdtempSync(join(tmpdir(), "holdfast-invite-"));
 const secretsDir = join(home, "secrets");
-const topology = { name: "shop", regions: [], dataStores: [] } as unknown as Topology;
+const topology = {
+  name: "shop",
+  regions: [{ name: "east", agent: {} }],
+  dataStores: [],
+} as unknown as Topology;
 const guest = "a-host-of-its-own";
 let address = { host: "127.0.0.1", port: 0 };
 let pin = "";

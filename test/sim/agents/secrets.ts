@@ -19,6 +19,9 @@ export function secretRotation(stage: Stage, rotations: "one" | "repeated" = "on
           return saved.get(agent.region)?.number ?? 0;
         },
         revokedHere: [],
+        isRestricted: false,
+        hasSurplusKeys: false,
+        isAuthentic: () => true,
         alsoBefore: [],
         look: async () => {},
         trust: () => ({ trust: "", keyId: "sim", signature: "0" }),

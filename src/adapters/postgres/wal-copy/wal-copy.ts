@@ -106,13 +106,17 @@ class WalCopyDatabase implements Database {
     this.#folder = folder;
     this.#space = new DiskSpace(path);
     const { secrets, trust } = request;
+    let accepted = secrets.replicator;
     const files = {
-      replicatorPassword: secrets.replicator,
+      // A witness receives the password only after its WAL copy was added.
+      get replicatorPassword() {
+        return accepted || secrets.replicator;
+      },
       get replicationTls() {
         return (trust.isRequired && trust.credentials) || undefined;
       },
       useReplicatorPassword: async (password: string) => {
-        files.replicatorPassword = password;
+        accepted = password;
       },
     };
     this.#follower = { context: { conf: { database: defaultDatabase }, secrets }, files };

@@ -20,10 +20,13 @@ import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
 import { localHost } from "../../../host/network/nat.ts";
+import { isRestricted } from "../../../host/witness-secrets.ts";
 import type { Log } from "../../../runtime/log.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { bindToData, setTiming } from "../etcd-settings.ts";
+import { issueFirstCertificates } from "../keys/issuer.ts";
 import { hasManagedEtcd, localEtcdMember } from "../local-etcd-member.ts";
+import { readSecretsBundleFor } from "../secrets-bundle.ts";
 import {
   claimInvitation,
   findInvitation,
@@ -34,7 +37,6 @@ import {
 } from "./invitations.ts";
 import { inviterCertificate } from "./inviter-certificate.ts";
 import { type HostNeeds, type JoinRequest, type JoinResponse, joinRequestSchema } from "./protocol.ts";
-import { readSecretsBundleFor } from "./secrets-bundle.ts";
 
 export interface InvitingHost {
   /** In force now, as its text says it. */
@@ -51,7 +53,7 @@ export interface InvitingHost {
 }
 
 const lookEveryMs = 1000;
-const bytesMax = 4096;
+const bytesMax = 65_536;
 const etcdWithinMs = 1500;
 
 export function startJoinServer({ every, signal }: Runtime, host: InvitingHost): void {
@@ -88,7 +90,7 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
     text(request)
       .then(async (body) => {
         const asked = joinRequestSchema.parse(JSON.parse(body));
-        const said = answer(host, asked);
+        const said = await answer(host, asked);
         if (said.kind !== "seen") return reply(200, said);
         if (asked.step === "load") return await sendLoad(response);
         // A host may join while the control store has no majority without it.
@@ -144,7 +146,10 @@ async function sendLoad(response: ServerResponse): Promise<void> {
   response.end();
 }
 
-function answer(host: InvitingHost, { secret, guest, step, version: installed }: JoinRequest): JoinResponse {
+async function answer(
+  host: InvitingHost,
+  { secret, guest, step, version: installed, addresses }: JoinRequest,
+): Promise<JoinResponse> {
   const { stateDir, secretsDir, region, log } = host;
   const folder = invitationsIn(stateDir);
   const refuse = (because: string): JoinResponse => ({
@@ -160,6 +165,11 @@ function answer(host: InvitingHost, { secret, guest, step, version: installed }:
   if (invitation.until < now) return refuse(`this invitation was valid until ${timeOf(invitation.until)}`);
   const tooOld = joinRefusal(host.featureLevel?.(), installed);
   if (tooOld !== null) return { kind: "refused", because: tooOld };
+  if (installed === undefined && isRestricted(secretsDir))
+    return {
+      kind: "refused",
+      because: "this installation needs Holdfast 0.5.0 or later: install it, then run the same command again",
+    };
   if (step !== "take")
     return {
       ...{ kind: "seen", region: invitation.region, version, topology: host.topologyText },
@@ -169,7 +179,9 @@ function answer(host: InvitingHost, { secret, guest, step, version: installed }:
   if (claimInvitation(folder, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which works once");
   log("info", `a host has joined as ${invitation.region}`, {});
-  return { kind: "welcome", secrets: readSecretsBundleFor(host.topology, invitation.region, secretsDir) };
+  const bundle = readSecretsBundleFor(host.topology, invitation.region, secretsDir);
+  const certificates = await issueFirstCertificates(host.topology, invitation.region, secretsDir, addresses);
+  return { kind: "welcome", secrets: { ...bundle, ...certificates } };
 }
 
 /** `18:05 UTC`: hosts may have different time zones. */

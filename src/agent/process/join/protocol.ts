@@ -13,6 +13,8 @@ export const joinRequestSchema = z.object({
   step: z.enum(["look", "load", "take"]),
   /** The version of Holdfast on the joining host. Absent before 0.5.0. */
   version: z.string().max(100).optional(),
+  /** The IP addresses of the joining host, for a witness's etcd certificate. */
+  addresses: z.array(z.union([z.ipv4(), z.ipv6()])).optional(),
 });
 export type JoinRequest = z.infer<typeof joinRequestSchema>;
 

@@ -71,6 +71,8 @@ export interface Proposal {
 
 /** The record `people` of the control store, which each agent also keeps on disk. */
 export interface UsersRecord {
+  /** Covers all other fields. Present in a restricted installation. */
+  readonly adminSignature?: string;
   readonly schema: 1;
   /** Rises with each change. */
   readonly number: number;
@@ -134,7 +136,7 @@ export type UsersChange =
   | { readonly act: "sign-out" };
 
 /** The record as the API returns it, without token hashes. */
-export interface UsersView extends Omit<UsersRecord, "accounts" | "proposals" | "schema"> {
+export interface UsersView extends Omit<UsersRecord, "accounts" | "proposals" | "schema" | "adminSignature"> {
   readonly accounts: readonly (Omit<Account, "tokens"> & {
     readonly tokens: readonly Omit<AccountToken, "hash">[];
   })[];
