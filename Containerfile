@@ -19,7 +19,7 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
       postgresql-${POSTGRESQL} etcd-server etcd-client catatonit ca-certificates curl ${PACKAGES} \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /etc/ssl/private/ssl-cert-snakeoil.key \
- && useradd --uid 10001 --user-group --home-dir /tmp --shell /usr/sbin/nologin holdfast \
+ && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
  && install -d -o holdfast -g holdfast /var/lib/holdfast \
  && ln -s /var/lib/holdfast/config /etc/holdfast
 

@@ -145,7 +145,7 @@ function addLauncher(folder: string): void {
   const launcher = join(folder, "usr/bin/holdfast");
   writeFileSync(
     launcher,
-    '#!/bin/sh\nexec /usr/lib/holdfast/bin/node /usr/lib/holdfast/bin/holdfast.mjs "$@"\n',
+    '#!/bin/sh\nexec /usr/lib/holdfast/bin/node --disable-sigusr1 /usr/lib/holdfast/bin/holdfast.mjs "$@"\n',
   );
   chmodSync(launcher, 0o755);
 }

@@ -91,9 +91,12 @@ export {
   majorOf,
   packageAdvice,
 } from "./postgres/server/process/binaries.ts";
+export { hasSandbox } from "./postgres/server/process/landlock.ts";
 export { findTree, killTree } from "./postgres/server/process/process-tree.ts";
+export { type SandboxPolicy, sandboxFileIn, useSandboxOf } from "./postgres/server/process/sandbox.ts";
 export { terminateServer } from "./postgres/server/process/terminate.ts";
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
+export { readAdoptedSettings } from "./postgres/server/storage/adopted-settings.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";
 export { copyTables } from "./postgres/table-copy/table-copy.ts";

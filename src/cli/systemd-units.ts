@@ -9,8 +9,10 @@ import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
+import { noInspector } from "../host/exec.ts";
 import { findProgram } from "../host/find-program.ts";
 import { packageDirectory, programFile } from "../host/program-file.ts";
+import { groupsOption, isInVault, secretsGroup } from "./secrets-vault.ts";
 
 export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
 export type UnitName = (typeof unitNames)[number];
@@ -39,25 +41,30 @@ export interface Unit {
 export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   const { region, topology, stateDir, user, isHardened } = places;
   const etcd = findProgram("etcd") ?? "/usr/bin/etcd";
+  const hasVault = isHardened && isInVault("/etc/holdfast/secrets");
+  const node = [process.execPath, ...(isHardened ? noInspector : [])];
   const path = (text: string) => text.replaceAll("%", "%%");
   const values: Readonly<Record<string, string>> = {
     PACKAGE: path(packageDirectory.replace(/\/$/, "")),
     NODE: path(process.execPath),
     ETCD_FILE: path(etcd),
-    HOLDFAST: [process.execPath, join(packageDirectory, "bin", "holdfast.mjs")].map(word).join(" "),
+    HOLDFAST: [...node, join(packageDirectory, "bin", "holdfast.mjs")].map(word).join(" "),
     ETCD: word(etcd),
     REGION: region === null ? "EnvironmentFile=/etc/holdfast/region" : `Environment=REGION=${region}`,
     TOPOLOGY: word(topology),
     STATE: word(stateDir),
     USER: user,
     EDGE: [process.execPath, ...edgeArguments(preparedConfigFile(stateDir))].map(word).join(" "),
+    GROUPS: hasVault ? groupsOption(user) : "--init-groups",
+    SECRETS_GROUP: secretsGroup,
     EDGE_USER: edgeUser,
     SETPRIV: word(findProgram("setpriv") ?? "/usr/bin/setpriv"),
   };
   const folder = join(packageDirectory, "systemd");
   const files = readdirSync(folder).filter((file) => file.startsWith(`holdfast-${name}.`));
+  const secrets = hasVault && name !== "edge" ? ["secrets"] : [];
   return files.sort().map((file) => {
-    const sandbox = isHardened && file.endsWith(".service") ? ["common", name] : [];
+    const sandbox = isHardened && file.endsWith(".service") ? ["common", name, ...secrets] : [];
     const template = [join(folder, file), ...sandbox.map((part) => join(folder, "sandbox", `${part}.conf`))]
       .filter((part) => existsSync(part))
       .map((part) => readFileSync(part, "utf8"))

@@ -19,14 +19,26 @@ export function userName(): string {
 
 /** Empty: there is no such file. */
 export function readAccounts(): readonly Account[] {
-  let text: string;
+  return rowsOf("/etc/passwd").flatMap(([name, , uid, gid]) =>
+    name ? [{ name, uid: Number(uid), gid: Number(gid) }] : [],
+  );
+}
+
+export function homeOf(uid: number): string | null {
+  return rowsOf("/etc/passwd").find((row) => row[2] === String(uid))?.[5] ?? null;
+}
+
+export function findGroupId(name: string): number | null {
+  const row = rowsOf("/etc/group").find((fields) => fields[0] === name);
+  return row ? Number(row[2]) : null;
+}
+
+function rowsOf(file: string): readonly (readonly string[])[] {
   try {
-    text = readFileSync("/etc/passwd", "utf8");
+    return readFileSync(file, "utf8")
+      .split("\n")
+      .map((line) => line.split(":"));
   } catch {
     return [];
   }
-  return text.split("\n").flatMap((line) => {
-    const [name, , uid, gid] = line.split(":");
-    return name ? [{ name, uid: Number(uid), gid: Number(gid) }] : [];
-  });
 }

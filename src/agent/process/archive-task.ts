@@ -3,6 +3,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { noInspector } from "../../host/exec.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { programFile } from "../../host/program-file.ts";
 import type { ArchiveOutcome, RunArchiveTask } from "../../ports/archive-tasks.ts";
@@ -24,12 +25,16 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
   return async (order, signal, say) => {
     const input: TaskInput = { order, secretsDir, pgBin, pgUser };
     signal.throwIfAborted();
-    const child = spawn(process.execPath, [programFile("src/agent/process/archive-main.ts")], {
-      stdio: ["pipe", "pipe", "ignore"],
-      env: { ...process.env, NODE_NO_WARNINGS: "1" },
-      signal,
-      killSignal: "SIGTERM",
-    });
+    const child = spawn(
+      process.execPath,
+      [...noInspector, programFile("src/agent/process/archive-main.ts")],
+      {
+        stdio: ["pipe", "pipe", "ignore"],
+        env: { ...process.env, NODE_NO_WARNINGS: "1" },
+        signal,
+        killSignal: "SIGTERM",
+      },
+    );
     // Its end is the end of the process, whatever has ended this one.
     child.stdin.on("error", () => undefined);
     child.stdin.write(`${JSON.stringify(input)}\n`);

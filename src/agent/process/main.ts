@@ -2,7 +2,7 @@
 
 import { mkdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import {
   adminSignerOf,
@@ -13,6 +13,7 @@ import {
   SecretsDirectory,
   systemClock,
   trustDirectoryOf,
+  useSandboxOf,
 } from "../../adapters/adapters.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -30,6 +31,7 @@ import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { membersIn, reachedHosts, renewEdgeConfigs, walCopiesIn } from "../units.ts";
 import { describeUnreachable, peerFacingHosts, unreachableNames } from "./addresses.ts";
+import { AllowList } from "./allow-list.ts";
 import { renewEtcdCertificates } from "./etcd-renewal.ts";
 import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
 import { startJoinServer } from "./join/join-server.ts";
@@ -70,6 +72,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   void unreachableNames(peerFacingHosts(inForce.topology)).then((all) => {
     for (const hidden of all) log("warning", describeUnreachable(hidden));
   });
+  useSandboxOf(dirname(resolve(file)));
+  const allowList = new AllowList(options);
   const secrets = new SecretsDirectory(options.secretsDir);
   secrets.isWitness = () => isWitness(inForce.topology, region);
   const lackingPasswords = (topology: Topology) =>
@@ -108,6 +112,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     keep: () => storeAppliedTopology(stateDir, file, inForce),
     whyNoStore: (next) => unusableStoreReason(inForce.topology, next, options.secretsDir),
     lacks: async (next) => {
+      const forbidden = await allowList.refusals(next, inForce.topology);
+      if (forbidden.length > 0) return { refused: forbidden, missing: [] };
       const refused = await findRefusedSettings(next, region, {
         binDir: options.pgBin,
         runAs: options.pgUser,
@@ -124,8 +130,10 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     },
     healthProblems: () => life.agent.healthProblems,
     runningSteps: () => life.agent.planning.runs?.runningSteps() ?? "",
-    settled: (before, now) =>
-      void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now),
+    settled: (before, now) => {
+      allowList.retain(null);
+      void releaseMembers(before, now, options.secretsDir, log, () => inForce.topology === now);
+    },
   });
   const start = (next: TopologyInForce, former: RunningAgent | null) =>
     runAgent({
@@ -177,6 +185,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   }
 
   async function change(next: TopologyInForce): Promise<void> {
+    const previous = inForce.topology;
+    const forbidden = await allowList.refusals(next.topology, previous);
+    if (forbidden.length > 0) throw new HoldfastError("HOLDFAST_PG_SETTING", forbidden.join("; "));
     const former = life;
     const beganAt = systemClock.now();
     former.agent.planning.runs?.pause(true);
@@ -193,6 +204,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         });
       throw error;
     }
+    allowList.retain(previous);
     remember();
     tellEdges();
     log("info", `this agent uses topology ${next.number} now`, {

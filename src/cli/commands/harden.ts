@@ -5,7 +5,7 @@ import { exit, reportError } from "../exit.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
 import { hardenSecrets } from "../secrets/restrict.ts";
 import { runningIn } from "../setup/background.ts";
-import { harden, undoHardening } from "../setup/harden.ts";
+import { finishHardening, harden, undoHardening } from "../setup/harden.ts";
 import { filesIn, hostOptions, isRoot, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
 import { unitsOf } from "../setup/installed-files.ts";
 import { printStep } from "../setup/print-step.ts";
@@ -29,7 +29,7 @@ interface Options {
 export function register(program: Command): void {
   program
     .command("harden")
-    .description("give the edge its own account, and sandbox the units of this host")
+    .description("give the edge its own account, and sandbox the units and PostgreSQL of this host")
     .addOption(hostOptions.configDir())
     .option(
       "--state-dir <dir>",
@@ -75,10 +75,9 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
     user,
     isHardened: !undo,
   };
-  const units = unitNames
-    .flatMap((name) => makeUnits(name, wanted))
-    .filter((unit) => installed.includes(unit.file));
-  const edited = units.filter((unit) => findInstalled(unit, unitDirectory) === "changed");
+  const currentUnits = () =>
+    unitNames.flatMap((name) => makeUnits(name, wanted)).filter((unit) => installed.includes(unit.file));
+  const edited = currentUnits().filter((unit) => findInstalled(unit, unitDirectory) === "changed");
   if (edited.length > 0)
     return refuse(
       edited.map(
@@ -96,6 +95,8 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
     const obstacles = harden(topology, region, host);
     if (obstacles.length > 0) return refuse(obstacles);
   }
+  // They depend on where the secrets are now.
+  const units = currentUnits();
   for (const unit of units) {
     const isCurrent = findInstalled(unit, unitDirectory) === "current";
     if (!isCurrent) installUnit(unit, unitDirectory);
@@ -106,5 +107,11 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
   const restart =
     units.length > 0 ? `systemctl restart ${services.join(" ")}` : 'restart "holdfast server run"';
   if (!undo) await hardenSecrets(topology, region, file, filesIn(configDir).secrets);
-  printStep("next", `on one host at a time, while it has no primary: ${restart}`);
+  const pending = finishHardening(topology, region, host);
+  if (pending === "holdfast" || pending === "unknown")
+    printStep("next", `on one host at a time, while it has no primary: ${restart}`);
+  if (pending === "holdfast")
+    printStep("next", `run this command again, to close the secrets to the account ${user}`);
+  else if (pending === "nothing") printStep("found", "no process needs a restart");
+  else printStep("next", 'after the last host, restart PostgreSQL with "holdfast restart"');
 }

@@ -27,6 +27,7 @@ import {
   whyUnwritable,
   writeRegion,
 } from "../setup/host.ts";
+import { restrictContainer } from "../setup/postgres-policy.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
 import { checkStoreQuorum } from "../store-quorum.ts";
@@ -98,6 +99,7 @@ function configure(container: Container): Topology {
   copySecrets(mounted.secrets, own.secrets);
   // Only once, so that a full volume does not prevent a restart.
   if (owner === null) writeRegion(container, host);
+  for (const warning of restrictContainer(inForce.topology, host, container)) log(warning);
   return inForce.topology;
 }
 

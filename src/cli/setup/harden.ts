@@ -1,19 +1,31 @@
-/** Least privilege for a host: an account of its own for the edge, and sandboxed units. Each step can be repeated. */
+/** Least privilege for a host: a separate account for the edge, and sandboxes for the units and PostgreSQL. Each step can be repeated. */
 import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import {
+  hasSandbox,
   nearestDirectory,
   readAuthority,
   readTrust,
   requestsCertificates,
+  sandboxFileIn,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import { filesReadBy, sharingRefusal } from "../../agent/prepared-edge.ts";
+import { allowListIn } from "../../agent/process/allow-list.ts";
+import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { findProgram } from "../../host/find-program.ts";
+import {
+  closeVault,
+  commandsWithoutGroup,
+  isInVault,
+  isMovable,
+  moveIntoVault,
+  moveOutOfVault,
+} from "../secrets-vault.ts";
 import { edgeUser, unitDirectory } from "../systemd-units.ts";
 import {
   chownTree,
@@ -24,14 +36,19 @@ import {
   type HostDirectories,
   serviceUserOf,
 } from "./host.ts";
+import { noSandboxWarning, writeAllowList, writeSandboxPolicy } from "./postgres-policy.ts";
 import { printStep } from "./print-step.ts";
+
+const lacksSetpriv = "this host lacks the program setpriv: install the package util-linux";
 
 /** For `init` and `join`, on a new host. The host works without it, so an obstacle is only a warning. */
 export function hardenNewHost(topology: Topology, hostName: string, host: HostDirectories): void {
+  writeAllowList(host.configDir);
   // As with the units, an installation in other folders leaves the system alone.
   if (host.configDir !== defaultConfigDir || serviceUserOf(host.stateDir) === null) return;
   const obstacles = harden(topology, hostName, host);
-  if (obstacles.length > 0)
+  if (obstacles.length === 0) finishHardening(topology, hostName, host);
+  else
     process.stderr.write(
       `warning: this host runs without least privilege, because ${obstacles.join("; ")}. Afterwards run "holdfast security harden"\n`,
     );
@@ -43,6 +60,7 @@ export function harden(topology: Topology, hostName: string, host: HostDirectori
   const obstacles = edges.flatMap((edge) => findObstacles(topology, edge, host));
   if (edges.length > 1)
     obstacles.push(`${hostName} has ${edges.length} edges, and the units run one per host`);
+  if (obstacles.length === 0) obstacles.push(...restrictPostgres(topology, hostName, host));
   if (obstacles.length > 0) return obstacles;
   const { hardened } = filesIn(host.configDir);
   if (existsSync(hardened)) return [];
@@ -56,13 +74,52 @@ export function harden(topology: Topology, hostName: string, host: HostDirectori
   return [];
 }
 
+function restrictPostgres(topology: Topology, hostName: string, host: HostDirectories): readonly string[] {
+  const { secrets } = filesIn(host.configDir);
+  const isInEtc = existsSync(secrets) && realpathSync(secrets).startsWith("/etc/");
+  if (isInEtc && !isMovable(secrets))
+    return [
+      `PostgreSQL's sandbox cannot hide ${secrets} in /etc: mount or move it elsewhere, and link to it`,
+    ];
+  if (isInEtc && findProgram("setpriv") === null) return [lacksSetpriv];
+  const obstacles = writeSandboxPolicy(topology, hostName, host);
+  if (obstacles.length > 0) return obstacles;
+  writeAllowList(host.configDir);
+  if (isInEtc) {
+    moveIntoVault(secrets);
+    printStep("moved", `the secrets to ${realpathSync(secrets)}; ${secrets} links to them`);
+  }
+  if (!hasSandbox() && membersIn(topology, hostName).length > 0)
+    process.stderr.write(`warning: ${noSandboxWarning}\n`);
+  return [];
+}
+
+/** Closes the vault unless that would lock a running process out. Returns what still needs a restart; `unknown` without a vault. */
+export function finishHardening(
+  topology: Topology,
+  hostName: string,
+  { configDir, stateDir }: HostDirectories,
+): "holdfast" | "postgres" | "nothing" | "unknown" {
+  const account = serviceUserOf(stateDir);
+  if (account === null || !isInVault(filesIn(configDir).secrets)) return "unknown";
+  const commands = commandsWithoutGroup(account.uid);
+  if (commands.some(([program = ""]) => /^(node|etcd|holdfast)/.test(basename(program)))) return "holdfast";
+  closeVault();
+  return membersIn(topology, hostName).some(({ dataDir }) => commands.flat().includes(dataDir))
+    ? "postgres"
+    : "nothing";
+}
+
 /** The edge must be stopped. Its account stays. */
 export function undoHardening(topology: Topology, hostName: string, host: HostDirectories): void {
   const [account, runner] = [findUser(edgeUser), serviceUserOf(host.stateDir)];
   if (account !== null && runner !== null)
     for (const edge of topology.edges.filter((one) => hostOf(one) === hostName))
       chownTree(`${edge.stateDir}/.`, runner, account.uid);
-  rmSync(filesIn(host.configDir).hardened, { force: true });
+  const { hardened, secrets } = filesIn(host.configDir);
+  for (const file of [hardened, sandboxFileIn(host.configDir), allowListIn(host.configDir)])
+    rmSync(file, { force: true });
+  if (isInVault(secrets)) moveOutOfVault(secrets);
 }
 
 function findObstacles(
@@ -71,7 +128,7 @@ function findObstacles(
   { configDir, stateDir }: HostDirectories,
 ): readonly string[] {
   const setpriv = findProgram("setpriv");
-  if (setpriv === null) return ["this host lacks the program setpriv: install the package util-linux"];
+  if (setpriv === null) return [lacksSetpriv];
   const { secrets } = filesIn(configDir);
   const trust = trustDirectoryOf(secrets);
   if (readTrust(trust).authorities !== null && readAuthority(trust) === null && !requestsCertificates(trust))

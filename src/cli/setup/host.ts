@@ -129,7 +129,8 @@ export function chownToServiceUser({ configDir, stateDir }: HostDirectories): vo
   const owner = serviceUserOf(stateDir);
   if (owner === null) return;
   // Data folders belong to PostgreSQL's user already, and may be large.
-  for (const folder of [join(stateDir, "invitations"), configDir]) chownTree(folder, owner);
+  for (const folder of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`])
+    chownTree(folder, owner);
 }
 
 /** `former`: only what belongs to that user; default: everything. */

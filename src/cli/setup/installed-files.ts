@@ -3,13 +3,16 @@
  *
  * Only names that it gives itself are removed. Never a database, a diverged tail or a backup, nor a file that somebody else put there.
  */
-import { existsSync, lstatSync, readdirSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { sandboxFileIn } from "../../adapters/adapters.ts";
+import { allowListIn } from "../../agent/process/allow-list.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Placed, Topology } from "../../core/model/topology.ts";
 import { loginFiles } from "../login/login-file.ts";
+import { isInVault, vaultDirectory } from "../secrets-vault.ts";
 import { installedUnits, needrestartFile, unitDirectory } from "../systemd-units.ts";
 import { defaultConfigDir, filesIn, type HostDirectories } from "./host.ts";
 
@@ -29,7 +32,7 @@ export interface InstalledFiles {
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
 const names = {
-  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|run\.pid|holdfast\.log)$/,
+  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
@@ -106,6 +109,8 @@ export function installedFilesOf(
     files.region,
     files.etcd,
     files.hardened,
+    allowListIn(configDir),
+    sandboxFileIn(configDir),
     files.network,
     join(configDir, "joining"),
     // The certificates of another etcd are a person's.
@@ -126,10 +131,13 @@ export function installedFilesOf(
   const strange = [...inState, ...[configDir, files.secrets].flatMap(listed)].filter(
     (path) => !isKnown(path),
   );
+  const vault = isInVault(files.secrets) ? [realpathSync(files.secrets), vaultDirectory] : [];
+  const isLinkUnused = vault.length > 0 && listed(files.secrets).every((path) => made.includes(path));
   return {
-    made,
+    made: isLinkUnused ? [...made, files.secrets] : made,
     servers: [...members.map(({ dataDir }) => dataDir), ...restoredData],
     folders: [
+      ...vault,
       files.secrets,
       configDir,
       ...logins.slice(0, 1).map((file) => dirname(file)),

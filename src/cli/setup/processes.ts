@@ -8,8 +8,10 @@ import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { noInspector } from "../../host/exec.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
 import { packageDirectory } from "../../host/program-file.ts";
+import { groupsOption, isInVault } from "../secrets-vault.ts";
 import { edgeArguments, edgeUser } from "../systemd-units.ts";
 import {
   filesIn,
@@ -74,12 +76,12 @@ export function commandsOf(
       prepare: {
         name: "edge",
         command: process.execPath,
-        args: [program, "edge", "prepare", ...place, ...secrets],
+        args: [...noInspector, program, "edge", "prepare", ...place, ...secrets],
         env: () => ({}),
         account: { uid: runner.uid, gid: edge.gid },
       },
     };
-  return [
+  const processes = [
     ...(existsSync(files.etcd) || hasManagedEtcd(files.secrets)
       ? [
           {
@@ -97,12 +99,23 @@ export function commandsOf(
     ...processesIn(topology, region).map((name) => ({
       name,
       command: process.execPath,
-      args: [program, ...args[name]],
+      args: [...noInspector, program, ...args[name]],
       // As in the units: an agent makes little garbage.
       env: () => (name === "agent" ? { NODE_OPTIONS: "--max-semi-space-size=2", MALLOC_ARENA_MAX: "2" } : {}),
       ...(name === "edge" && ownAccount),
     })),
   ];
+  return runner && isInVault(files.secrets)
+    ? processes.map((one) => withSecretsGroup(one, runner))
+    : processes;
+}
+
+/** Node cannot give a child supplementary groups, so setpriv switches the account. Of the edge, only the preparation gets them. */
+function withSecretsGroup(one: HostProcess, runner: ServiceUser): HostProcess {
+  if (one.prepare) return { ...one, prepare: withSecretsGroup(one.prepare, runner) };
+  const { uid, gid } = one.account ?? runner;
+  const args = [`--reuid=${uid}`, `--regid=${gid}`, groupsOption(String(uid)), one.command, ...one.args];
+  return { ...one, command: "setpriv", args, account: { uid: 0, gid: 0 } };
 }
 
 /** As in the unit. */

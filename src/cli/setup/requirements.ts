@@ -6,7 +6,9 @@ import {
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import type { RequirementsByStore } from "../../core/model/host-requirements.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { findGroupId } from "../../host/accounts.ts";
 import { defaultCommandsFile } from "../host-options.ts";
+import { secretsGroup } from "../secrets-vault.ts";
 import { type HostDirectories, type ServiceUser, serviceUserOf } from "./host.ts";
 import { printStep } from "./print-step.ts";
 
@@ -21,9 +23,10 @@ export function unmetOnThisHost(
   name: string,
   { requirements = {} }: ExistingInstallation,
   runsEtcd: boolean,
-  account: ServiceUser | null = null,
+  user: ServiceUser | null = null,
 ): Promise<readonly UnmetRequirement[]> {
   const commandsFile = process.env.HOLDFAST_COMMANDS ?? defaultCommandsFile;
+  const account = user && { ...user, secretsGid: findGroupId(secretsGroup) };
   return findUnmetRequirements(topology, requirements, { name, commandsFile, runsEtcd, account });
 }
 

@@ -82,7 +82,8 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
 
   assert.match(on("dpkg -P holdfast"), /kept \/var\/lib\/holdfast\/pg-west: a database/);
   assert.deepEqual(on("ls -A /var/lib/holdfast").trim().split("\n"), ["mine", "pg-west", "pg-west.holdfast"]);
-  const places = "/etc/holdfast /usr/lib/holdfast /var/lib/misc/holdfast* /etc/systemd/system/holdfast*";
+  const places =
+    "/etc/holdfast /var/lib/holdfast-secrets /usr/lib/holdfast /var/lib/misc/holdfast* /etc/systemd/system/holdfast*";
   assert.equal(on(`ls -d ${places} 2>/dev/null || true`), "");
 });
 

@@ -1,6 +1,6 @@
 /** What must hold after every step and halfway through it. The evidence comes from clients, PostgreSQL and the hosts' disks. */
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync, statSync } from "node:fs";
+import { globSync, statSync } from "node:fs";
 import { copiesOf, hostViews, type StatusView } from "../../../src/core/model/status.ts";
 import type { Host } from "./host.ts";
 import { queryMember, type Site, secrets } from "./site.ts";
@@ -55,8 +55,7 @@ async function checkRows(site: Site): Promise<void> {
 
 export async function checkTls(site: Site): Promise<void> {
   for (const host of site.running) {
-    assert.ok(existsSync(host.pathOf(`${secrets}/trust/required`)), `${host.name} does not require TLS`);
-    const token = readFileSync(host.pathOf(`${secrets}/token`), "utf8").trim();
+    const token = await host.read(`test -e ${secrets}/trust/required; cat ${secrets}/token`);
     const { status } = await within(settleSeconds, () =>
       fetch(`http://${host.address}:7400/v1/status`, {
         headers: { authorization: `Bearer ${token}`, connection: "close" },

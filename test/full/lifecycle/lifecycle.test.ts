@@ -2,7 +2,8 @@
  * The Debian package on hosts that boot systemd, through the operations of the guides.
  *
  * HOLDFAST_TEST_STEPS: run only these steps of `scenario.ts`, such as `major-upgrade,restore`.
- * HOLDFAST_TEST_FROM: the package of a release, which is installed first and then upgraded.
+ * HOLDFAST_TEST_FROM: the package of a release, which is installed first and then upgraded. Leave out the step `harden` to
+ * test such an installation as it is.
  * The hosts need 5 GB in TMPDIR. On a slow disk, a tmpfs saves several minutes.
  */
 

@@ -63,6 +63,7 @@ export async function totalLoss(site: Site): Promise<void> {
   await checkProtected(site);
   await Promise.all(site.running.map((host) => host.cutPower()));
   site.hosts.clear();
+  site.expected.isHardened = true;
 
   const [west, central, north] = await Promise.all([
     site.provision("west"),

@@ -5,6 +5,7 @@ import { connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import { startS3 } from "../../adapters/objects/s3-server.ts";
 import { checkHealthy } from "./checks.ts";
+import { checkPermissions, harden, newCommand } from "./least-privilege.ts";
 import { majorUpgrade, replacedHost, restore, totalLoss } from "./recovery-steps.ts";
 import {
   backups,
@@ -20,6 +21,7 @@ import {
 import { Site } from "./site.ts";
 
 const optionalSteps = {
+  harden,
   reboots,
   "package-update": packageUpdate,
   "new-host": newHost,
@@ -29,6 +31,7 @@ const optionalSteps = {
   restore,
   "replaced-host": replacedHost,
   "total-loss": totalLoss,
+  "new-command": newCommand,
   uninstall,
 };
 const chosen = process.argv.slice(2);
@@ -46,6 +49,7 @@ createServer((client) => pipeline(client, connect(s3Port, "127.0.0.1"), client, 
 const site = new Site();
 const isFromRelease = existsSync("share/released.deb");
 if (isFromRelease) site.package = "/share/released.deb";
+site.expected.isHardened = !isFromRelease;
 try {
   await runStep("install", install);
   await runStep("backups", backups);
@@ -69,6 +73,7 @@ async function runStep(name: string, step: (site: Site) => Promise<void>): Promi
   const startedAt = performance.now();
   await step(site);
   if (step !== uninstall) await checkHealthy(site);
+  if (step !== uninstall && site.expected.isHardened) await checkPermissions(site);
   const seconds = Math.round((performance.now() - startedAt) / 1000);
   console.log(`${name}: ${seconds} s, ${site.application.acknowledged.length} acknowledged rows`);
 }

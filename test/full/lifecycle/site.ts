@@ -24,7 +24,12 @@ export class Site {
   /** The package that new hosts install. */
   package = currentPackage;
   /** What the steps so far have set up, and the checks therefore expect. */
-  readonly expected = { major: 15, destinations: [] as readonly string[], hasSingleton: false };
+  readonly expected = {
+    major: 15,
+    destinations: [] as readonly string[],
+    hasSingleton: false,
+    isHardened: true,
+  };
   beforeUpgrade: RestorePoint | null = null;
 
   /** The present, and what a restore to it must contain. */

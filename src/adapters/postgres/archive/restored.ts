@@ -15,6 +15,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { textNoFollow } from "../../../host/files/no-follow.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { undoEditsIn } from "../backup/wal-tablespaces.ts";
@@ -42,7 +43,11 @@ import {
 } from "../server/storage/durable-file.ts";
 import { moveAll } from "../server/storage/managed-files.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
-import { dropRestoredTablespaces, linkRestoredTablespaces } from "../server/storage/tablespaces.ts";
+import {
+  dropRestoredTablespaces,
+  linkRestoredTablespaces,
+  tablespacesRoot,
+} from "../server/storage/tablespaces.ts";
 import { type Restored as Recovered, type RestoreRequest, restoreFromArchive } from "./restore.ts";
 import { WalFeed } from "./wal-feed.ts";
 
@@ -167,7 +172,7 @@ export async function addHistories({ dataDir }: Member, data: string, account: O
     if (!own.includes(name) && name < (own.at(-1) ?? ""))
       await writeDurable(
         join(data, "pg_wal", name),
-        await readFile(join(dataDir, "pg_wal", name), "utf8"),
+        await readFile(join(dataDir, "pg_wal", name), textNoFollow),
         account,
       );
 }
@@ -217,12 +222,13 @@ async function recoverKept(
   const histories = new Map<string, string>();
   for (const walDir of [join(member.dataDir, "pg_wal"), join(data, "pg_wal")])
     for (const name of await readdir(walDir))
-      if (name.endsWith(".history")) histories.set(name, await readFile(join(walDir, name), "utf8"));
+      if (name.endsWith(".history")) histories.set(name, await readFile(join(walDir, name), textNoFollow));
   await makePrivateDirectory(folder, account);
   const feed = new WalFeed(join(folder, "wal"), account);
   await feed.prepare({ segments: [], histories });
+  const tablespaces = tablespacesRoot(stateDirectoryOf(member));
   const server = await ScratchServer.prepare(
-    { place: folder, dataDir: data, binaries, account, isOwnData: true },
+    { place: folder, dataDir: data, binaries, account, isOwnData: true, tablespaces },
     {
       ...{ restore_command: feed.command, recovery_target_timeline: String(control.timeline) },
       hot_standby: "off",

@@ -27,6 +27,7 @@ import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
+import { textNoFollow } from "../../../host/files/no-follow.ts";
 import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { readOwnHistory, type TimelineRange } from "../replication/local-timeline.ts";
@@ -182,7 +183,7 @@ export class WalShipper {
       return;
     }
     const historyFile = historyFileName(timeline);
-    const history = await readFile(join(dataDir, "pg_wal", historyFile), "utf8").catch(
+    const history = await readFile(join(dataDir, "pg_wal", historyFile), textNoFollow).catch(
       (error: NodeJS.ErrnoException) => {
         if (error.code === "ENOENT" && timeline === 1) return "";
         throw error;

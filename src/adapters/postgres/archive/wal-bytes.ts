@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { MemberName } from "../../../core/model/id.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import type { Server } from "../server/server.ts";
 
@@ -76,7 +77,7 @@ export async function readLocalWal(
   segmentBytes: number,
 ): Promise<Buffer | null> {
   const path = join(dataDir, "pg_wal", segmentName(timeline, lsn, segmentBytes));
-  const file = await open(path, "r").catch((error: NodeJS.ErrnoException) => {
+  const file = await open(path, noFollow.read).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return null;
     throw error;
   });

@@ -32,6 +32,8 @@ export interface ScratchContext {
   readonly account: OsUser;
   /** The data is a member's former data, not a copy: its links lead to its own WAL and tablespaces, which no other server uses. */
   readonly isOwnData?: boolean;
+  /** The directory with the tablespaces of such data. */
+  readonly tablespaces?: string;
 }
 
 /** Only names its socket: the server listens on no port. */
@@ -104,7 +106,7 @@ export class ScratchServer implements AsyncDisposable {
 
   /** Why the server ended; empty: it is consistent and accepts connections. */
   async start(signal: AbortSignal): Promise<string> {
-    const { dataDir, binaries, account } = this.#place;
+    const { place, dataDir, binaries, account, tablespaces } = this.#place;
     const { child, logFrom } = launch({
       binaries,
       account,
@@ -113,6 +115,7 @@ export class ScratchServer implements AsyncDisposable {
       socketDir: this.socketDir,
       port,
       environment: noConnections,
+      access: { writable: tablespaces ? [place, tablespaces] : [place] },
     });
     const statusFile = join(dataDir, "postmaster.pid");
     return until(

@@ -1,11 +1,12 @@
 /** Saves a rejoining member's WAL from the point where its history diverges, with a list of the transactions in it. */
-import { copyFile, mkdir, open, readdir } from "node:fs/promises";
+import { mkdir, open, readdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import type { Divergence, LostTransaction } from "../../../ports/database.ts";
 import { openWalSource, type TimelineRange } from "../replication/local-timeline.ts";
 import {
@@ -104,11 +105,8 @@ export async function listCommits(
 }
 
 async function copyDurably(from: string, to: string): Promise<void> {
-  await copyFile(from, to);
-  const file = await open(to, "r+");
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await using source = await open(from, noFollow.read);
+  await using target = await open(to, noFollow.create, 0o600);
+  await writeFile(target, source.createReadStream({ highWaterMark: 2 ** 20 }));
+  await target.sync();
 }

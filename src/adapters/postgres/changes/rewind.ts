@@ -93,6 +93,7 @@ export async function rewindMember(
       account,
       program: binaries.pgRewind,
       args: ["-D", staging.staged, `--source-server=${source}`, "--no-ensure-shutdown", "--no-sync"],
+      access: { ...server.access, links: [join(staging.staged, "pg_tblspc")] },
       cwd: stateDir,
       environment: { PGPASSFILE: server.files.passFile },
       // Hide pg_rewind's "Done!", because the rejoin is not finished yet.

@@ -162,6 +162,7 @@ async function recoverAsPrimary(server: Server, signal: AbortSignal): Promise<vo
     account,
     program: binaries.postgres,
     args: ["--single", "-D", server.dataDir, "template1"],
+    access: { ...server.access, links: [join(server.dataDir, "pg_tblspc")] },
     cwd: server.dataDir,
     signal,
   });

@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { noFollow, textNoFollow } from "../../../host/files/no-follow.ts";
 import type { ReadWalTail, WalPiece } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
@@ -140,7 +141,7 @@ export async function readSealedWal(
   const begins = begin - (begin % segmentSize(walDir));
   const to = Math.min(end, from + length);
   const bytes = begins <= from && from < to ? readWalRange(walDir, ranges, from, to) : Buffer.alloc(0);
-  const history = timeline === 1 ? "" : await readFile(join(walDir, historyFileName(timeline)), "utf8");
+  const history = timeline === 1 ? "" : await readFile(join(walDir, historyFileName(timeline)), textNoFollow);
   return { history, timeline, begins, end, bytes };
 }
 
@@ -195,7 +196,7 @@ class SegmentWriter {
     await this.close();
     const directory = join(this.#server.dataDir, "pg_wal");
     const path = join(directory, name);
-    const found = await open(path, "r+").catch((error: NodeJS.ErrnoException) => {
+    const found = await open(path, noFollow.update).catch((error: NodeJS.ErrnoException) => {
       if (error.code === "ENOENT") return null;
       throw error;
     });
@@ -208,7 +209,7 @@ class SegmentWriter {
     const { switches, uid, gid } = this.#server.context.account;
     // PostgreSQL removes files with this name when it starts.
     const temporary = join(directory, "xlogtemp.holdfast");
-    const file = await open(temporary, "w", 0o600);
+    const file = await open(temporary, noFollow.create, 0o600);
     await file.truncate(this.#segmentBytes);
     if (switches) await file.chown(uid, gid);
     await rename(temporary, path);

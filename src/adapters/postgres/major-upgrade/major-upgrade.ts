@@ -6,10 +6,12 @@ import { join } from "node:path";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import type { StepResult } from "../../../core/model/database/major-upgrade.ts";
 import type { Incarnation } from "../../../core/model/id.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import type { MajorUpgrade, ReadPiece, StepContext } from "../../../ports/major-upgrade.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { majorOf } from "../server/process/binaries.ts";
+import { hasSandbox } from "../server/process/landlock.ts";
 import type { Server } from "../server/server.ts";
 import { defaultsFile } from "../server/settings/settings.ts";
 import { adoptedFile } from "../server/storage/adopted-settings.ts";
@@ -26,7 +28,6 @@ import {
   readClusterFacts,
   runPgUpgrade,
 } from "./pg-upgrade.ts";
-import { hasSandbox } from "./sandbox.ts";
 import { ScratchCopy } from "./scratch-copy.ts";
 import { applyPieces, pieceFile, writePieces } from "./standby-files.ts";
 import { collectStatistics } from "./statistics.ts";
@@ -133,7 +134,11 @@ export class PostgresUpgrade implements MajorUpgrade {
     for (const name of [adoptedFile, defaultsFile]) {
       const path = join(this.#server.dataDir, name);
       if (existsSync(path))
-        await writeUnsynced(join(workspace.newData, name), await readFile(path), this.#file.account);
+        await writeUnsynced(
+          join(workspace.newData, name),
+          await readFile(path, { flag: noFollow.read }),
+          this.#file.account,
+        );
     }
     await Promise.all([writePieces(workspace, signal), this.#sync(workspace, signal)]);
     return { position: endOfWal(workspace.newData) };

@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { programFile } from "../../../host/program-file.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { DatabaseError } from "../database-error.ts";
 import { toolOptions } from "../server/client.ts";
@@ -15,7 +14,7 @@ import { writeUnsynced } from "../server/storage/durable-file.ts";
 import { tablespacesOf } from "../server/storage/tablespaces.ts";
 import type { Workspace } from "./directories.ts";
 import { queryMember } from "./member-queries.ts";
-import type { Sandbox } from "./sandbox.ts";
+import { upgradeSandbox } from "./sandbox.ts";
 
 /** What the new cluster must have in common with the old one. */
 export interface ClusterFacts {
@@ -79,7 +78,8 @@ export async function createCluster(
     ...["-D", newData, "-U", facts.installUser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"],
     ...[`--wal-segsize=${facts.segmentMegabytes}`, ...checksums],
   ];
-  await runTool({ binaries, account, program: binaries.initdb, args, cwd: root, signal });
+  const access = { writable: [root] };
+  await runTool({ binaries, account, program: binaries.initdb, args, access, cwd: root, signal });
   const scratch = await ScratchServer.prepare({ place: root, dataDir: newData, binaries, account });
   await configure(server, newData, facts);
   return { workspace, binaries, facts, scratch };
@@ -126,12 +126,12 @@ export async function runPgUpgrade(
   const output: string[] = [];
   const program = join(binaries.binDir, "pg_upgrade");
   const environment = { PGOPTIONS: toolOptions(old.major) };
-  const sandbox: Sandbox = {
-    account,
-    binDirs: [old.binDir, binaries.binDir],
-    writable: [workspace.root, scratch.socketDir, tablespacesOf(stateDir, workspace.incarnation)],
-  };
-  const command = mode === "sandboxed" ? inSandbox(sandbox, [program, ...args]) : { account, program, args };
+  const writable = [workspace.root, scratch.socketDir, tablespacesOf(stateDir, workspace.incarnation)];
+  const confinement =
+    mode === "sandboxed"
+      ? { sandbox: upgradeSandbox([old.binDir, binaries.binDir], writable) }
+      : { access: { writable, links: [join(workspace.newData, "pg_tblspc")] } };
+  const command = { account, program, args, ...confinement };
   try {
     const onLine = (line: string) => output.push(line);
     const printed = await runTool({ ...command, binaries, environment, cwd: workspace.root, signal, onLine });
@@ -156,16 +156,6 @@ export async function runPgUpgrade(
 }
 
 const oneLine = (text: string) => text.replace(/\s+/g, " ").trim().slice(0, 1800);
-
-function inSandbox(sandbox: Sandbox, command: readonly string[]) {
-  const launcher = programFile("src/adapters/postgres/major-upgrade/sandbox-main.ts");
-  return {
-    // The launcher switches the account itself: PostgreSQL's account may be unable to read Node or Holdfast.
-    account: { ...sandbox.account, switches: false },
-    program: process.execPath,
-    args: [launcher, JSON.stringify(sandbox), ...command],
-  };
-}
 
 /** The explanation under each check that ended with "warning", up to where it refers to a report file. */
 function warningsIn(output: string): readonly string[] {

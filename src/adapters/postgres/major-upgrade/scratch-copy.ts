@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readWalName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import type { StepContext } from "../../../ports/major-upgrade.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
 import { findTablespaceEdits, walPageBytes } from "../backup/wal-tablespaces.ts";
@@ -77,7 +78,8 @@ export class ScratchCopy {
     );
     await this.#backUp(context);
     await this.#queueOwnWal();
-    const place = { place: root, dataDir: oldData, binaries, account, isOwnData: true };
+    const tablespaces = tablespacesOf(this.#member.context.stateDir, this.#workspace.incarnation);
+    const place = { place: root, dataDir: oldData, binaries, account, isOwnData: true, tablespaces };
     this.#scratch = await ScratchServer.prepare(place, { ...settings, ...recovery });
     await rename(join(oldData, "recovery.signal"), join(oldData, "standby.signal"));
     const fail = (error: unknown) => this.#closed.abort(error);
@@ -223,7 +225,7 @@ export class ScratchCopy {
   }
 
   async #readSegment(path: string): Promise<Buffer> {
-    const bytes = await readFile(path).catch((cause: Error) => {
+    const bytes = await readFile(path, { flag: noFollow.read }).catch((cause: Error) => {
       throw new Error(
         `the scratch copy lacks WAL (${cause.message}): if it fell behind, raise max_slot_wal_keep_size`,
       );

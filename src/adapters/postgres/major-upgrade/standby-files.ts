@@ -7,6 +7,7 @@ import { constants, link, open, readdir, readlink, stat, symlink, writeFile } fr
 import { isAbsolute, join } from "node:path";
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import type { ReadPiece } from "../../../ports/major-upgrade.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
@@ -78,7 +79,7 @@ export async function writePieces(workspace: Workspace, signal: AbortSignal): Pr
   await forEach([...pieces.entries()], 2, signal, async ([index, extents]) => {
     const bytes = Buffer.alloc(extents.reduce((sum, { length }) => sum + length, 0));
     await forEach(slicesOf(bytes, extents), 16, signal, async ({ path, offset, slice }) => {
-      await using file = await open(join(newData, path));
+      await using file = await open(join(newData, path), noFollow.read);
       if ((await file.read(slice, 0, slice.length, offset)).bytesRead < slice.length)
         throw new Error(`${path} has shrunk`);
     });

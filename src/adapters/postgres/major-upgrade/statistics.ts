@@ -18,6 +18,7 @@ export async function collectStatistics(server: Server, { signal, onProgress }: 
       program: join(binaries.binDir, "vacuumdb"),
       args: [...args, "-h", conf.socketDir, "-p", String(conf.member.address.port), "-U", "holdfast"],
       environment: { PGOPTIONS: toolOptions(binaries.major) },
+      access: server.access,
       cwd: stateDir,
       signal,
     });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
+import { textNoFollow } from "../../../host/files/no-follow.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
 import { readSegment, segmentSize } from "./wal-files.ts";
 import type { WalSource } from "./wal-reader.ts";
@@ -89,7 +90,7 @@ function historyText(walDir: string, timeline: number): string {
 }
 
 function readHistoryFile(walDir: string, timeline: number): string {
-  return readFileSync(join(walDir, historyFileName(timeline)), "utf8");
+  return readFileSync(join(walDir, historyFileName(timeline)), textNoFollow);
 }
 
 /** Caches a member's timeline, which is read ten times a second. Rescans pg_wal when a file is added or removed. */

@@ -14,6 +14,7 @@ import { existsSync } from "node:fs";
 import { link, readdir, readFile, rename, rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 import { BackgroundTask } from "../background-task.ts";
 import { runTool } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
@@ -66,7 +67,8 @@ export async function saveUnarchivedWal(server: Server): Promise<void> {
     if (!existsSync(from)) continue;
     await link(from, to).catch(async (error: NodeJS.ErrnoException) => {
       // EXDEV: `pg_wal` may be a mount point. EEXIST: an interrupted call has already created the link.
-      if (error.code === "EXDEV") await writeDurable(to, await readFile(from), account);
+      if (error.code === "EXDEV")
+        await writeDurable(to, await readFile(from, { flag: noFollow.read }), account);
       else if (error.code !== "EEXIST") throw error;
     });
     await writeDurable(join(directory, "archive_status", status), "", account);
@@ -111,8 +113,9 @@ export class UnarchivedWal {
       const { binaries, account } = this.#server.context;
       const signal = AbortSignal.timeout(archivedWithinMs);
       const cwd = this.#server.dataDir;
+      const access = { ...this.#server.access, writable: [...this.#server.access.writable, directory] };
       try {
-        await runTool({ binaries, account, program: "/bin/sh", args: ["-c", text], cwd, signal });
+        await runTool({ binaries, account, program: "/bin/sh", args: ["-c", text], access, cwd, signal });
         await rm(join(directory, "archive_status", `${name}.ready`), { force: true });
         await rm(path, { force: true });
       } catch (error) {

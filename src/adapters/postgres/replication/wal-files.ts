@@ -3,6 +3,7 @@ import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { noFollow } from "../../../host/files/no-follow.ts";
 
 /** The size of the segments in a directory; 16 MiB, PostgreSQL's default, if there are none. */
 export function segmentSize(walDir: string): number {
@@ -19,7 +20,7 @@ export function readSegment(
   segmentBytes: number,
 ): Buffer {
   const offset = lsn % segmentBytes;
-  const file = openSync(join(walDir, segmentName(timeline, lsn, segmentBytes)), "r");
+  const file = openSync(join(walDir, segmentName(timeline, lsn, segmentBytes)), noFollow.read);
   try {
     const buffer = Buffer.alloc(Math.min(length, segmentBytes - offset));
     let done = 0;

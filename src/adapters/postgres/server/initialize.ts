@@ -65,6 +65,7 @@ export async function initializeMember(
         // A promotion copies and syncs the current WAL segment. That took 80 ms of a switchover with 16 MB, 30 ms with 4
         // MB, and no less with 1 MB (medians of five).
         args: [...args, ...localeOptions, "--data-checksums", "--no-instructions", "--wal-segsize=4"],
+        access: { ...server.access, links: [server.dataDir] },
         cwd: stateDir,
         signal,
       });

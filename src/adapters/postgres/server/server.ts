@@ -19,7 +19,7 @@ import { type ServerContext, ServerFiles } from "./settings/server-files.ts";
 import type { Settings } from "./settings/settings.ts";
 import { loginDatabases } from "./storage/adopted-settings.ts";
 import { writeDurable } from "./storage/durable-file.ts";
-import { requireTablespaceData } from "./storage/tablespaces.ts";
+import { requireTablespaceData, tablespacesRoot } from "./storage/tablespaces.ts";
 
 /**
  * Retry for a minute: a server that is unresponsive for longer has other problems. The next certificate change or agent start
@@ -146,6 +146,12 @@ export class Server {
     return this.#isStopping;
   }
 
+  /** What the member's programs need in the sandbox. They cannot change the agent's records beside the data. */
+  get access() {
+    const { stateDir, conf } = this.context;
+    return { readOnly: [stateDir], writable: [this.dataDir, conf.socketDir, tablespacesRoot(stateDir)] };
+  }
+
   get context(): ServerContext {
     return this.files.context;
   }
@@ -251,7 +257,7 @@ export class Server {
 
   async #launch(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
     const { binaries, account, conf } = this.context;
-    const { dataDir, logFile } = this;
+    const { dataDir, logFile, access } = this;
     signal.throwIfAborted();
     this.#session.drop();
     this.#inspectionSession.drop();
@@ -261,7 +267,7 @@ export class Server {
       child.once("exit", () => this.#onPostmasterExit(child));
     };
     const launch = { binaries, account, dataDir, logFile, socketDir, port: member.address.port, settings };
-    if (await startUntilReady({ ...launch, member: member.name, mode, onLaunched }, signal)) return;
+    if (await startUntilReady({ ...launch, access, member: member.name, mode, onLaunched }, signal)) return;
     await this.kill(signal);
     throw new RecoveryStuck(member.name);
   }

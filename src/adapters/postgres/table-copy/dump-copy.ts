@@ -13,6 +13,7 @@ import { loginTo } from "../backup/reader.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { type Binaries, findBinaries } from "../server/process/binaries.ts";
 import { runTool } from "../server/process/postmaster.ts";
+import type { Access } from "../server/process/sandbox.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { conninfoText } from "../server/settings/settings.ts";
 import { createDatabase, databaseWarnings } from "./create-database.ts";
@@ -81,8 +82,12 @@ export async function copyScope(request: DumpCopy, signal: AbortSignal): Promise
   if (conflict !== null) throw refusal(`${scope.title} was not copied, because ${conflict}`);
   const restorePrivileges = await trackPrivileges(source, target);
   const [dump, list] = dumpFiles.map((name) => join(folder, name)) as [string, string];
+  const tlsFiles = ["sslrootcert", "sslcert", "sslkey", "sslcrl"].flatMap(
+    (name) => new URL(target.url).searchParams.get(name) ?? [],
+  );
+  const access = { readOnly: tlsFiles, writable: [folder, server.socketDir] };
   const run = (program: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}) =>
-    runProgram({ binaries, program, args, environment, scope, cwd: folder }, signal);
+    runProgram({ binaries, program, args, environment, scope, access, cwd: folder }, signal);
   const remarks: string[] = [];
   try {
     request.onProgress(`dumping ${scope.title} from the restored copy`);
@@ -213,6 +218,7 @@ interface Program {
   readonly args: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
   readonly scope: FoundScope;
+  readonly access: Access;
   readonly cwd: string;
 }
 

@@ -27,8 +27,8 @@ export interface CheckedHost {
   readonly commandsFile: string;
   readonly runsEtcd: boolean;
   readonly pgBin?: string | undefined;
-  /** The agent's account, if this process has another. */
-  readonly account?: Pick<Account, "uid" | "gid"> | null;
+  /** The agent's account, if this process has another. `secretsGid` is an additional group of the agent. */
+  readonly account?: (Pick<Account, "uid" | "gid"> & { readonly secretsGid?: number | null }) | null;
 }
 
 export interface UnmetRequirement {
@@ -134,7 +134,10 @@ async function check(
 }
 
 async function canAccess(path: string, right: "-r" | "-w", { account }: CheckedHost): Promise<boolean> {
-  if (account) return spawnSync("test", [right, path], { uid: account.uid, gid: account.gid }).status === 0;
+  if (account)
+    return [account.gid, account.secretsGid ?? account.gid].some(
+      (gid) => spawnSync("test", [right, path], { uid: account.uid, gid }).status === 0,
+    );
   try {
     await access(path, right === "-r" ? constants.R_OK : constants.W_OK);
     return true;

@@ -15,8 +15,8 @@ import {
 import { join } from "node:path";
 import { test } from "node:test";
 import { retainedDataOf, workspaceOf } from "../../../../src/adapters/postgres/major-upgrade/directories.ts";
-import { hasSandbox } from "../../../../src/adapters/postgres/major-upgrade/sandbox.ts";
 import { toolOptions } from "../../../../src/adapters/postgres/server/client.ts";
+import { hasSandbox } from "../../../../src/adapters/postgres/server/process/landlock.ts";
 import type { Database } from "../../../../src/ports/database.ts";
 import { Lab } from "../../../adapters/postgres/lab.ts";
 import { ok } from "../../../contract/database.ts";

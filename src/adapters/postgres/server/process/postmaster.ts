@@ -14,10 +14,13 @@ import {
 } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { dirname, join } from "node:path";
+import { noInspector } from "../../../../host/exec.ts";
+import { programFile } from "../../../../host/program-file.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "./binaries.ts";
+import { hasSandbox, type Sandbox } from "./landlock.ts";
 import {
   findPostmasterByPidFile,
   findTree,
@@ -25,6 +28,7 @@ import {
   type TreePaths,
   type TreeProcess,
 } from "./process-tree.ts";
+import { type Access, hostSandbox } from "./sandbox.ts";
 
 /** The maximum size of the log. Older content moves to a file beside it. */
 const logMaxBytes = 8 * 1024 * 1024;
@@ -43,9 +47,30 @@ function resetPriority({ pid }: ChildProcess): void {
   }
 }
 
-export interface Launch {
+interface Confinement {
   readonly binaries: Binaries;
   readonly account: OsUser;
+  readonly access?: Access;
+  /** Replaces the host's sandbox. */
+  readonly sandbox?: Sandbox;
+}
+
+/** The arguments of `spawn` that run a program under its account and in its sandbox. */
+function commandFor(program: string, args: readonly string[], request: Confinement) {
+  const { account, binaries, access, sandbox = hostSandbox(binaries.binDir, access) } = request;
+  if (sandbox === null || !hasSandbox())
+    return { file: program, args, options: account.switches ? { uid: account.uid, gid: account.gid } : {} };
+  const launcher = programFile("src/adapters/postgres/server/process/sandbox-main.ts");
+  return {
+    file: process.execPath,
+    // The launcher switches the account itself: PostgreSQL's account may be unable to read Node or Holdfast.
+    args: [...noInspector, launcher, JSON.stringify({ sandbox, account }), program, ...args],
+    // Fencing finds a starting server by this name.
+    options: { argv0: program },
+  };
+}
+
+export interface Launch extends Confinement {
   readonly dataDir: string;
   readonly logFile: string;
   /** A private directory for the socket on `port`. */
@@ -102,12 +127,21 @@ export function launch(request: Launch): Launched {
       "-c",
       `${name}=${value}`,
     ]);
-    const child = spawn(request.binaries.postgres, ["-D", dataDir, ...settings], {
+    const access = {
+      ...request.access,
+      writable: [dataDir, request.socketDir, ...(request.access?.writable ?? [])],
+      links: [join(dataDir, "pg_tblspc")],
+    };
+    const command = commandFor(request.binaries.postgres, ["-D", dataDir, ...settings], {
+      ...request,
+      access,
+    });
+    const child = spawn(command.file, command.args, {
       cwd: dataDir,
       detached: true,
       stdio: ["ignore", log, log],
       env: { ...cleanEnvironment(request.binaries), ...request.environment },
-      ...(account.switches ? { uid: account.uid, gid: account.gid } : {}),
+      ...command.options,
     });
     child.on("error", () => undefined);
     resetPriority(child);
@@ -177,19 +211,19 @@ export function findPostmaster(dataDir: string): TreeProcess | null {
 }
 
 /** Runs a PostgreSQL program to completion; rejects with its output if it fails. */
-export async function runTool(request: {
-  readonly binaries: Binaries;
-  readonly account: OsUser;
-  readonly program: string;
-  readonly args: readonly string[];
-  readonly cwd: string;
-  readonly environment?: NodeJS.ProcessEnv;
-  readonly onLine?: (line: string) => void;
-  readonly signal: AbortSignal;
-}): Promise<string> {
+export async function runTool(
+  request: Confinement & {
+    readonly program: string;
+    readonly args: readonly string[];
+    readonly cwd: string;
+    readonly environment?: NodeJS.ProcessEnv;
+    readonly onLine?: (line: string) => void;
+    readonly signal: AbortSignal;
+  },
+): Promise<string> {
   request.signal.throwIfAborted();
-  const { account } = request;
-  const child = spawn(request.program, [...request.args], {
+  const command = commandFor(request.program, request.args, request);
+  const child = spawn(command.file, command.args, {
     cwd: request.cwd,
     // The program leaves the agent's session, which has a higher priority than all others.
     detached: true,
@@ -197,7 +231,7 @@ export async function runTool(request: {
     env: { ...cleanEnvironment(request.binaries), ...request.environment },
     signal: request.signal,
     killSignal: "SIGKILL",
-    ...(account.switches ? { uid: account.uid, gid: account.gid } : {}),
+    ...command.options,
   });
   resetPriority(child);
   let output = "";

@@ -180,8 +180,12 @@ function readStat(pid: number): ProcessStat | null {
 }
 
 function isPostgres(pid: number): boolean {
+  const runsPostgres = () =>
+    basename(readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "")).includes("postgres");
+  const isLauncher = () => /^[^\0]*\/postgres\0/.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
   try {
-    return basename(readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "")).includes("postgres");
+    // The sandbox's launcher counts too. It may become the postmaster between the first two checks.
+    return runsPostgres() || isLauncher() || runsPostgres();
   } catch {
     // The process is dying: its memory is gone, but its sockets may still be open. It counts until it is a zombie (TREE-2).
     return true;

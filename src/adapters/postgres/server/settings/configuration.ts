@@ -7,6 +7,7 @@ import { userInfo } from "node:os";
 import { join } from "node:path";
 import { managedSettingReason } from "../../../../core/model/database/postgres.ts";
 import { jsonIfAny } from "../../../../host/files/json.ts";
+import { textNoFollow } from "../../../../host/files/no-follow.ts";
 import { findLowSettings, maxSettings, readRequiredSettings } from "../coupled-settings.ts";
 import type { OsUser } from "../os-user.ts";
 import { writeDurable } from "../storage/durable-file.ts";
@@ -105,7 +106,7 @@ export const autoConfFile = "postgresql.auto.conf";
 
 /** The text of postgresql.auto.conf without Holdfast-managed settings; null if it contains none. */
 export async function autoConfWithoutManaged(dataDir: string): Promise<string | null> {
-  const text = await readFile(join(dataDir, autoConfFile), "utf8").catch(() => "");
+  const text = await readFile(join(dataDir, autoConfFile), textNoFollow).catch(() => "");
   const lines = text.split("\n");
   const remaining = lines.filter((line) => {
     const [, name = "", value = ""] = /^\s*([\w.]+)\s*=?\s*'?([^']*)/.exec(line) ?? [];

@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { chown, type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
+import { noFollow } from "../../../../host/files/no-follow.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 
@@ -55,7 +56,7 @@ async function replaceFile(
 ): Promise<void> {
   serial += 1;
   const temporary = join(dirname(path), `.${basename(path)}.${process.pid}.${serial}`);
-  const opened = open(temporary, "w", mode);
+  const opened = open(temporary, noFollow.create, mode);
   try {
     const file = await opened;
     await Promise.all([file.writeFile(text), switches && file.chown(uid, gid)]);

@@ -14,7 +14,7 @@ import { retainedDirectoryIn, retainedName } from "./directory-checks.ts";
 import { makePrivateDirectory, syncTree } from "./durable-file.ts";
 import { listDirectory } from "./managed-files.ts";
 
-const tablespacesRoot = (stateDir: string) => join(stateDir, "tablespaces");
+export const tablespacesRoot = (stateDir: string) => join(stateDir, "tablespaces");
 
 /** The directory for one incarnation's tablespaces. To store them on another disk, make its parent a symlink. */
 export function tablespacesOf(stateDir: string, incarnation: Incarnation): string {

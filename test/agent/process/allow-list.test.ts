@@ -1,0 +1,112 @@
+/** What a host allows a topology to add to PostgreSQL. */
+import assert from "node:assert/strict";
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { sandboxFileIn } from "../../../src/adapters/postgres/server/process/sandbox.ts";
+import { AllowList, allowListIn } from "../../../src/agent/process/allow-list.ts";
+import { writeSandboxPolicy } from "../../../src/cli/setup/postgres-policy.ts";
+import { starterText } from "../../../src/core/config/starter.ts";
+import { permissionsFor } from "../../../src/core/model/host-permissions.ts";
+import { topologyOf } from "../../core/config/text.ts";
+import { folder } from "../../edge/parts/edges.ts";
+
+const regions = ["west", "east", "north"].map((name, index) => ({
+  name,
+  host: `10.0.0.${index + 1}`,
+  votesOnly: name === "north",
+}));
+const starter = starterText({
+  name: "shop",
+  mode: "auto",
+  regions,
+  servicePort: null,
+  etcd: [],
+  stateDir: "/srv/shop",
+});
+const textWith = (command: string) =>
+  starter.replace(/^ {2}members:/m, `  settings: { archive_command: ${command} }\n$&`);
+const [plain, first, second] = [
+  topologyOf(starter),
+  topologyOf(textWith("first")),
+  topologyOf(textWith("second")),
+];
+
+test("tuning, password rules and read access need no permission", () => {
+  const settings = {
+    shared_buffers: "4GB",
+    wal_level: "logical",
+    timezone: "Europe/Vienna",
+    log_line_prefix: "%m [%p] ",
+    archive_command: "",
+    "pg_stat_statements.track": "all",
+    "hnsw.ef_search": "100",
+  };
+  const hba = ["host shop,crm +staff 10.0.0.0/8 scram-sha-256", "local all all reject"];
+  const roles = [{ name: "bi", login: true, memberOf: ["pg_read_all_data"] }];
+  assert.deepEqual(permissionsFor({ settings, hba, roles }), []);
+});
+
+test("commands, libraries, paths and ways to a superuser each need a permission", () => {
+  const commands = ["archive", "restore", "archive_cleanup", "recovery_end", "ssl_passphrase"].map(
+    (name) => `${name}_command`,
+  );
+  for (const name of [
+    ...commands,
+    "jit_provider",
+    "dynamic_library_path",
+    "log_directory",
+    "log_filename",
+    "external_pid_file",
+  ])
+    assert.deepEqual(permissionsFor({ settings: { [name.toUpperCase()]: "true" } }), [
+      `setting ${name} = true`,
+    ]);
+  for (const name of ["session_preload_libraries", "archive_library", "oauth_validator_libraries"])
+    assert.deepEqual(permissionsFor({ settings: { [name]: "a, /tmp/b" } }), ["library a", "library /tmp/b"]);
+  for (const rule of ["host all all all trust", "host all all all pam # md5", "local all all trust md5"])
+    assert.deepEqual(permissionsFor({ hba: [rule] }), [`hba ${rule}`]);
+  assert.deepEqual(
+    permissionsFor({
+      preload: ["pg_cron"],
+      settings: { "plperl.on_init": "word" },
+      databases: [{ name: "shop", owner: "app", extensions: ["plpython3u"] }],
+      roles: [{ name: "app", login: true, memberOf: ["postgres"] }],
+    }),
+    ["library pg_cron", "setting plperl.on_init = word", "extension plpython3u", "grant postgres to app"],
+  );
+});
+
+test("a host allows what it runs, what it lists, and a rollback", async () => {
+  using home = folder();
+  const host = { region: "west", file: join(home.path, "holdfast.yaml"), stateDir: home.path };
+  const allows = async (next = first, running = plain, region = "west") =>
+    (await new AllowList({ ...host, region }).refusals(next, running)).length === 0;
+  assert.ok(await allows(), "without a list");
+  writeFileSync(allowListIn(home.path), "");
+  assert.deepEqual(
+    [await allows(), await allows(first, first), await allows(second, first)],
+    [false, true, false],
+  );
+  assert.ok(await allows(first, plain, "north"), "without a member");
+
+  new AllowList(host).retain(first);
+  assert.ok(await allows());
+  new AllowList(host).retain(null);
+  assert.ok(!(await allows()));
+
+  writeFileSync(host.file, textWith("first"));
+  for (const line of ["setting archive_command = first", `topology ${host.file}`]) {
+    writeFileSync(allowListIn(home.path), `# comment\n${line}\n`);
+    assert.deepEqual([await allows(first), await allows(second)], [true, false]);
+  }
+});
+
+test("a host gets no sandbox that would break its archive_command", () => {
+  using home = folder();
+  const host = { configDir: home.path, stateDir: home.path };
+  const obstacles = (command: string) =>
+    writeSandboxPolicy(topologyOf(textWith(command)), "west", host).length;
+  assert.deepEqual([obstacles(`cp %p ${home.path}/wal`), existsSync(sandboxFileIn(home.path))], [1, false]);
+  assert.deepEqual([obstacles("cp %p /srv/wal"), existsSync(sandboxFileIn(home.path))], [0, true]);
+});

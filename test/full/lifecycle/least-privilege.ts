@@ -1,0 +1,83 @@
+/** least-privilege.md: hardening an existing installation, and the permissions of a hardened one. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { checkHealthy } from "./checks.ts";
+import type { Host } from "./host.ts";
+import { queryMember, type Site, secrets } from "./site.ts";
+import { within } from "./within.ts";
+
+export async function harden(site: Site): Promise<void> {
+  if (site.expected.isHardened) return;
+  for (const host of site.running.toReversed()) {
+    await host.run(`holdfast maintenance ${host.name} --begin --grace 1s --reason harden`);
+    const output = await host.run("holdfast security harden");
+    // The running processes still need this access.
+    await host.read(`runuser -u $(stat -Lc %U ${secrets}) -- test -r ${secrets}/token`);
+    await host.run(/systemctl restart .*/.exec(output)?.[0] ?? assert.fail(output));
+    await host.run(`holdfast maintenance ${host.name} --end`);
+    await host.run("holdfast security harden");
+    await checkHealthy(site);
+  }
+  await site.any.run("holdfast restart");
+  site.expected.isHardened = true;
+}
+
+/** A new command needs the permission of every database host. */
+export async function newCommand(site: Site): Promise<void> {
+  const line = "setting archive_cleanup_command = /bin/true";
+  const apply = () =>
+    site.apply((named) =>
+      named("shop-db").setIn(["spec", "settings", "archive_cleanup_command"], "/bin/true"),
+    );
+  for (const host of site.databaseHosts) {
+    await assert.rejects(apply(), (error: Error) => error.message.includes(line));
+    if (host !== site.any) await checkRolloutRefused(site, host, line);
+    await host.run(`echo '${line}' >> /etc/holdfast/postgres.allow`);
+  }
+  await apply();
+  for (const host of site.databaseHosts)
+    await within(30, async () =>
+      assert.match(await queryMember(host, "show archive_cleanup_command"), /true/),
+    );
+}
+
+/** Starts the rollout through the API, without the command's dry run, so that the topology reaches `host` in the control store. */
+async function checkRolloutRefused(site: Site, host: Host, line: string): Promise<void> {
+  writeFileSync(
+    "share/apply.mjs",
+    `import { readFileSync } from "node:fs";
+    import { connect } from "/usr/lib/holdfast/dist/src/cli/connect.js";
+    const text = readFileSync("/share/next.yaml", "utf8");
+    await connect({}).ask(async (client) => {
+      const after = (await client.topology()).digest;
+      return client.changeTopology({ act: "apply", text, after, confirmWithinMs: 0, by: "test", why: "" });
+    });
+    process.exit();`,
+  );
+  await site.any.run("/usr/lib/holdfast/bin/node /share/apply.mjs");
+  await within(120, () => host.read(`journalctl -u holdfast-agent | grep -F '${line}'`));
+  assert.equal(await queryMember(host, "show archive_cleanup_command"), "");
+  // The agents may have rolled it back already.
+  await site.any.attempt("holdfast config apply --take-back");
+  await within(60, async () =>
+    assert.doesNotMatch(await site.any.read("holdfast config apply --print"), /archive_cleanup/),
+  );
+  await checkHealthy(site);
+}
+
+/** Neither PostgreSQL's account nor the running server can open the secrets, and the witness has no CA key. */
+export async function checkPermissions(site: Site): Promise<void> {
+  await site.host("north").read(`cd ${secrets}; test ! -e trust/authority.key; test ! -e etcd-ca.key`);
+  const denied = /Permission denied/;
+  for (const host of site.databaseHosts) {
+    const agent = await host.read("systemctl show --value -p MainPID holdfast-agent");
+    const files = ["token", "holdfast.key", "postgres.json", "trust/authority.key"].map(
+      (name) => `${secrets}/${name}`,
+    );
+    for (const file of files) await assert.rejects(host.read(`runuser -u postgres -- cat ${file}`), denied);
+    for (const file of [...files, `/proc/${agent}/environ`, "/var/lib/holdfast/etcd/member/snap/db"])
+      await assert.rejects(queryMember(host, `select length(pg_read_binary_file('${file}'))`), denied);
+    for (const directory of ["/etc/holdfast", "/var/lib/holdfast", "/var/lib/postgresql"])
+      await assert.rejects(queryMember(host, `copy (select 1) to '${directory}/probe'`), denied);
+  }
+}
