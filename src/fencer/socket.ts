@@ -172,7 +172,10 @@ async function handleRequest(
     case "state":
       return { done: true, because: "" };
     case "unknown":
-      return { done: false, because: `this fencer has version ${version}, which does not know this request` };
+      return {
+        done: false,
+        because: `this fencer has version ${version}, which does not support this request; run the same version as the agent`,
+      };
     default:
       return request satisfies never;
   }

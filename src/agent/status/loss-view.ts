@@ -57,7 +57,7 @@ function lossText(dataStore: StoreName, member: MemberName, aside: DivergedWrite
   const { transactions, from, to, tables, folder } = aside;
   const many = transactions === 1 ? "1 transaction" : `${transactions} transactions`;
   const where = tables.length === 0 ? "" : ` in ${describeNames(tables)}`;
-  return `${many}${where} lost by a failover: ${dataStore} continued without what ${member} committed from ${from} to ${to}; the data is saved in ${folder} on the host of ${member}`;
+  return `${many}${where} lost by a failover: ${dataStore} lacks the writes that ${member} committed from ${from} to ${to}; the data is saved in ${folder} on the host of ${member}`;
 }
 
 export function asyncCommitsText({

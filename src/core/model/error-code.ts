@@ -148,7 +148,8 @@ export const errorCodes = {
     advice: "Use the same token file for the agent and the edge.",
   },
   HOLDFAST_EDGE_UNREACHABLE: {
-    means: "The edge did not respond its agent in time. It keeps serving with the routing table that it has.",
+    means:
+      "The edge did not respond to its agent in time. It keeps serving with the routing table that it has.",
     retryable: true,
     advice: "Check that the edge runs, and that its agent can reach its admin address.",
   },

@@ -50,7 +50,7 @@ export const articles: readonly Article[] = [
   },
   {
     of: "SOC 2, A1.3",
-    asks: "recovery is tested by likely scenarios, and backups for integrity",
+    asks: "recovery is tested against likely scenarios, and backups are checked for integrity",
     kinds: [...tests, "restore"],
     see: "objectives and what was measured",
   },

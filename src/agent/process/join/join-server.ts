@@ -154,7 +154,7 @@ async function answer(
   const folder = invitationsIn(stateDir);
   const refuse = (because: string): JoinResponse => ({
     kind: "refused",
-    because: `${because}; for a new one, on ${region}: holdfast invite ${invitation?.region ?? "REGION"}`,
+    because: `${because}; to create a new invitation, run on ${region}: holdfast invite ${invitation?.region ?? "REGION"}`,
   });
   const invitation: Invitation | null = findInvitation(folder, secret);
   if (invitation === null) return refuse(`${region} does not know this invitation`);

@@ -47,7 +47,7 @@ export interface RequestSample {
   /** Hashes, so that no input of clients leaves the edge. */
   readonly route: number;
   readonly client: number;
-  /** Whether chance chose the region. Only such samples are compared between regions. */
+  /** Whether the region was chosen at random. Only such samples are compared between regions. */
   readonly isRandomized: boolean;
   /** `rejected`: status 4xx, or not served for a reason that may not be the region's.
    * `failed`: status 5xx, or a lost connection. `open`: no response yet, or the client left before it. */
@@ -73,13 +73,13 @@ export const totalsOverMs: SpanMs = 10_000;
 /** What an edge has recently seen of one service. Services without requests in the last minute are not reported. */
 export interface ServiceTraffic {
   readonly service: ServiceName;
-  /** What clients got, after retries. */
+  /** The responses that clients received, after retries. */
   readonly clients: ResponseTotals;
   /** The time since a client last got a status below 500, or null if no client ever did. */
   readonly succeededMsAgo: SpanMs | null;
   /** First tries, by the region that got them. */
   readonly regions: readonly (ResponseTotals & { readonly region: RegionName })[];
-  /** Failed first tries in calm times. The field is absent if the edge is too old to report them. */
+  /** The baseline share of failed first tries. The field is absent if the edge is too old to report it. */
   readonly usual?: Share;
   /** The edge's own region, while it is much slower than usual. */
   readonly slowed: readonly RegionName[];
@@ -102,20 +102,20 @@ export interface ShiftResults {
 
 export type EvacuationCause = "errors" | "latency" | "journey" | "dependency";
 
-/** Marks an order to drain that an agent gave by itself. */
+/** Marks a drain that an agent ordered automatically. */
 export interface AutomaticDrain {
   /** The region whose agent gave the order, and brings the traffic back. */
   readonly owner: RegionName;
-  /** An `EvacuationCause`, or a word of a newer version. */
+  /** An `EvacuationCause`, or a value that a newer version has added. */
   readonly cause: string;
-  /** Returns that were rolled back. Each doubles the hold-down. */
+  /** The number of failbacks that were rolled back. Each doubles the hold-down. */
   readonly relapses: number;
-  /** What the region did when traffic left it. */
+  /** The region's error rate and mean latency when it was evacuated. */
   readonly failedShare: number;
   readonly meanMs: SpanMs;
 }
 
-/** Why traffic stays in a region that is worse than another. */
+/** The safeguard that blocks the evacuation of a region that performs worse than another. */
 export type Brake =
   | "one-client"
   | "one-route"
@@ -135,15 +135,15 @@ export type Brake =
 export interface HeldEvacuation {
   readonly service: ServiceName;
   readonly region: RegionName;
-  /** An `EvacuationCause` and a `Brake`, or words of a newer version. */
+  /** An `EvacuationCause` and a `Brake`, or values that a newer version has added. */
   readonly cause: string;
   readonly brake: string;
-  /** The comparison with its numbers, and the brake, in words. */
+  /** Texts for operators: the measured comparison, and why the evacuation is held back. */
   readonly evidence: string;
   readonly because: string;
 }
 
-/** What clients of a service got at the edges that one agent watches, in the last `totalsOverMs`. */
+/** The responses that a service's clients received at the edges that one agent watches, in the last `totalsOverMs`. */
 export interface ClientResults {
   readonly service: ServiceName;
   /** The agent's region. */

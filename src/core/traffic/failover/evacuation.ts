@@ -207,7 +207,7 @@ function brakeOn(
   if (otherRegion) return ["hold-down", `traffic of ${otherRegion.name} moved within the last ${holdDown}`];
   if (rules.movesPerDay <= facts.movesToday)
     return ["daily-limit", `the service has reached its limit of ${rules.movesPerDay} moves in 24 h`];
-  if (!facts.doAgentsReadDrains) return ["upgrade", "an agent is unknown, or too old to follow a drain"];
+  if (!facts.doAgentsReadDrains) return ["upgrade", "an agent's version is unknown or lacks drain support"];
   if (mode === "approve") return ["approval", "the mode is approve, so the move waits for an operator"];
   if (mode === "advise") return ["advice", "the mode is advise; in mode auto the traffic would move now"];
   return null;
