@@ -23,7 +23,7 @@ function thousand(changed: Readonly<Record<string, Partial<ServiceRoute>>> = {})
 
 async function read(reader: TableReader, next: RoutingTable): Promise<ParsedTable> {
   const outcome = await reader.read(JSON.stringify(signed(next)));
-  assert.ok(outcome.kind === "fits", "it does not fit");
+  assert.ok(outcome.kind === "parsed", "it does not fit");
   reader.adopt(outcome);
   return outcome;
 }
@@ -112,7 +112,7 @@ test("incremental parsing yields the same signed and digested texts as parsing t
           const whole = { ...more, ...table(at + 1, { services }) };
           const sent = JSON.stringify({ table: whole, keyId: "k", signature: "s" });
           const outcome = await reader.read(sent);
-          assert.ok(outcome.kind === "fits", outcome.kind === "misfit" ? outcome.because : "");
+          assert.ok(outcome.kind === "parsed", outcome.kind === "malformed" ? outcome.because : "");
           const expected = (JSON.parse(sent) as { table: RoutingTable }).table;
           assert.deepEqual(outcome.signed.table, expected);
           assert.equal(outcome.canonical, canonicalJson(expected));
@@ -128,6 +128,6 @@ test("incremental parsing yields the same signed and digested texts as parsing t
 test("the error names the one invalid service among a thousand", async () => {
   const services = { ...thousand(), "service-500": { mode: "rw" } as unknown as ServiceRoute };
   const outcome = await new TableReader().read(JSON.stringify(signed(table(1, { services }))));
-  assert.equal(outcome.kind, "misfit");
-  assert.match(outcome.kind === "misfit" ? outcome.because : "", /table\.services\.service-500\./);
+  assert.equal(outcome.kind, "malformed");
+  assert.match(outcome.kind === "malformed" ? outcome.because : "", /table\.services\.service-500\./);
 });

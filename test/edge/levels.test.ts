@@ -198,11 +198,11 @@ test("changing one service's level parses only that service again", async () => 
     return reader.read(JSON.stringify(signed(table(generation, { services }))));
   };
   const first = await at(1, 0);
-  assert.ok(first.kind === "fits");
+  assert.ok(first.kind === "parsed");
   assert.equal(first.changed.length, 4);
   reader.adopt(first);
   const second = await at(2, 1);
-  assert.ok(second.kind === "fits");
+  assert.ok(second.kind === "parsed");
   assert.deepEqual(second.changed, ["c"]);
   assert.equal(second.signed.table.services.a, first.signed.table.services.a);
 });

@@ -79,10 +79,10 @@ export function observedMs({ leaseMs = 0 }: Pick<LeaseRecord, "leaseMs">, profil
 }
 
 /**
- * The length that a write of the lease names (LEASE-8). `before`: what the record names so far. `runsForMs`: age of the writing agent. A
+ * The duration that a lease write states (LEASE-8). `before`: the current record. `runsForMs`: age of the writing agent. A
  * claim keeps the longer one, since its writer may have promised the last holder to wait (HOLDER-6).
  */
-export function namedMs(
+export function leaseMsToWrite(
   before: Pick<LeaseRecord, "leaseMs"> | undefined,
   phase: LeaseRecord["phase"],
   profile: LeaseProfile,
@@ -93,10 +93,10 @@ export function namedMs(
 }
 
 /**
- * The same for a fitted lease (LEASE-9). `wantedMs`: see FIT-1. `sinceMs`: age of the last write that stands, or of the writing agent if it is
+ * The same for a fitted lease (LEASE-9). `wantedMs`: see FIT-1. `sinceMs`: age of the last confirmed write, or of the writing agent if it is
  * younger.
  */
-export function namedFittedMs(
+export function fittedLeaseMsToWrite(
   before: Pick<LeaseRecord, "leaseMs"> | undefined,
   phase: LeaseRecord["phase"],
   profile: LeaseProfile,

@@ -4,7 +4,7 @@
  */
 
 import { fit } from "../lease/fit.ts";
-import { namedFittedMs, namedMs, stampOf } from "../lease/lease.ts";
+import { fittedLeaseMsToWrite, leaseMsToWrite, stampOf } from "../lease/lease.ts";
 import { everyAgentReads } from "../model/formats.ts";
 import { hostsOf, listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
@@ -55,9 +55,9 @@ function leaseDurationFor(
 ): SpanMs {
   const { startedAt, topology, delays } = turn.state;
   const before = lease?.record;
-  if (delays === undefined) return namedMs(before, phase, topology.profile, turn.at - startedAt);
+  if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, turn.at - startedAt);
   const since = Math.max(startedAt, holderState ? confirmedAt(holderState) : startedAt);
-  return namedFittedMs(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
+  return fittedLeaseMsToWrite(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
 }
 
 /** The voters that the next write lists (VOTER-2, VOTER-3). */

@@ -66,11 +66,11 @@ export function requestHeartbeat(turn: Transition): void {
 export function runOp(turn: Transition, draft: DataStoreDraft, op: MemberOp, timeoutMs: number): void {
   if (!draft.member) return;
   const running = { id: nextId(turn), op, startedAt: turn.at };
-  patchLocal(draft, isGuard(op) ? { guard: running } : { op: running });
+  patchLocal(draft, isFencingOp(op) ? { guard: running } : { op: running });
   turn.commands.push({ kind: "member", id: running.id, member: draft.member, op, timeoutMs });
 }
 
-export function isGuard(op: MemberOp): boolean {
+export function isFencingOp(op: MemberOp): boolean {
   return op.kind === "end" || op.kind === "freeze" || op.kind === "thaw";
 }
 

@@ -151,7 +151,8 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
 
 async function applyTable({ bytes, order: sequence }: SequencedTable): Promise<void> {
   const loaded = await tableLoader.read(bytes);
-  if (loaded.kind === "misfit") throw new Error(`the first process sent an invalid table: ${loaded.because}`);
+  if (loaded.kind === "malformed")
+    throw new Error(`the first process sent an invalid table: ${loaded.because}`);
   loaded.adopt();
   serving?.follow(loaded.signed.table);
   // Confirms that this worker now uses the table.

@@ -144,7 +144,7 @@ export function isResponse(chunk: Buffer): boolean {
 }
 
 /** Sends the remaining output and closes, or resets the socket after `withinMs`. The caller must not use the socket afterwards. */
-export function closeInOrder(socket: Socket, withinMs: SpanMs = lingerMs): void {
+export function closeGracefully(socket: Socket, withinMs: SpanMs = lingerMs): void {
   const resetTimer = setTimeout(() => reset(socket), withinMs);
   socket.on("close", () => clearTimeout(resetTimer));
   socket.end();

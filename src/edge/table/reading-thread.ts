@@ -1,6 +1,6 @@
 /**
- * The worker thread of `table-loader.ts`. It parses and verifies a routing table (`read`), reports it as valid (`fits`) or
- * invalid (`misfit`), and sends the changed services in batches (`tell`).
+ * The worker thread of `table-loader.ts`. It parses and verifies a routing table (`read`), reports it as `parsed` or
+ * `malformed`, and sends the changed services in batches (`tell`).
  */
 import { parentPort, workerData } from "node:worker_threads";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
@@ -26,12 +26,12 @@ let adopted: Services = {};
 
 async function read(bytes: Uint8Array): Promise<FromThread> {
   const outcome = await reader.read(textOf(bytes));
-  last = outcome.kind === "fits" ? outcome : null;
-  if (outcome.kind === "misfit") return outcome;
+  last = outcome.kind === "parsed" ? outcome : null;
+  if (outcome.kind === "malformed") return outcome;
   const { table, keyId, signature } = outcome.signed;
   const { services, ...head } = table;
   return {
-    kind: "fits",
+    kind: "parsed",
     head,
     keyId,
     signature,

@@ -70,7 +70,7 @@ export class TableHolder {
     for (const bytes of await holder.#store.newestFirst()) {
       // Read on this thread: there are no clients yet, and a new thread would take longer.
       const loaded = await holder.#loader.readInline(bytes);
-      if (loaded.kind === "misfit" || loaded.invalid !== "") continue;
+      if (loaded.kind === "malformed" || loaded.invalid !== "") continue;
       if (acceptDigested(null, loaded.signed.table, loaded.digest).kind !== "take") continue;
       holder.#adopt(loaded, bytes);
       break;
@@ -113,7 +113,7 @@ export class TableHolder {
   /** Stores a signed evacuation table, for use when no other component is available. */
   async storeEvacuation(region: string, bytes: Uint8Array): Promise<ApplyOutcome> {
     const loaded = await this.#enqueue(() => this.#loader.read(bytes));
-    if (loaded.kind === "misfit") return this.#refuse("shape", loaded.because);
+    if (loaded.kind === "malformed") return this.#refuse("shape", loaded.because);
     if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
     if (loaded.signed.table.regions[region] !== "drained")
       return this.#refuse("evacuation", `the table does not drain ${region}`);
@@ -174,7 +174,7 @@ export class TableHolder {
     bytes: Uint8Array,
   ): Promise<ApplyOutcome | { readonly kind: "take"; readonly read: LoadedTable }> {
     const loaded = await this.#loader.read(bytes);
-    if (loaded.kind === "misfit") return this.#refuse("shape", loaded.because);
+    if (loaded.kind === "malformed") return this.#refuse("shape", loaded.because);
     if (loaded.invalid !== "") return this.#refuse("signature", loaded.invalid);
     const next = loaded.signed.table;
     const verdict = acceptDigested(this.table, next, loaded.digest);

@@ -16,7 +16,7 @@ import { type PublicKeys, sha256, verifyTable } from "./signature.ts";
 import { type InvalidTable, TableReader } from "./table-reader.ts";
 
 export interface LoadedTable {
-  readonly kind: "fits";
+  readonly kind: "parsed";
   readonly signed: SignedTable;
   /** Why the signature is invalid. The string is empty if the signature is valid, or was not checked. */
   readonly invalid: string;
@@ -58,7 +58,7 @@ export interface ChangedService {
 }
 
 interface ValidTable {
-  readonly kind: "fits";
+  readonly kind: "parsed";
   readonly head: Omit<RoutingTable, "services">;
   readonly keyId: string;
   readonly signature: string;
@@ -113,10 +113,10 @@ export class TableLoader {
 
   async readInline(bytes: Uint8Array): Promise<LoadedTable | InvalidTable> {
     const read = await this.#reader.read(textOf(bytes));
-    if (read.kind === "misfit") return read;
+    if (read.kind === "malformed") return read;
     const { signed, canonical, digestInput } = read;
     return {
-      kind: "fits",
+      kind: "parsed",
       signed,
       invalid: this.#keys === null ? "" : verifyTable(signed, this.#keys, canonical),
       digest: sha256(digestInput),
@@ -138,8 +138,8 @@ export class TableLoader {
     worker.ref();
     try {
       const response = await request(thread, { kind: "read", bytes });
-      if (response?.kind === "misfit") return response;
-      if (response?.kind !== "fits") return null;
+      if (response?.kind === "malformed") return response;
+      if (response?.kind !== "parsed") return null;
       const changed = new Map<string, ServiceRoute>();
       while (changed.size < response.changed) {
         const more = await request(thread, { kind: "tell", from: changed.size });
@@ -216,7 +216,7 @@ function assembleTable(
     ]),
   );
   return {
-    kind: "fits",
+    kind: "parsed",
     signed: { table: { ...head, services } as RoutingTable, keyId, signature },
     invalid,
     digest,

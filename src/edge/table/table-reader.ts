@@ -17,7 +17,7 @@ interface CachedService {
 }
 
 export interface ParsedTable {
-  readonly kind: "fits";
+  readonly kind: "parsed";
   readonly signed: SignedTable;
   /** The text that the signature covers. */
   readonly canonical: string;
@@ -29,7 +29,7 @@ export interface ParsedTable {
 }
 
 export interface InvalidTable {
-  readonly kind: "misfit";
+  readonly kind: "malformed";
   readonly because: string;
 }
 
@@ -46,7 +46,7 @@ export class TableReader {
 
   async read(text: string): Promise<ParsedTable | InvalidTable> {
     const parsed = readSignedTable(text);
-    if (parsed.kind === "misfit") return parsed;
+    if (parsed.kind === "malformed") return parsed;
     await nextTurn();
     const cache = this.#cache;
     const services = new Map<string, CachedService>();
@@ -62,7 +62,7 @@ export class TableReader {
         continue;
       }
       const read = readRoute(name, route);
-      if (read.kind === "misfit") return read;
+      if (read.kind === "malformed") return read;
       const merged = previous ? reuseEqualFields(previous.route, read.route) : read.route;
       services.set(name, { text: routeText, route: merged, canonical: canonicalJson(route) });
       changed.push(name);
@@ -78,7 +78,7 @@ export class TableReader {
     const canonical = join(pieces);
     await nextTurn();
     return {
-      kind: "fits",
+      kind: "parsed",
       signed: { ...parsed.signed, table },
       canonical,
       digestInput: join(pieces.filter(([key]) => key !== "digest")),

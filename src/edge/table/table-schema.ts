@@ -1,4 +1,4 @@
-/** Validates the JSON of a signed table. The outcome `fits` means valid, and `misfit` invalid. */
+/** Validates the JSON of a signed table. */
 import { z } from "zod";
 import type { ServiceRoute, SignedTable } from "../../core/model/routing.ts";
 import { degradationFields } from "./degradation-schema.ts";
@@ -110,32 +110,32 @@ const signedTable = z.object({
 
 export type ParseOutcome =
   /** Valid except for its services, which are not validated yet. */
-  | { readonly kind: "fits"; readonly signed: SignedTable }
-  | { readonly kind: "misfit"; readonly because: string };
+  | { readonly kind: "parsed"; readonly signed: SignedTable }
+  | { readonly kind: "malformed"; readonly because: string };
 
 export function readSignedTable(text: string): ParseOutcome {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    return { kind: "misfit", because: `not JSON: ${(error as Error).message}` };
+    return { kind: "malformed", because: `not JSON: ${(error as Error).message}` };
   }
   const parsed = signedTable.safeParse(value);
   // The parsed value and not zod's copy: inner objects are not loose, and the signature covers what was sent.
-  if (parsed.success) return { kind: "fits", signed: value as SignedTable };
-  return { kind: "misfit", because: formatIssue(parsed.error, "") };
+  if (parsed.success) return { kind: "parsed", signed: value as SignedTable };
+  return { kind: "malformed", because: formatIssue(parsed.error, "") };
 }
 
 export type RouteOutcome =
   /** `route` has unknown enum values replaced by their safe defaults. */
-  | { readonly kind: "fits"; readonly route: ServiceRoute }
-  | { readonly kind: "misfit"; readonly because: string };
+  | { readonly kind: "parsed"; readonly route: ServiceRoute }
+  | { readonly kind: "malformed"; readonly because: string };
 
 export function readRoute(name: string, route: unknown): RouteOutcome {
   const parsed = looseRoute.safeParse(route);
   return parsed.success
-    ? { kind: "fits", route: parsed.data as ServiceRoute }
-    : { kind: "misfit", because: formatIssue(parsed.error, `table.services.${name}.`) };
+    ? { kind: "parsed", route: parsed.data as ServiceRoute }
+    : { kind: "malformed", because: formatIssue(parsed.error, `table.services.${name}.`) };
 }
 
 const looseRoute = serviceRoute.loose();

@@ -9,7 +9,7 @@ import {
   toStoredDelays,
   withDelay,
 } from "../../../src/core/lease/fit.ts";
-import { holderDeadlines, inForce, namedFittedMs } from "../../../src/core/lease/lease.ts";
+import { fittedLeaseMsToWrite, holderDeadlines, inForce } from "../../../src/core/lease/lease.ts";
 import { fittedTo, leaseProfiles, shortestFittedMs } from "../../../src/core/model/profile.ts";
 
 const { balanced, fitted } = leaseProfiles;
@@ -57,7 +57,7 @@ test("LEASE-9: whatever the length wanted next, no deadline of a guard goes back
   fc.assert(
     fc.property(span, span, span, (beforeMs, wantedMs, sinceMs) => {
       const before = { leaseMs: fittedTo(beforeMs).leaseMs };
-      const leaseMs = namedFittedMs(before, "committed", fitted, fittedTo(wantedMs).leaseMs, sinceMs);
+      const leaseMs = fittedLeaseMsToWrite(before, "committed", fitted, fittedTo(wantedMs).leaseMs, sinceMs);
       const held = holderDeadlines(0, inForce(before, fitted));
       const next = holderDeadlines(sinceMs, inForce({ leaseMs }, fitted));
       assert.ok(held.freezeAt <= next.freezeAt + 1e-6 && held.stopAt <= next.stopAt + 1e-6);

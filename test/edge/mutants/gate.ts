@@ -99,7 +99,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   {
     name: "proof: a pipeline is not serialized",
     file: "gate/gate-session.ts",
-    from: " || this.#mustBeProven",
+    from: " || this.#mustAwaitCommitProof",
     to: "",
     tests: "integration/edge/sql/commit-proof.test.ts",
     title: "PROOFSQL-2",

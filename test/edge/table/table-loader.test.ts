@@ -24,7 +24,7 @@ function thousand(change: Readonly<Record<string, Partial<ServiceRoute>>> = {}):
 
 async function read(reading: TableLoader, text: string): Promise<LoadedTable> {
   const outcome = await reading.read(Buffer.from(text));
-  assert.ok(outcome.kind === "fits", outcome.kind === "misfit" ? outcome.because : "");
+  assert.ok(outcome.kind === "parsed", outcome.kind === "malformed" ? outcome.because : "");
   return outcome;
 }
 
@@ -68,7 +68,7 @@ test("the reading thread and the main thread give the same result, whichever tab
         const services = thousand(Object.fromEntries(changed.map((name) => [name, change])));
         const text = JSON.stringify(signed(table(generation, { services })));
         const [one, other] = [await read(there, text), await here.readInline(Buffer.from(text))];
-        assert.ok(other.kind === "fits");
+        assert.ok(other.kind === "parsed");
         assert.deepEqual(one.signed, other.signed);
         assert.deepEqual([one.invalid, one.digest], [other.invalid, other.digest]);
         assert.equal(one.digest, digestOf(one.signed.table, sha256));
@@ -103,9 +103,9 @@ test("a small, a forged and an invalid table do not affect how the next one is r
   const forged = await read(reading, JSON.stringify({ ...big, table: { ...big.table, generation: 9 } }));
   assert.match(forged.invalid, /does not match the table/);
   const broken = thousand({ "service-8": { mode: 7 as unknown as "rw" } });
-  const misfit = await reading.read(Buffer.from(JSON.stringify(signed(table(4, { services: broken })))));
-  assert.equal(misfit.kind, "misfit");
-  assert.match(misfit.kind === "misfit" ? misfit.because : "", /service-8\.mode/);
+  const malformed = await reading.read(Buffer.from(JSON.stringify(signed(table(4, { services: broken })))));
+  assert.equal(malformed.kind, "malformed");
+  assert.match(malformed.kind === "malformed" ? malformed.because : "", /service-8\.mode/);
   const next = await read(reading, JSON.stringify(big));
   assert.equal(next.invalid, "");
   assert.deepEqual(next.signed.table, JSON.parse(JSON.stringify(big.table)));

@@ -25,7 +25,7 @@ test("the table of any topology passes the edge's schema", () => {
       for (const service of topology.services) {
         const route = services[service.name];
         // Also read it is what it was: nothing is taken for something else.
-        assert.deepEqual(readRoute(service.name, route), { kind: "fits", route });
+        assert.deepEqual(readRoute(service.name, route), { kind: "parsed", route });
         if (topology.mode === "observe") {
           assert.equal(table.services[service.name]?.traffic?.failover?.enabled, false);
           continue;

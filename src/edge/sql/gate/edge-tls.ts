@@ -6,7 +6,7 @@ import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { identityMismatch, peerOf } from "../../../host/trust/peer.ts";
 import { reset } from "../../clients/reset.ts";
 import { handshakeIn, retiredForMs } from "../gate-dialer.ts";
-import { closeInOrder, fatal } from "../session-end.ts";
+import { closeGracefully, fatal } from "../session-end.ts";
 
 /** Limit on concurrent handshakes, each of up to 10 s. Further connections are reset and retried, so a lower limit slows down bursts. */
 const handshakesMax = 1000;
@@ -98,7 +98,7 @@ export class EdgeTls {
         "28000",
       ),
     );
-    closeInOrder(client);
+    closeGracefully(client);
   }
 }
 

@@ -21,7 +21,7 @@ export function isLoggedIn(phase: GatePhase): boolean {
 }
 
 /** An early login that has its turn at PostgreSQL, or waits for it (`login-queue.ts`). */
-export function takesTurn(phase: GatePhase): boolean {
+export function isQueuedEarlyLogin(phase: GatePhase): boolean {
   return phase === "awaiting-turn" || phase === "restoring";
 }
 

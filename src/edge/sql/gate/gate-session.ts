@@ -36,11 +36,17 @@ import {
 import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { originIn, startOf, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
-import { backendExited, closeInOrder, lingerMs } from "../session-end.ts";
+import { backendExited, closeGracefully, lingerMs } from "../session-end.ts";
 import type { CatalogCache } from "./catalog-cache.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
-import { finalErrorIn, type GatePhase, isLoggedIn, phaseAfterResponse, takesTurn } from "./gate-phase.ts";
+import {
+  finalErrorIn,
+  type GatePhase,
+  isLoggedIn,
+  isQueuedEarlyLogin,
+  phaseAfterResponse,
+} from "./gate-phase.ts";
 import { InternalQuery } from "./internal-query.ts";
 import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
 import { SessionIdentity } from "./session-identity.ts";
@@ -146,7 +152,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     if (withinMs <= 0) return this.destroy();
     this.#client.socket.write(finalError);
     this.#end();
-    closeInOrder(this.#client.socket, withinMs);
+    closeGracefully(this.#client.socket, withinMs);
     if (this.#server !== null) reset(this.#server);
   }
 
@@ -241,7 +247,12 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** Forwards held bytes as far as that is permitted now. */
   release(): void {
     if (this.isClosed) return;
-    if (takesTurn(this.#phase) && this.#owner.verdict() === "pass" && !this.#owner.mayEnter(this)) return;
+    if (
+      isQueuedEarlyLogin(this.#phase) &&
+      this.#owner.verdict() === "pass" &&
+      !this.#owner.tryAcquireLoginTurn(this)
+    )
+      return;
     this.#flushToServer();
     this.#flushToClient();
   }
@@ -329,7 +340,8 @@ export class GateSession implements ReportedSession, RespondingSession {
     const mayContinue = mayForward || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
       if (this.#client.opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
-      if (mayContinue && this.#server === null && this.#owner.mayEnter(this)) this.#server = this.#connect();
+      if (mayContinue && this.#server === null && this.#owner.tryAcquireLoginTurn(this))
+        this.#server = this.#connect();
       return;
     }
     if (this.#phase === "opening" && !this.#forwardFirstPacket()) return;
@@ -356,7 +368,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** Whether the next message of the client must wait for a response. */
-  readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustBeProven;
+  readonly #mustWait = (): boolean => this.#mustCatchUp || this.#mustAwaitCommitProof;
 
   /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
   get #mustCatchUp(): boolean {
@@ -365,10 +377,10 @@ export class GateSession implements ReportedSession, RespondingSession {
   }
 
   /** PROOFSQL-2. */
-  get #mustBeProven(): boolean {
+  get #mustAwaitCommitProof(): boolean {
     const protocol = this.#protocol;
     if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
-    return !takesTurn(this.#phase) && this.proof?.forbidsPipelining === true;
+    return !isQueuedEarlyLogin(this.#phase) && this.proof?.forbidsPipelining === true;
   }
 
   #connect(): Socket {
@@ -442,7 +454,7 @@ export class GateSession implements ReportedSession, RespondingSession {
         // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
         if (!this.#isQueried) this.#server?.pause();
         // A login that is held must not keep other sessions waiting for their turn.
-        if (!isLoggedIn(this.#phase)) this.#owner.entered(this);
+        if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginTurn(this);
         return;
       }
       this.#client.send(chunk);
@@ -468,7 +480,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     const before = this.#phase;
     this.#phase = phaseAfterResponse(before, this.#protocol);
     this.identity.backendKey ??= backendKeyIn(response);
-    if (this.#phase === "active") this.#owner.entered(this);
+    if (this.#phase === "active") this.#owner.releaseLoginTurn(this);
     else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
   }
 

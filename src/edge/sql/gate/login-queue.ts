@@ -19,7 +19,7 @@ const localClientMs = 20;
 export interface QueuedLogin {
   /** The client is on the gate's host, and shares its processors with PostgreSQL. */
   readonly isLocal: boolean;
-  /** The session should call `mayEnter` again if it is still waiting. */
+  /** The session should call `tryAcquireLoginTurn` again if it is still waiting. */
   release(): void;
 }
 
@@ -36,7 +36,7 @@ export class LoginQueue {
   }
 
   /** Returns false if the session must wait, and is released when its turn comes. */
-  mayEnter(login: QueuedLogin, now: InstantMs): boolean {
+  tryAcquireLoginTurn(login: QueuedLogin, now: InstantMs): boolean {
     if (this.#openedAt + queueingForMs <= now || this.#current === login) return true;
     if (this.#current !== null) {
       (login.isLocal ? this.#local : this.#remote).add(login);

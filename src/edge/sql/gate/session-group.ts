@@ -238,8 +238,8 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.#options.edges.recordHeartbeat(region);
   }
 
-  mayEnter(session: GateSession): boolean {
-    return this.#loginQueue.mayEnter(session, monotonicNow());
+  tryAcquireLoginTurn(session: GateSession): boolean {
+    return this.#loginQueue.tryAcquireLoginTurn(session, monotonicNow());
   }
 
   awaitsClient(session: GateSession): void {
@@ -250,7 +250,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.#loginQueue.awaitsServer(session, monotonicNow());
   }
 
-  entered(session: GateSession): void {
+  releaseLoginTurn(session: GateSession): void {
     this.#loginQueue.leave(session);
   }
 

@@ -18,7 +18,7 @@ import { reset } from "../../clients/reset.ts";
 import { EarlyLogin } from "../handover/early-login.ts";
 import type { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
-import { closeInOrder, isResponse } from "../session-end.ts";
+import { closeGracefully, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, Search } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
 import { isWriterOf, type SessionHost } from "./session-host.ts";
@@ -45,7 +45,7 @@ export interface GateLinkOwner {
   gateLost(target: GateTarget, isOrderly: boolean): void;
   /** No gate has accepted the session in time, or it cannot be restored `because` of an error. */
   searchFailed(search: Search, because?: string): void;
-  /** Closes the client's connection in order. */
+  /** Closes the client's connection gracefully. */
   finish(): void;
   /** Resets the client's connection. */
   destroy(): void;
@@ -117,7 +117,7 @@ export class GateLink {
   switchOver({ replica, socket }: GateTarget, move: SessionMove, hasRequestInTransit: boolean): void {
     if (hasRequestInTransit) this.#previousGate = socket;
     const withinMs = hasRequestInTransit ? this.#host.holdMaxMs : undefined;
-    const search = this.#beginSearch(move, replica, (previous) => closeInOrder(previous, withinMs));
+    const search = this.#beginSearch(move, replica, (previous) => closeGracefully(previous, withinMs));
     const early = this.#earlyLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
     if (!early?.isBegun || !this.#host.route?.changing) {

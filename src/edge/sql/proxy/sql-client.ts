@@ -9,7 +9,7 @@ import { ClientOpening } from "../protocol/client-opening.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, noTls, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import { send } from "../send.ts";
-import { closeInOrder, plainRefused } from "../session-end.ts";
+import { closeGracefully, plainRefused } from "../session-end.ts";
 
 /** The timeout for TLS and the startup packet. PostgreSQL gives a client 60 s for these and its password. */
 const startupTimeoutMs: SpanMs = 10_000;
@@ -71,11 +71,11 @@ export class SqlClient {
   }
 
   /** Sends the remaining output, and then closes. */
-  closeInOrder(): void {
+  closeGracefully(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     clearTimeout(this.#openingTimer);
-    closeInOrder(this.#socket);
+    closeGracefully(this.#socket);
   }
 
   #listenTo(socket: Socket): void {
@@ -106,10 +106,10 @@ export class SqlClient {
       case "incomplete":
         return;
       case "invalid":
-        return this.closeInOrder();
+        return this.closeGracefully();
       case "no-tls":
         this.#socket.write(noTls);
-        return this.closeInOrder();
+        return this.closeGracefully();
       case "refused":
         this.#socket.write(encryptionDeclined);
         return this.#negotiate();
@@ -135,7 +135,7 @@ export class SqlClient {
     // libpq before 17 sends cancel requests in plain text, even for a TLS session.
     if (this.#tls?.isRequired && !this.#opening.isSecure && !isCancel) {
       this.#socket.write(plainRefused);
-      return this.closeInOrder();
+      return this.closeGracefully();
     }
     clearTimeout(this.#openingTimer);
     this.#isOpen = true;

@@ -309,7 +309,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   finish(): void {
     if (this.#link.isClosed) return;
     this.#release();
-    this.#client.closeInOrder();
+    this.#client.closeGracefully();
   }
 
   destroy(): void {
