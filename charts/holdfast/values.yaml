@@ -12,11 +12,13 @@ hosts: {}
 topology: ""
 # File of the secrets directory, with "__" for "/" -> its text.
 secrets: {}
-# A Secret of yours with the same keys, instead of "secrets".
+# Host name -> the same, for a host with "ownSecret".
+hostSecrets: {}
+# A Secret of yours with the same keys, instead of "secrets". A host with "ownSecret" reads the Secret NAME-HOST.
 existingSecret: ""
 # A Secret with the key "token": an admin's token, needed once the shared token is limited to processes.
 tokenSecret: ""
-# Whether "helm upgrade" and "helm rollback" run "holdfast config apply" when the topology has changed.
+# Whether a changed topology is applied: by a Helm hook, or else by the pods.
 applyTopology: true
 
 # Source addresses of the other hosts, before and after NAT. Only these may reach the load balancers, and replicate.
@@ -36,12 +38,26 @@ storage:
   size: 20Gi
   className: ""
 
-# PostgreSQL is sized by the memory limit. A CPU limit is refused, because throttling delays lease renewals.
+# For PostgreSQL and the agent. PostgreSQL is sized by the memory limit. A CPU limit is refused, because throttling delays lease renewals.
 resources:
   requests: { cpu: 250m, memory: 2Gi }
   limits: { memory: 2Gi }
 
-# How long a stopping pod may wait until the other hosts can do without it; multiplied by the number of hosts in this region.
+etcd:
+  # An empty className means that of "storage".
+  storage: { size: 5Gi, className: "" }
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+edge:
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+# Whether a job replaces outdated pods, each only when the other hosts can do without it. False: Kubernetes stops them at once.
+guardUpgrades: true
+# How long that job waits for a pod's turn, and then for the new pod.
+# Also how long a stopping pod may wait until the other hosts can do without it; multiplied by the number of hosts in this region.
 handoverSeconds: 180
 disruptionBudget: true
 
@@ -67,6 +83,8 @@ podLabels: {}
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+# For all containers, except that etcd and the edge get no AWS_* variable.
 extraEnv: []
 extraVolumes: []
+# The edge's container gets these too, except below /run/holdfast and /var/lib/holdfast.
 extraVolumeMounts: []

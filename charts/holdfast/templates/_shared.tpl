@@ -7,7 +7,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ .Values.existingSecret | default .Release.Name | quote }}
 {{- end }}
 
-{{/* What the hosts' pods and the pod of "holdfast config apply" share. */}}
+{{/* What the hosts' pods and the jobs' pods share. */}}
 {{- define "holdfast.pod" -}}
 # A Service named etcd or holdfast would otherwise set variables that these programs read.
 enableServiceLinks: false
@@ -24,4 +24,24 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end }}
+
+{{- define "holdfast.configVolume" -}}
+- name: config
+  projected:
+    sources:
+      - configMap: { name: {{ .Release.Name }} }
+      {{- with .Values.tokenSecret }}
+      - secret: { name: {{ quote . }} }
+      {{- end }}
+{{- end }}
+
+{{/* Also without the value, as after "helm upgrade --reuse-values" from 0.4.0. */}}
+{{- define "holdfast.isGuarded" -}}
+{{ if ne (toString .Values.guardUpgrades) "false" }}true{{ end }}
+{{- end }}
+
+{{/* Helm recreates a hook's Job. "kubectl apply" can neither change a Job nor run it again, so rendered ones get new names. */}}
+{{- define "holdfast.jobSuffix" -}}
+{{ if not .Release.IsUpgrade }}-{{ randAlphaNum 4 | lower }}{{ end }}
 {{- end }}

@@ -14,7 +14,7 @@ data:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-apply
+  name: {{ .Release.Name }}-apply{{ include "holdfast.jobSuffix" . }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation
@@ -40,13 +40,21 @@ spec:
             - |
               cd /run/holdfast
               if [ ! -e holdfast.yaml ] || cmp -s holdfast.yaml next.yaml; then
-                echo "The topology is unchanged."
+                echo "The release already has this topology. Pods apply a change of it themselves."
+                exit
+              fi
+              if [ ! -e trust__authority.key ] && [ ! -e admin-token ]; then
+                echo "This region may not change the topology. The release of a region with a database applies it."
                 exit
               fi
               mkdir -p /var/lib/holdfast/config/secrets/trust
               for file in trust__*; do [ ! -e "$file" ] || cp "$file" "/etc/holdfast/secrets/trust/${file#trust__}"; done
               cp {{ if .Values.tokenSecret }}admin-token{{ else }}token{{ end }} /etc/holdfast/secrets/token
               cp next.yaml /etc/holdfast/holdfast.yaml
+              if holdfast apply /etc/holdfast/holdfast.yaml --dry-run 2>&1 | grep -q 'postgres\.allow'; then
+                echo "This topology adds a command or library. The pods apply it once every region with a database has mounted it."
+                exit
+              fi
               exec holdfast apply /etc/holdfast/holdfast.yaml --reason "Helm release {{ .Release.Name }} in {{ .Values.region }}"
           volumeMounts:
             - { name: config, mountPath: /run/holdfast, readOnly: true }

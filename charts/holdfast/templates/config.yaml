@@ -16,14 +16,20 @@ data:
 {{- if not .Values.secrets }}
 {{- fail (printf "the secrets are missing: add -f %s.secrets.yaml from \"holdfast config kubernetes\", or set existingSecret" .Values.region) }}
 {{- end }}
+{{- $secrets := dict .Release.Name .Values.secrets }}
+{{- range $host, $files := .Values.hostSecrets }}
+{{- $_ := set $secrets (printf "%s-%s" $.Release.Name $host) $files }}
+{{- end }}
+{{- range $secret, $files := $secrets }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "holdfast.selector" . | nindent 4 }}
+  name: {{ $secret }}
+  labels: {{- include "holdfast.selector" $ | nindent 4 }}
 data:
-  {{- range $name, $text := .Values.secrets }}
+  {{- range $name, $text := $files }}
   {{ quote $name }}: {{ b64enc $text | quote }}
   {{- end }}
+{{- end }}
 {{- end }}

@@ -46,6 +46,10 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "holdfast.selector" . | nindent 4 }}
 spec:
+  {{- if eq (len .Values.hosts) 1 }}
+  # The only edge keeps serving while another container of its pod restarts.
+  publishNotReadyAddresses: true
+  {{- end }}
   selector: {{- include "holdfast.selector" . | nindent 4 }}
   ports:
     {{- range $portName, $port := $clientPorts }}

@@ -37,6 +37,11 @@ export function register(program: Command): void {
       "generate only this region, because the others run on plain hosts; may be repeated",
       (name: string, before?: readonly string[]) => [...(before ?? []), name],
     )
+    .option(
+      "--kit <file>",
+      "after the loss of all regions: take the topology and secrets from this recovery kit; --region and --witness give new addresses",
+      absolutePath,
+    )
     .action(async (directory: string, options: GenerateOptions) => {
       const { generate } = await import("../kubernetes/generate.ts");
       await generate(directory, options);

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createLogger } from "../../adapters/adapters.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { readStoredTopology } from "../../agent/process/stored-topology.ts";
@@ -14,7 +15,6 @@ import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
-import { connect } from "../connect.ts";
 import { exit, fail, reportError } from "../exit.ts";
 import { requireHost } from "../host-options.ts";
 import { progress } from "../output/print.ts";
@@ -30,12 +30,14 @@ import {
 import { restrictContainer } from "../setup/postgres-policy.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
-import { checkStoreQuorum } from "../store-quorum.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { requireTopology } from "../topology/topology-file.ts";
 import { bootstrapEtcd, ensureVote } from "./etcd-bootstrap.ts";
-import { type Handover, handOver, resume } from "./handover.ts";
-import { copySecrets, lockVolume, restorePermissions } from "./volume.ts";
+import { type Handover, handOver, handoverOf, resume } from "./handover.ts";
+import { syncSecrets } from "./mounted-secrets.ts";
+import { applyMounted, pendingTopology } from "./mounted-topology.ts";
+import { isSidecar, serveSidecars } from "./sidecars.ts";
+import { lockVolume, restorePermissions } from "./volume.ts";
 
 interface ContainerOptions {
   /** The mounted directory, with `holdfast.yaml` and `secrets/`. */
@@ -48,6 +50,9 @@ interface ContainerOptions {
 interface Container extends ContainerOptions, HostDirectories {
   readonly log: (text: string) => void;
 }
+
+const mountsEveryMs: SpanMs = 2000;
+const applyEveryMs: SpanMs = 30_000;
 
 /** Resolves when every process has stopped. Requests to other hosts may still be pending. */
 export async function runContainer(options: ContainerOptions): Promise<void> {
@@ -93,10 +98,13 @@ function configure(container: Container): Topology {
   const inForce = effectiveTopology(own.topology, stateDir);
   requireHost(inForce.topology, host, mounted.topology);
   if (inForce.text !== readTextIfAny(mounted.topology))
-    log(
-      `${mounted.topology} differs from the running topology, and takes effect only with "holdfast config apply"`,
-    );
-  copySecrets(mounted.secrets, own.secrets);
+    log(`${mounted.topology} differs from the running topology`);
+  try {
+    copySecrets(container, inForce.topology);
+  } catch (error) {
+    // A full volume must not prevent a restart. `followMounts` tries again, and logs the error.
+    if (owner === null || (error as NodeJS.ErrnoException).code !== "ENOSPC") throw error;
+  }
   // Only once, so that a full volume does not prevent a restart.
   if (owner === null) writeRegion(container, host);
   for (const warning of restrictContainer(inForce.topology, host, container)) log(warning);
@@ -124,8 +132,14 @@ async function serve(container: Container, topology: Topology, signal: AbortSign
 
   const ending = new AbortController();
   const tails = dataDirs.map((path) => printLog(`${path}.holdfast/postgresql.log`, log));
-  const processes = commandsOf(topology, host, container);
-  const supervised = supervise({ processes, dataDirs, runner: null, say: log }, ending.signal);
+  const all = commandsOf(topology, host, container, isSidecar("edge"));
+  const sidecars = all.filter(({ name }) => isSidecar(name));
+  const processes = all.filter(({ name }) => !isSidecar(name));
+  const supervised = Promise.all([
+    supervise({ processes, dataDirs, runner: null, say: log }, ending.signal),
+    serveSidecars(sidecars, container, ending.signal),
+  ]);
+  void followMounts(container, topology, signal);
   const withAgent = async (action: (handover: Handover) => Promise<void>) => {
     if (votersOf(topology).includes(host)) await throughAgent(container, action);
   };
@@ -147,22 +161,39 @@ async function serve(container: Container, topology: Topology, signal: AbortSign
   }
 }
 
-/** Reads the token each time, because it may have been rotated. Never rejects. */
+/** Never rejects. */
 async function throughAgent(
-  { configDir, host, log }: Container,
+  container: Container,
   action: (handover: Handover) => Promise<void>,
 ): Promise<void> {
-  const { topology, token } = filesIn(configDir);
   try {
-    const connection = connect({
-      topology,
-      tokenFile: process.env.HOLDFAST_TOKEN_FILE ?? token,
-      agent: host,
-    });
-    const storeNeeds = (scope: string) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
-    await action({ connection, host, storeNeeds, log });
+    await action(handoverOf(container, "own-agent"));
   } catch (error) {
-    if ((error as Error).name !== "AbortError") log(`the handover has failed: ${(error as Error).message}`);
+    if ((error as Error).name !== "AbortError")
+      container.log(`the handover has failed: ${(error as Error).message}`);
+  }
+}
+
+function copySecrets({ from, configDir, host, log }: Container, topology: Topology): void {
+  for (const note of syncSecrets(from, configDir, votersOf(topology).includes(host))) log(note);
+}
+
+/** Reconciles the mounted secrets and topology until the signal aborts. Never rejects. */
+async function followMounts(container: Container, topology: Topology, signal: AbortSignal): Promise<void> {
+  const { from, configDir, stateDir, log } = container;
+  let retryAt = 0;
+  for (; !signal.aborted; await sleep(mountsEveryMs)) {
+    try {
+      copySecrets(container, topology);
+      const running = readStoredTopology(stateDir);
+      if (running === null || process.env.HOLDFAST_APPLY_TOPOLOGY !== "true") continue;
+      const text = pendingTopology(from, configDir, running.text);
+      if (text === null || performance.now() < retryAt) continue;
+      retryAt = performance.now() + applyEveryMs;
+      await applyMounted(handoverOf(container, "own-agent"), configDir, text, signal);
+    } catch (error) {
+      if (!signal.aborted) log(`cannot apply the files in ${from}: ${(error as Error).message}`);
+    }
   }
 }
 

@@ -17,8 +17,9 @@ import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { Agent, request } from "../../host/network/undici.ts";
-import { joinCluster, promoteLearner, writeFirstMember } from "../setup/etcd-member.ts";
+import { joinCluster, promoteLearner, restoreSettings, writeFirstMember } from "../setup/etcd-member.ts";
 import { filesIn, type HostDirectories } from "../setup/host.ts";
+import { withdrawCommand } from "./sidecars.ts";
 
 export interface Bootstrap extends HostDirectories {
   readonly topology: Topology;
@@ -38,7 +39,8 @@ const voteWithinMs = 60_000;
 /** Resolves when etcd has settings that it may start with. Waits for the other hosts until the signal aborts. */
 export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promise<void> {
   const { topology, own, configDir, log } = host;
-  if (hasData(host.stateDir)) return;
+  if (hasData(host.stateDir)) return restoreSettings(configDir, own);
+  withdrawCommand(host.stateDir, "etcd");
   const files = filesIn(configDir);
   rmSync(files.etcd, { force: true });
   const members = votersOf(topology).flatMap((name) => localEtcdMember(topology, name) ?? []);

@@ -6,8 +6,8 @@ import {
   scopesInMaintenance,
   shutdownBlockers,
 } from "../../core/model/needed.ts";
-import type { Scope } from "../../core/model/scope.ts";
-import type { StatusView } from "../../core/model/status.ts";
+import { isInScope, type Scope } from "../../core/model/scope.ts";
+import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 
 /** Tells a container's maintenance and requests from an operator's, since with accounts the author is the token's user. Never reword it. */
 export const restartMarker = "container restart";
@@ -27,7 +27,10 @@ export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boole
   const need = needs.find(({ isLasting, primaryOf }) => !isLasting && primaryOf === undefined);
   if (!isUrgent) {
     const other = scopesInMaintenance(view).find((one) => one !== scope && isRestarting(view, one));
-    if (other) return isRestarting(view, scope) ? { kind: "withdraw" } : wait(`${other} is restarting`);
+    if (other && isRestarting(view, scope)) return { kind: "withdraw" };
+    const last = view.dataStores.find((store) => hasLastGoodMember(view, store, scope));
+    if (last) return wait(`this host has the last working member of ${last.partOf ?? last.name}`);
+    if (other) return wait(`${other} is restarting`);
     if (view.requests.some(({ why }) => why === restartMarker)) return wait("a primary is moving");
     if (!need && !isInMaintenance) return { kind: "begin" };
   }
@@ -37,6 +40,30 @@ export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boole
   // Commits keep waiting for the only standby, also in maintenance.
   const [awaited] = isInMaintenance && needs.length === 0 ? quorumStandbysIn(view, scope) : [];
   return awaited ? wait(awaited.because) : { kind: "stop", because: "the handover is complete" };
+}
+
+/** The same for a host that need not stop, and so skips no wait. `cannotDrain`: its maintenance was refused for lack of capacity. */
+export function nextUpgradeStep(view: StatusView, scope: Scope, cannotDrain: boolean): HandoverStep {
+  if (view.isStoreLost) return wait("the control store does not respond");
+  // A silent agent would roll the topology back.
+  if (view.inForce?.onItsWay) return wait("a topology is being rolled out");
+  const step = nextHandoverStep(view, scope, false);
+  return step.kind === "begin" && cannotDrain ? nextHandoverStep(view, scope, true) : step;
+}
+
+/** False for the only member, which cannot restart without an outage. */
+function hasLastGoodMember(
+  view: StatusView,
+  { primary, members, partOf }: DataStoreView,
+  scope: Scope,
+): boolean {
+  if (primary === null || !isInScope(scope, primary)) return false;
+  const parts = partOf === undefined ? [] : view.dataStores.filter((store) => store.partOf === partOf);
+  if (parts.some((part) => part.primary && !isInScope(scope, part.primary))) return false;
+  const others = members.filter((member) => !isInScope(scope, member));
+  return (
+    (parts.length > 1 || others.length > 0) && !others.some(({ streaming, damaged }) => streaming && !damaged)
+  );
 }
 
 const wait = (because: string): HandoverStep => ({ kind: "wait", because });

@@ -6,18 +6,35 @@ import { maintenanceOf, notReadyReason } from "../../core/model/needed.ts";
 import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { type Connection, orNotYet } from "../connect.ts";
+import { type Connection, connect, orNotYet } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
 import { move } from "../maintenance.ts";
-import { isRestarting, nextHandoverStep, restartMarker } from "./handover-step.ts";
+import { filesIn } from "../setup/host.ts";
+import { checkStoreQuorum } from "../store-quorum.ts";
+import { isRestarting, nextHandoverStep, nextUpgradeStep, restartMarker } from "./handover-step.ts";
 
 export interface Handover {
-  /** To this host's agent. */
   readonly connection: Connection;
   readonly host: string;
   /** Why etcd would lose its majority without the scope; empty: it would not. */
   readonly storeNeeds: (scope: Scope) => Promise<string>;
   readonly log: (text: string) => void;
+}
+
+export function agentAccess(configDir: string) {
+  const { topology, token } = filesIn(configDir);
+  return { topology, tokenFile: process.env.HOLDFAST_TOKEN_FILE ?? token };
+}
+
+/** Reads the token, which may be rotated later. */
+export function handoverOf(
+  { configDir, host, log }: Pick<Handover, "host" | "log"> & { readonly configDir: string },
+  through: "own-agent" | "any-agent",
+): Handover {
+  const { topology, token } = filesIn(configDir);
+  const connection = connect({ ...agentAccess(configDir), ...(through === "own-agent" && { agent: host }) });
+  const storeNeeds = (scope: Scope) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
+  return { connection, host, storeNeeds, log };
 }
 
 /** Maintenance silences alerts, so it expires if the container does not return. */
@@ -30,6 +47,7 @@ const outageMs: SpanMs = 20_000;
 const drainMs: SpanMs = 3000;
 const retryMs: SpanMs = 2000;
 const pollMs: SpanMs = 250;
+const waiting = "waiting to stop: ";
 
 /** Resolves when the host may stop, at the latest after `withinMs`. */
 export async function handOver(handover: Handover, withinMs: SpanMs, interrupt: AbortSignal): Promise<void> {
@@ -43,31 +61,57 @@ export async function handOver(handover: Handover, withinMs: SpanMs, interrupt: 
   handover.log(`stopping: ${because}`);
 }
 
+/** The handover of a host that need not stop. Resolves with null if it may, or else undoes the handover and resolves with the reason. */
+export async function takeTurn(
+  handover: Handover,
+  withinMs: SpanMs,
+  interrupt: AbortSignal,
+): Promise<string | null> {
+  let because = "";
+  const log = (text: string) => {
+    because = text.replace(waiting, "");
+    handover.log(text);
+  };
+  const deadline = AbortSignal.timeout(withinMs);
+  try {
+    await leave({ ...handover, log }, Number.POSITIVE_INFINITY, AbortSignal.any([interrupt, deadline]));
+    return null;
+  } catch (error) {
+    // If this fails too, the maintenance expires.
+    await resume(handover, AbortSignal.timeout(outageMs)).catch(() => undefined);
+    if (!deadline.aborted && !interrupt.aborted) throw error;
+    return because;
+  }
+}
+
+/** With an infinite `withinMs`, it resolves only after a complete handover. */
 async function leave(
   { connection, host, storeNeeds, log }: Handover,
   withinMs: SpanMs,
   signal: AbortSignal,
 ): Promise<string> {
   const pause = (ms: SpanMs) => sleep(Math.max(0, ms), undefined, { signal });
+  const mustStop = Number.isFinite(withinMs);
   let servedAt = performance.now();
   let urgentAt = servedAt + 0.8 * withinMs;
   let [drainedAt, waitedAt] = [0, 0];
   for (; ; await pause(pollMs)) {
     try {
-      const view = await orNotYet(connection.ask((client) => client.status()));
+      const status = connection.ask((client) => client.status());
+      const view = await (mustStop ? orNotYet(status) : status);
       if (view && !view.isStoreLost && view.dataStores.some(({ primary }) => primary !== null))
         servedAt = performance.now();
-      if (servedAt + outageMs < performance.now())
+      if (mustStop && servedAt + outageMs < performance.now())
         return "this host has no primary, no control store, or no status from its agent";
       if (view === null) continue;
       const scope = scopeFor(view, host);
-      const step = nextHandoverStep(view, scope, urgentAt < performance.now());
+      const step = (mustStop ? nextHandoverStep : nextUpgradeStep)(view, scope, urgentAt < performance.now());
       switch (step.kind) {
         case "begin": {
           // A host that has just returned is about to take its primaries back.
           if (performance.now() < waitedAt + retryMs) break;
           const need = await storeNeeds(scope);
-          log(need ? `waiting to stop: without this host, ${need}` : `beginning the maintenance of ${scope}`);
+          log(need ? `${waiting}without this host, ${need}` : `beginning the maintenance of ${scope}`);
           if (need) break;
           await untilRouted(connection, await order(connection, scope, beginMaintenance));
           drainedAt = performance.now();
@@ -85,11 +129,12 @@ async function leave(
           break;
         }
         case "wait":
-          log(`waiting to stop: ${step.because}`);
+          log(waiting + step.because);
           waitedAt = performance.now();
           break;
         case "stop":
-          await pause(drainedAt + drainMs - performance.now());
+          // Keeps reading the status meanwhile: another host may have begun at the same moment.
+          if (performance.now() < drainedAt + drainMs) break;
           return step.because;
         default:
           return step satisfies never;
@@ -115,6 +160,13 @@ function scopeFor(view: StatusView, host: string): Scope {
   const scope = hostScope(view, host);
   const region = view.regions.find(({ name }) => name === regionOfScope(scope));
   return region?.hosts?.length === 1 ? region.name : scope;
+}
+
+/** Null once `resume` has ended the host's maintenance. */
+export function notResumedReason(view: StatusView, host: string): string | null {
+  const scope = scopeFor(view, host);
+  const maintenance = isRestarting(view, scope) ? `${scope} is still in maintenance` : null;
+  return notReadyReason({ ...view, services: [] }, scope) || maintenance;
 }
 
 /** Ends the maintenance that the previous container began, once this host's standbys stream, and moves its primaries back. */

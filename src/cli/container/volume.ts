@@ -1,15 +1,10 @@
-/** Prepares a container's volume from the mounted topology and secrets, as `holdfast init` and `join` prepare a host. */
+/** The lock and the permissions of a container's volume. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
+import { existsSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import { readTextFile } from "../../host/files/text-file.ts";
-
-/** Stands for "/" in the names of mounted secrets, because the keys of a Kubernetes Secret have no directories. */
-export const secretSeparator = "__";
 
 const lockedExitCode = 75;
 
@@ -36,32 +31,6 @@ export async function lockVolume(stateDir: string, onWait: () => void, signal: A
     onWait();
     await sleep(500, undefined, { signal });
   }
-}
-
-/** Copies the secrets that the volume lacks. It never replaces one: agents rotate secrets on the volume. */
-export function copySecrets(mounted: string, secretsDir: string): void {
-  const files = existsSync(mounted) ? readTree(mounted) : [];
-  const missing = files.filter(([name]) => !existsSync(join(secretsDir, name)));
-  mkdirSync(secretsDir, { recursive: true, mode: 0o700 });
-  writeSecretsBundle(secretsDir, Object.fromEntries(missing));
-  // An agent would create its own, which no other host accepts.
-  if (!existsSync(join(secretsDir, "token")))
-    throw new HoldfastError(
-      "HOLDFAST_SECRET_INVALID",
-      `${mounted} has no file "token": mount the secrets that "holdfast config kubernetes" has created there`,
-    );
-}
-
-/** Without hidden entries, in which the kubelet keeps the versions of a volume. */
-function readTree(directory: string, prefix = ""): (readonly [name: string, text: string])[] {
-  return readdirSync(directory)
-    .filter((entry) => !entry.startsWith("."))
-    .flatMap((entry) => {
-      const [path, name] = [join(directory, entry), prefix + entry.replaceAll(secretSeparator, "/")];
-      return statSync(path).isDirectory()
-        ? readTree(path, `${name}/`)
-        : [[name, readTextFile(path)] as const];
-    });
 }
 
 /** Kubernetes may make a whole volume writable for its `fsGroup`. PostgreSQL then refuses its data directory and its TLS key. */

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -13,7 +14,8 @@ import { loadOrMakeToken } from "../../host/token.ts";
 import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
 import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
-import { filesIn } from "../setup/host.ts";
+import { defaultConfigDir, filesIn } from "../setup/host.ts";
+import { readKit, unpackKit } from "../setup/kit.ts";
 import { printStep } from "../setup/print-step.ts";
 import { incompatibleRegionsReason } from "../setup/questions.ts";
 import { requireValid } from "../topology/topology-file.ts";
@@ -26,6 +28,8 @@ export interface GenerateOptions {
   readonly witness?: readonly StarterRegion[];
   readonly only?: readonly string[];
   readonly image?: string;
+  /** File with the recovery kit of a lost installation. */
+  readonly kit?: string;
 }
 
 export async function generate(directory: string, options: GenerateOptions): Promise<void> {
@@ -40,20 +44,31 @@ export async function generate(directory: string, options: GenerateOptions): Pro
     etcd: [],
     stateDir: volumePath,
   });
-  const text = existing ?? starter;
-  if (text !== starter && (regions.length > 0 || options.name !== undefined))
+  const kit = options.kit === undefined ? null : readKit(options.kit, regions);
+  const wanted = kit?.topology ?? starter;
+  const text = existing ?? wanted;
+  if (kit && (text !== wanted || existsSync(files.token)))
+    return reportError(
+      `${directory} already has a topology or secrets: use --kit with a new directory`,
+      exit.refused,
+    );
+  if (text !== wanted && (regions.length > 0 || options.name !== undefined))
     return reportError(
       `${files.topology} exists: edit it, and run this command without --name, --region and --witness`,
       exit.refused,
     );
-  if (existing === null && (regions.length < 3 || (options.region?.length ?? 0) < 2))
+  if (existing === null && !kit && (regions.length < 3 || (options.region?.length ?? 0) < 2))
     return reportError(
       `there is no ${files.topology}: to create it, pass --region NAME=ADDRESS twice, and a third with --region or --witness`,
       exit.usage,
     );
   if (incompatibleRegionsReason(regions) !== "")
     return reportError(incompatibleRegionsReason(regions), exit.usage);
-  const topology = requireValid(text, files.topology);
+  requireValid(text, files.topology);
+  // Relative paths as the pods resolve them.
+  const topology = requireValid(text, filesIn(defaultConfigDir).topology);
+  const stranger = regions.find(({ name }) => !hostNamed(topology, name));
+  if (stranger) return reportError(`the kit has no host or region "${stranger.name}"`, exit.usage);
 
   const names = topology.regions.map(({ name }) => name);
   const unknown = options.only?.find((name) => !names.includes(name));
@@ -62,13 +77,14 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   const valuesFile = (region: string) => join(directory, `${region}.values.yaml`);
   const secretsFile = (region: string) => join(directory, `${region}.secrets.yaml`);
   const isNew = !existsSync(files.token);
-  if (isNew && (options.only || names.some((name) => existsSync(valuesFile(name)))))
+  if (isNew && !kit && (options.only || names.some((name) => existsSync(valuesFile(name)))))
     return reportError(
       `${files.token} is missing, and running hosts would refuse new secrets: copy /etc/holdfast/secrets from a host or pod with a database to ${files.secrets}`,
       exit.refused,
     );
   const runsEtcd = isNew
-    ? votersOf(topology).some((name) => localEtcdMember(topology, name))
+    ? (!kit || "etcd-ca.key" in kit.secrets) &&
+      votersOf(topology).some((name) => localEtcdMember(topology, name))
     : hasManagedEtcd(files.secrets);
   const releases = (options.only ?? names)
     .map((region) => ({ region, pods: podsIn(topology, region, runsEtcd) }))
@@ -98,7 +114,8 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   if (!existsSync(ignoreFile)) replaceFile(ignoreFile, "/secrets/\n/*.secrets.yaml\n", 0o644);
   if (existing === null) replaceFile(files.topology, text, 0o644);
   printStep(existing === null ? "written" : "kept", files.topology);
-  if (isNew) await createSecrets(files.secrets, topology, runsEtcd);
+  if (kit) unpackKit({ secrets: kit.secrets, files: {} }, files.secrets, null);
+  else if (isNew) await createSecrets(files.secrets, topology, runsEtcd);
   printStep(isNew ? "created" : "kept", `the secrets in ${files.secrets}`);
   for (const { region, pods, values } of updated) {
     replaceFile(valuesFile(region), values, 0o644);
@@ -108,11 +125,20 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   const chart = quoted(join(packageDirectory, "charts", "holdfast"));
   const commands = updated.map(
     ({ region }) =>
-      `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace -f ${quoted(valuesFile(region))} -f ${quoted(secretsFile(region))}\n`,
+      `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace --timeout 15m -f ${quoted(valuesFile(region))} -f ${quoted(secretsFile(region))}\n`,
   );
-  process.stdout.write(
-    `\nInstall or upgrade each region, with the context of its cluster:\n\n${commands.join("")}`,
-  );
+  for (const { name, values } of releases.flatMap(({ pods }) => pods))
+    if (values.ports.agent && values.ports.edge && values.edgeDirectory === undefined)
+      process.stderr.write(
+        `warning: the edge of ${name} can read the agent's secrets, because its own files are beside them: mount those with extraVolumes\n`,
+      );
+  for (const [path, content] of Object.entries(kit?.files ?? {}))
+    if (content.trim() !== "{}")
+      process.stderr.write(`note: the kit also has ${path}: provide it through the chart's values\n`);
+  const instruction = kit
+    ? 'Install ONE region with a database, and run "holdfast restore --to latest --as-first" in its pod. Only then install the others, or the database starts empty'
+    : "Install or upgrade each region, with the context of its cluster";
+  process.stdout.write(`\n${instruction}:\n\n${commands.join("")}`);
 }
 
 function storeProblems({ store }: Topology, runsEtcd: boolean) {

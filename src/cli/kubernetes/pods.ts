@@ -1,12 +1,18 @@
 /** The pods that a topology needs in a region, as the chart's `hosts` describes them. */
+import { relative } from "node:path";
+import { filesReadBy } from "../../agent/prepared-edge.ts";
 import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { isAnyAddress, isLocal } from "../../core/config/decoding/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { type Address, type Topology, tcpRoutesAt } from "../../core/model/topology.ts";
+import { type Address, type Edge, type Topology, tcpRoutesAt } from "../../core/model/topology.ts";
+import { isWitness } from "../../host/witness-secrets.ts";
+import { defaultConfigDir } from "../setup/host.ts";
 
 /** Where the chart mounts a pod's persistent volume. */
 export const volumePath = "/var/lib/holdfast";
+/** Where it mounts the topology and the secrets. */
+export const mountPath = "/run/holdfast";
 
 type Ports = Readonly<Record<string, number>>;
 type Listener = readonly [name: string, address: Address | null | undefined];
@@ -18,6 +24,10 @@ export interface Pod {
     readonly zone: string | undefined;
     readonly ports: Ports;
     readonly clientPorts: Ports;
+    /** The only part of the volume that the edge's container may write; undefined: it needs files beside the agent's secrets. */
+    readonly edgeDirectory: string | undefined;
+    /** It must not get the region's Secret, which is for hosts with another role or name. */
+    readonly ownSecret?: true | undefined;
   };
   /** Why the host cannot run in a pod, each with the value of the topology that is at fault. */
   readonly problems: readonly { readonly value: string; readonly text: string }[];
@@ -26,7 +36,14 @@ export interface Pod {
 export function podsIn(topology: Topology, region: string, hasOwnEtcd: boolean): readonly Pod[] {
   const { agent, hosts = [{ name: region, agent }] } =
     topology.regions.find(({ name }) => name === region) ?? {};
-  return hosts.flatMap((host) => podOf(topology, host, hasOwnEtcd));
+  const pods = hosts.flatMap((host) => podOf(topology, host, hasOwnEtcd));
+  const hasAgent = ({ values }: Pod) => "agent" in values.ports;
+  const trusted = pods.filter((pod) => hasAgent(pod) && !isWitness(topology, pod.name));
+  const sharing = trusted.length > 0 ? trusted : [pods.find(hasAgent) ?? pods[0]];
+  return pods.map((pod) => ({
+    ...pod,
+    values: { ...pod.values, ownSecret: sharing.includes(pod) ? undefined : true },
+  }));
 }
 
 function podOf(
@@ -98,9 +115,17 @@ function podOf(
       ? [{ value: secondEdge.name, text: `a pod runs one edge: give ${secondEdge.name} its own host` }]
       : []),
   ];
-  return [
-    { name, values: { address, zone, ports: portsOf(forPeers), clientPorts: portsOf(forClients) }, problems },
-  ];
+  const edgeDirectory = agent && edge && edgeDirectoryOf(topology, edge);
+  const [ports, clientPorts] = [portsOf(forPeers), portsOf(forClients)];
+  return [{ name, values: { address, zone, ports, clientPorts, edgeDirectory }, problems }];
+}
+
+function edgeDirectoryOf(topology: Topology, edge: Edge): string | undefined {
+  const hidden = [volumePath, mountPath, defaultConfigDir];
+  const needsMore = filesReadBy(topology, edge).some((file) =>
+    hidden.some((path) => file.startsWith(`${path}/`)),
+  );
+  return needsMore ? undefined : relative(volumePath, edge.stateDir);
 }
 
 function portsOf(listeners: readonly Listener[]): Ports {

@@ -2,7 +2,7 @@
 import { isMap, parseDocument, stringify } from "yaml";
 import { readSecretsBundleFor } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { secretSeparator } from "../container/volume.ts";
+import { secretSeparator } from "../container/mounted-secrets.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
 import type { Pod } from "./pods.ts";
 

@@ -34,6 +34,12 @@ export function writeFirstMember(configDir: string, own: LocalEtcdMember): void 
   if (!existsSync(etcd)) writeSettings(etcd, own, [own], "new");
 }
 
+/** For a member that has its data, and may have lost its settings with another volume. */
+export function restoreSettings(configDir: string, own: LocalEtcdMember): void {
+  const { etcd } = filesIn(configDir);
+  if (!existsSync(etcd)) writeSettings(etcd, own, [own], "existing");
+}
+
 /** Adds this host to the cluster, without a vote until it has the data. */
 export async function joinCluster(
   { configDir, stateDir }: HostDirectories,

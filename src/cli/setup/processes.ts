@@ -56,6 +56,7 @@ export function commandsOf(
   topology: Topology,
   region: string,
   { configDir, stateDir }: HostDirectories,
+  hasEdgeContainer = false,
 ): readonly HostProcess[] {
   const files = filesIn(configDir);
   const place = ["--topology", files.topology, "--region", region, "--state-dir", stateDir];
@@ -68,18 +69,19 @@ export function commandsOf(
   const program = join(packageDirectory, "bin", "holdfast.mjs");
   const runner = isHardened(configDir) ? serviceUserOf(stateDir) : null;
   const edge = findUser(edgeUser);
+  const prepare: HostProcess = {
+    name: "edge",
+    command: process.execPath,
+    args: [...noInspector, program, "edge", "prepare", ...place, ...secrets],
+    env: () => ({}),
+  };
+  const prepared = { args: edgeArguments(preparedConfigFile(stateDir)), prepare };
   // As in the sandboxed unit.
-  const ownAccount: Partial<HostProcess> | null = runner &&
+  const ownAccount = runner &&
     edge && {
-      args: edgeArguments(preparedConfigFile(stateDir)),
+      ...prepared,
       account: edge,
-      prepare: {
-        name: "edge",
-        command: process.execPath,
-        args: [...noInspector, program, "edge", "prepare", ...place, ...secrets],
-        env: () => ({}),
-        account: { uid: runner.uid, gid: edge.gid },
-      },
+      prepare: { ...prepare, account: { uid: runner.uid, gid: edge.gid } },
     };
   const processes = [
     ...(existsSync(files.etcd) || hasManagedEtcd(files.secrets)
@@ -102,7 +104,7 @@ export function commandsOf(
       args: [...noInspector, program, ...args[name]],
       // As in the units: an agent makes little garbage.
       env: () => (name === "agent" ? { NODE_OPTIONS: "--max-semi-space-size=2", MALLOC_ARENA_MAX: "2" } : {}),
-      ...(name === "edge" && ownAccount),
+      ...(name === "edge" && (hasEdgeContainer ? prepared : ownAccount)),
     })),
   ];
   return runner && isInVault(files.secrets)

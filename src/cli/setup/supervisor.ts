@@ -71,7 +71,7 @@ async function keepRunning(
   }
 }
 
-async function runOnce(
+export async function runOnce(
   { command, args, env, account, prepare }: HostProcess,
   runner: Supervised["runner"],
   signal: AbortSignal,

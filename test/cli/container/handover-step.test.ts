@@ -1,7 +1,11 @@
 /** The order in which containers that were told to stop give up their roles. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { nextHandoverStep, restartMarker } from "../../../src/cli/container/handover-step.ts";
+import {
+  nextHandoverStep,
+  nextUpgradeStep,
+  restartMarker,
+} from "../../../src/cli/container/handover-step.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 
 /** The primary is in a. `maintenance`: region -> its reason. */
@@ -48,4 +52,18 @@ test("two hosts that began at once both withdraw, but neither ends an operator's
 test("while a region is down the others wait, and a primary that runs out of time still switches over", () => {
   assert.deepEqual(stepsIn(viewOf({}, ["b"], "c")), ["wait", "wait"]);
   assert.deepEqual(stepsIn(viewOf({}, ["b"], "c"), true), ["switchover", "wait"]);
+});
+
+test("an upgrade waits for another working member and the control store, even if it cannot drain", () => {
+  const view = viewOf();
+  const dataStores = view.dataStores.map((store) => ({
+    ...store,
+    members: store.members.map((member) => ({ ...member, streaming: false })),
+  }));
+  assert.deepEqual(
+    [view, { ...view, dataStores }, { ...view, isStoreLost: true as const }, viewOf({}, ["b"], "c")].map(
+      (one) => nextUpgradeStep(one, "a", true).kind,
+    ),
+    ["switchover", "wait", "wait", "wait"],
+  );
 });

@@ -3,9 +3,11 @@ import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { databaseAt } from "../../cli/container/containers.ts";
+import { databaseAt, eventually, isHealthy, primaryOf, statusAt } from "../../cli/container/containers.ts";
 
 export const root = join(import.meta.dirname, "../../..");
+export const chart = join(root, "charts/holdfast");
+export const addresses = { west: "10.200.0.1", east: "10.200.0.2", north: "10.200.0.3" };
 export const example = (name: string) => join(root, "examples/kubernetes", name);
 
 /** `words` is split at spaces, and `more` is not. */
@@ -24,14 +26,47 @@ export async function createNamespace(region: string): Promise<void> {
   await run(`kubectl label namespace ${region} pod-security.kubernetes.io/enforce=restricted`);
 }
 
-/** Installs or upgrades, and assigns the load balancers' addresses as a cloud would. kube-proxy serves them, with source NAT. */
+export const podField = (region: string, path: string) =>
+  kubectl(region, `get pod holdfast-${region}-0 -o jsonpath={${path}}`);
+
+/** For three seconds in a row, because a pod that has returned takes its primary back. */
+export async function untilHealthy(directory: string, primary?: string): Promise<void> {
+  let since = performance.now();
+  await eventually(`${primary ?? "the primary"} is protected`, async () => {
+    const views = await Promise.all(
+      Object.values(addresses).map((host) => statusAt(host, directory).catch(() => null)),
+    );
+    if (!views.every((view) => view && isHealthy(view) && (!primary || primaryOf(view) === primary)))
+      since = performance.now();
+    return since + 3000 < performance.now();
+  });
+}
+
+/** As the kernel does at the container's memory limit. */
+export async function killContainer(region: string, name: string): Promise<void> {
+  const id = await podField(region, `.status.containerStatuses[?(@.name=="${name}")].containerID`);
+  await run(`ctr -n k8s.io tasks kill --signal SIGKILL ${id.replace("containerd://", "")}`);
+}
+
+export const valuesOf = (directory: string, region: string) =>
+  ["values", "secrets"].flatMap((kind) => ["-f", join(directory, `${region}.${kind}.yaml`)]);
+
 export async function helmUpgrade(
   directory: string,
   region: string,
   ...more: readonly string[]
 ): Promise<void> {
-  const files = ["values", "secrets"].flatMap((kind) => ["-f", join(directory, `${region}.${kind}.yaml`)]);
-  await run(`helm upgrade --install holdfast -n ${region}`, join(root, "charts/holdfast"), ...files, ...more);
+  await run(
+    `helm upgrade --install holdfast --timeout 15m -n ${region}`,
+    chart,
+    ...valuesOf(directory, region),
+    ...more,
+  );
+  await assignAddresses(region);
+}
+
+/** As a cloud does for load balancers. kube-proxy serves them, with source NAT. */
+export async function assignAddresses(region: string): Promise<void> {
   for (const { metadata, spec, status } of JSON.parse(await kubectl(region, "get services -o json")).items) {
     if (spec.type !== "LoadBalancer" || status.loadBalancer.ingress) continue;
     const assigned = { status: { loadBalancer: { ingress: [{ ip: spec.loadBalancerIP }] } } };

@@ -1,4 +1,4 @@
-# images.sh CONTAINERFILE CONTEXT: builds the images without a registry, and imports them for the kubelet. Runs under isolate.sh.
+# images.sh CONTAINERFILE CONTEXT TAG: builds the images without a registry, and imports them for the kubelet. Runs under isolate.sh.
 # In a directory that was used before, only the layer with Holdfast is built again.
 set -eu
 parts=/opt/holdfast-kubernetes
@@ -28,13 +28,13 @@ if [ ! -e /var/base-images ]; then
   touch /var/base-images
 fi
 
-buildah bud --layers --pull-never --build-arg BASE=localhost/base:1 -t localhost/holdfast:1 -f "$1" "$2" > /var/log/build.log 2>&1 ||
+buildah bud --layers --pull-never --build-arg BASE=localhost/base:1 -t "localhost/holdfast:$3" -f "$1" "$2" > /var/log/build.log 2>&1 ||
   { tail -n 30 /var/log/build.log; exit 1; }
 # The image has this package, and not an earlier one from the layer cache.
-container=$(buildah from --pull-never localhost/holdfast:1)
+container=$(buildah from --pull-never "localhost/holdfast:$3")
 dpkg-deb --fsys-tarfile "$2"/holdfast_*.deb | tar -x -C /run ./usr/lib/holdfast/dist
 diff -rq /run/usr/lib/holdfast/dist "$(buildah mount "$container")/usr/lib/holdfast/dist"
 buildah run "$container" holdfast --version
 buildah rm "$container"
-import holdfast:1
-ctr -n k8s.io images tag --force localhost/holdfast:1 localhost/holdfast:2
+import "holdfast:$3"
+ctr -n k8s.io images tag --force "localhost/holdfast:$3" "localhost/holdfast:$3-again"

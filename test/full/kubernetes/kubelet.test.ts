@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -26,21 +26,21 @@ after(() => kept ?? rmSync(directory, { recursive: true }));
 test("the image builds from the Debian package and a base image of the operator's choice", {
   skip,
 }, async () => {
-  mkdirSync(context, { recursive: true });
-  execFileSync(
-    process.execPath,
-    [join(root, "scripts/package.ts"), process.arch === "x64" ? "amd64" : "arm64"],
-    { cwd: context },
-  );
-  assert.equal(
-    await runIsolated(build, [
-      "sh",
-      join(import.meta.dirname, "images.sh"),
-      join(root, "Containerfile"),
-      context,
-    ]),
-    0,
-  );
+  await buildImage(root, context, "1");
+});
+
+test("a release of 0.4.0 is upgraded, refuses a bad upgrade, follows its mounts, and is recovered", {
+  skip,
+}, async () => {
+  const [sources, released] = [join(directory, "sources"), join(directory, "released")];
+  if (!existsSync(join(released, "usr"))) {
+    const checkOut = 'rm -rf "$0" && git clone -qn . "$0" && git -C "$0" checkout -q 1e052eff';
+    execFileSync("sh", ["-c", checkOut, sources], { cwd: root });
+    symlinkSync(join(root, "node_modules"), join(sources, "node_modules"));
+    await buildImage(sources, released, "released");
+    execFileSync("sh", ["-c", "dpkg-deb --extract holdfast_*.deb ."], { cwd: released });
+  }
+  await runScenario("operations.ts", join(released, "usr/lib/holdfast"));
 });
 
 test("three releases lose no write when pods are deleted, cut off, upgraded and killed", { skip }, () =>
@@ -51,16 +51,25 @@ test("edges on plain hosts find the pods of a headless Service", { skip }, () =>
   runScenario("plain-hosts.ts"),
 );
 
+/** The Debian package goes to `cwd`. */
+async function buildImage(checkout: string, cwd: string, tag: string): Promise<void> {
+  mkdirSync(cwd, { recursive: true });
+  const architecture = process.arch === "x64" ? "amd64" : "arm64";
+  execFileSync(process.execPath, [join(checkout, "scripts/package.ts"), architecture], { cwd });
+  const script = join(import.meta.dirname, "images.sh");
+  assert.equal(await runIsolated(build, ["sh", script, join(checkout, "Containerfile"), cwd, tag]), 0);
+}
+
 /** `disk` holds the command's /etc, /var and /opt. */
 function runIsolated(disk: string, command: readonly string[]): Promise<number | null> {
   return runInNamespaces(join(import.meta.dirname, "isolate.sh"), [disk, ...command]);
 }
 
-async function runScenario(file: string): Promise<void> {
+async function runScenario(file: string, ...args: readonly string[]): Promise<void> {
   rmSync(node, { recursive: true, force: true });
   mkdirSync(join(node, "var/lib"), { recursive: true });
   // The layers never change, so hard links will do. containerd's databases do.
   const copy = 'cp -al containerd "$0" && cp --parents --remove-destination containerd/*/*.db "$0"';
   execFileSync("sh", ["-c", copy, join(node, "var/lib")], { cwd: join(build, "var/lib") });
-  assert.equal(await runIsolated(node, [process.execPath, join(import.meta.dirname, file)]), 0);
+  assert.equal(await runIsolated(node, [process.execPath, join(import.meta.dirname, file), ...args]), 0);
 }

@@ -16,6 +16,16 @@ interface Write {
   readonly timeline: number;
 }
 
+export async function query(directory: string, edge: string, text: string) {
+  const client = new pg.Client(databaseAt(edge, directory));
+  await client.connect();
+  try {
+    return (await client.query<Record<string, string>>(text)).rows;
+  } finally {
+    await client.end();
+  }
+}
+
 export class Load implements AsyncDisposable {
   readonly #writes: Write[] = [];
   readonly #clients: Promise<void>[] = [];
@@ -27,9 +37,13 @@ export class Load implements AsyncDisposable {
     this.#directory = directory;
   }
 
-  /** No client retries a write. */
-  async start(edges: readonly string[], token: string): Promise<void> {
-    await this.#query(edges[0] ?? "", "create table if not exists writes (name text)");
+  /** No client retries a write. `token`: for Gitea; null: there are only SQL clients. */
+  async start(edges: readonly string[], token: string | null): Promise<void> {
+    await query(
+      this.#directory,
+      edges[0] ?? "",
+      "drop table if exists writes; create table writes (name text)",
+    );
     for (const edge of edges) {
       const pool = new pg.Pool({
         ...databaseAt(edge, this.#directory),
@@ -55,10 +69,8 @@ export class Load implements AsyncDisposable {
         if (response.status !== 201) throw new Error(`status ${response.status}`);
         return 0;
       };
-      this.#clients.push(
-        this.#keepWriting("http", edge, post),
-        this.#keepWriting("sql", edge, insert).then(() => pool.end()),
-      );
+      if (token !== null) this.#clients.push(this.#keepWriting("http", edge, post));
+      this.#clients.push(this.#keepWriting("sql", edge, insert).then(() => pool.end()));
     }
   }
 
@@ -102,7 +114,8 @@ export class Load implements AsyncDisposable {
   /** Every acknowledged write exists once, and no primary took a write after a later one had acknowledged its first. */
   async verify(edge: string): Promise<void> {
     const acknowledged = this.#writes.filter(({ error }) => error === "");
-    const rows = await this.#query(edge, "select name from writes union all select name from label");
+    const labels = this.#writes.some(({ via }) => via === "http") ? " union all select name from label" : "";
+    const rows = await query(this.#directory, edge, `select name from writes${labels}`);
     const stored = new Set(rows.map(({ name }) => name));
     assert.deepEqual(
       acknowledged.filter(({ name }) => !stored.has(name)),
@@ -116,16 +129,6 @@ export class Load implements AsyncDisposable {
         commits.filter((one) => one.timeline < timeline && first.endedAt < one.sentAt),
         [],
       );
-    }
-  }
-
-  async #query(edge: string, text: string): Promise<readonly { readonly name: string }[]> {
-    const client = new pg.Client(databaseAt(edge, this.#directory));
-    await client.connect();
-    try {
-      return (await client.query(text)).rows;
-    } finally {
-      await client.end();
     }
   }
 

@@ -36,6 +36,8 @@ featureGates: { KubeletInUserNamespace: true }
 cgroupsPerQOS: false
 enforceNodeAllocatable: []
 oomScoreAdj: 0
+# Changed ConfigMaps and Secrets reach pods sooner than after the default minute.
+syncFrequency: 10s
 failSwapOn: false
 evictionHard: { nodefs.available: 100Mi }
 imageGCHighThresholdPercent: 100
@@ -77,7 +79,7 @@ start kubelet --kubeconfig "$KUBECONFIG" --config kubelet.yaml --node-ip $node -
 start kube-proxy --config proxy.yaml
 start coredns
 
-for number in 1 2 3 4 5 6 7 8; do
+for number in $(seq 14); do
   mkdir -p /var/volumes/$number
   cat <<END
 ---

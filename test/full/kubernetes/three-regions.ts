@@ -5,7 +5,6 @@ import { join } from "node:path";
 import {
   eventually,
   holdfast,
-  isHealthy,
   newTopology,
   primaryOf,
   regions,
@@ -13,41 +12,29 @@ import {
   withSecondHost,
 } from "../../cli/container/containers.ts";
 import {
+  addresses,
   createNamespace,
   cutOff,
   deployGitea,
   evict,
   example,
   helmUpgrade,
+  killContainer,
   kubectl,
-  run,
+  podField,
   setUpGitea,
   startNode,
+  untilHealthy,
 } from "./cluster.ts";
 import { Load, measure } from "./load.ts";
 
 const directory = "/run/shop";
 const topologyFile = join(directory, "holdfast.yaml");
-const [west, east, north] = ["10.200.0.1", "10.200.0.2", "10.200.0.3"];
+const { west, east, north } = addresses;
 const status = () => statusAt(north, directory);
 const epoch = async () => (await status()).dataStores[0]?.epoch ?? 0;
-const podField = (region: string, path: string) =>
-  kubectl(region, `get pod holdfast-${region}-0 -o jsonpath={${path}}`);
 const upgrade = (region: string) =>
   helmUpgrade(directory, region, ...(region === "north" ? [] : ["-f", example("warm-standby.values.yaml")]));
-
-/** For three seconds in a row, because a pod that has returned takes its primary back. */
-async function untilHealthy(primary?: string): Promise<void> {
-  let since = performance.now();
-  await eventually(`${primary ?? "the primary"} is protected`, async () => {
-    const views = await Promise.all(
-      [west, east, north].map((host) => statusAt(host, directory).catch(() => null)),
-    );
-    if (!views.every((view) => view && isHealthy(view) && (!primary || primaryOf(view) === primary)))
-      since = performance.now();
-    return since + 3000 < performance.now();
-  });
-}
 
 await startNode();
 console.log("the node is ready");
@@ -56,7 +43,7 @@ for (const region of regions) {
   await createNamespace(region);
   await upgrade(region);
 }
-await untilHealthy("pg-west");
+await untilHealthy(directory, "pg-west");
 console.log(await kubectl("west", "exec holdfast-west-0 -- holdfast status"));
 
 await deployGitea(directory, "west");
@@ -78,7 +65,7 @@ await eventually("every client is served", () => load.isServedSince(0));
 const deleted = await measure(load, east, "the primary's pod is deleted", async () => {
   const [address, before] = [await podField("west", ".status.podIP"), await epoch()];
   await kubectl("west", "delete pod holdfast-west-0");
-  await untilHealthy("pg-west");
+  await untilHealthy(directory, "pg-west");
   assert.notEqual(await podField("west", ".status.podIP"), address);
   assert.equal(await epoch(), before + 2);
 });
@@ -90,38 +77,32 @@ await measure(load, east, "the primary's region is cut off", async () => {
     await eventually("east has taken over", async () => primaryOf(await status()) === "pg-east");
     await kubectl("east", "wait deployment/gitea --for jsonpath={.status.readyReplicas}=2 --timeout 120s");
   }
-  await untilHealthy("pg-east");
-  assert.equal(await podField("west", ".status.containerStatuses[0].restartCount"), "0");
+  await untilHealthy(directory, "pg-east");
+  assert.equal(await podField("west", ".status.containerStatuses[*].restartCount"), "0 0 0");
 });
 
 await measure(load, east, "helm upgrade replaces the image in all regions at once", async () => {
-  await holdfast("kubernetes", directory, "--image", "localhost/holdfast:2");
+  await holdfast("kubernetes", directory, "--image", "localhost/holdfast:1-again");
   await Promise.all(regions.map(upgrade));
+  await untilHealthy(directory);
   for (const region of regions)
-    await kubectl(region, `rollout status statefulset/holdfast-${region} --timeout 300s`);
-  await untilHealthy();
-  for (const region of regions)
-    assert.equal(await podField(region, ".spec.containers[0].image"), "localhost/holdfast:2");
+    assert.equal(await podField(region, ".spec.containers[0].image"), "localhost/holdfast:1-again");
 });
 
 const primaryRegion = async () => (await status()).dataStores[0]?.primary?.region ?? "";
 
 await measure(load, east, "the primary's container is killed", async () => {
   const [region, before] = [await primaryRegion(), await epoch()];
-  const id = (await podField(region, ".status.containerStatuses[0].containerID")).replace(
-    "containerd://",
-    "",
-  );
-  await run(`ctr -n k8s.io tasks kill --signal SIGKILL ${id}`);
+  await killContainer(region, "holdfast");
   await eventually("a new epoch has begun", async () => before < (await epoch()));
-  await untilHealthy();
+  await untilHealthy(directory);
 });
 
 await measure(load, east, "the primary's pod is deleted by force", async () => {
   const [region, before] = [await primaryRegion(), await epoch()];
   await kubectl(region, `delete pod holdfast-${region}-0 --force --grace-period 0`);
   await eventually("a new epoch has begun", async () => before < (await epoch()));
-  await untilHealthy();
+  await untilHealthy(directory);
 });
 
 await measure(load, east, "helm upgrade brings a topology that breaks an endpoint", async () => {
@@ -139,17 +120,17 @@ await measure(load, east, "helm upgrade adds a second host to west", async () =>
   await holdfast("kubernetes", directory);
   await upgrade("west");
   await kubectl("west", "rollout status statefulset --timeout 240s");
-  await untilHealthy();
+  await untilHealthy(directory);
   if (primaryOf(await status()) !== "pg-west")
     await kubectl("west", "exec holdfast-west-0 -- holdfast switchover shop-db --to pg-west");
-  await untilHealthy("pg-west");
+  await untilHealthy(directory, "pg-west");
 });
 
 await measure(load, east, "the primary's pod is evicted beside that host", async () => {
   await evict("west", "holdfast-west-0");
   await assert.rejects(evict("west", "holdfast-west-b-0"), { stderr: /disruption budget/ });
   await eventually("the neighbour is primary", async () => primaryOf(await status()) === "pg-west-b");
-  await untilHealthy("pg-west");
+  await untilHealthy(directory, "pg-west");
 });
 
 // The edge of west was in the deleted pod.

@@ -63,16 +63,17 @@ test("the chart passes lint with the values of every region, and has the version
   assert.deepEqual([metadata.version, metadata.appVersion], [version, version]);
 });
 
-test("peers reach a pod that is not ready, clients do not, and no probe restarts it", { skip }, () => {
+test("the only pod of a region is reached while it is not ready, and no probe restarts it", { skip }, () => {
   const { "Service/db-west": peers, "Service/db": clients, ...others } = render(shop, "west");
   assert.deepEqual(portsOf(peers), [2379, 2380, 7400, 7401, 7432, 7433, 7434, 7480]);
   assert.deepEqual([peers.spec.loadBalancerIP, peers.spec.publishNotReadyAddresses], ["10.200.0.1", true]);
-  assert.deepEqual([portsOf(clients), clients.spec.publishNotReadyAddresses], [[7432, 7480], undefined]);
+  assert.deepEqual([portsOf(clients), clients.spec.publishNotReadyAddresses], [[7432, 7480], true]);
   const [container] = others["StatefulSet/db-west"].spec.template.spec.containers;
   assert.deepEqual(
     Object.keys(container).filter((key) => key.endsWith("Probe")),
     ["readinessProbe"],
   );
+  assert.equal(others["StatefulSet/db-west"].spec.updateStrategy.rollingUpdate.partition, 1);
   assert.equal(others["ConfigMap/db"].data["holdfast.yaml"], read(shop, "holdfast.yaml"));
 });
 
@@ -124,6 +125,7 @@ test("each host of a region gets a pod in its zone, and only one may be evicted"
     "topology.kubernetes.io/zone": "a",
   });
   assert.equal(all["PodDisruptionBudget/db"].spec.minAvailable, 1);
+  assert.equal(all["Service/db"].spec.publishNotReadyAddresses, undefined);
 });
 
 test("options add the shipped alert rules, and the permission to scale one Deployment", { skip }, () => {

@@ -1,0 +1,73 @@
+/** What a container does with changed mounted files. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { readSecretsBundle, writeSecretsBundle } from "../../../src/agent/process/join/secrets-bundle.ts";
+import { syncSecrets } from "../../../src/cli/container/mounted-secrets.ts";
+import { type MountHistory, observeMount } from "../../../src/cli/container/mounted-topology.ts";
+
+const root = mkdtempSync(join(tmpdir(), "mounts-"));
+after(() => rmSync(root, { recursive: true }));
+
+function newPod(hasAgent: boolean) {
+  const [from, config] = [mkdtempSync(join(root, "mount-")), mkdtempSync(join(root, "config-"))];
+  const volume = join(config, "secrets");
+  const mount = (files: Record<string, string>) => {
+    rmSync(from, { recursive: true });
+    writeSecretsBundle(join(from, "secrets"), files);
+    syncSecrets(from, config, hasAgent);
+    return readSecretsBundle(volume);
+  };
+  return { volume, mount };
+}
+
+test("an operator's secrets follow the mount, and what agents have rotated or deleted stays so", () => {
+  const { volume, mount } = newPod(true);
+  mount({ token: "1", "postgres.json": "1", "roles.json": "1", s3: "1", "etcd-ca.key": "1" });
+  writeSecretsBundle(volume, { "postgres.json": "rotated" });
+  rmSync(join(volume, "etcd-ca.key"));
+  const followed = { "roles.json": "2", s3: "2", added: "2" };
+  assert.deepEqual(
+    mount({ ...followed, token: "2", "postgres.json": "2", "etcd-ca.key": "1", "admin.pub": "2" }),
+    {
+      ...followed,
+      token: "1",
+      "postgres.json": "rotated",
+    },
+  );
+});
+
+test("a key that was replaced on a volume of 0.4.0 stays until the mount changes", () => {
+  const { volume, mount } = newPod(true);
+  writeSecretsBundle(volume, { token: "1", key: "by hand" });
+  assert.deepEqual(
+    ["1", "1", "2"].map((key) => mount({ token: "1", key }).key),
+    ["by hand", "by hand", "2"],
+  );
+});
+
+test("a pod without an agent takes the mounted token, and gives up the CA's key", () => {
+  const { mount } = newPod(false);
+  mount({ token: "1", "trust__authority.key": "1" });
+  assert.deepEqual(mount({ token: "2" }), { token: "2" });
+});
+
+test("a topology is applied when the mount changes, unless the cluster has been through it", () => {
+  // Each observation is the mounted and the running topology.
+  for (const [observations, isApplied] of [
+    ["aa ba", true],
+    ["aa ab", false],
+    ["ab ab", false],
+    ["aa ab ac bc", false],
+    ["aa ab aa ba", false],
+    ["aa ab bb ab", true],
+    ["aa ab cb", true],
+  ] as const) {
+    let history: MountHistory | null = null;
+    for (const [mounted = "", running = ""] of observations.split(" "))
+      history = observeMount(history, mounted, running);
+    assert.equal(history?.settled !== observations.at(-2), isApplied, observations);
+  }
+});
