@@ -1,13 +1,19 @@
 /** Brings new and changed mounted secrets to the volume, without undoing what agents have rotated or deleted there. */
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { writeSecretsBundle } from "../../agent/process/join/secrets-bundle.ts";
+import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { digest } from "../../host/digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { readTextFile, readTextIfAny } from "../../host/files/text-file.ts";
-import { passwordsFile, rolesFile } from "../../host/witness-secrets.ts";
+import {
+  adminPublicFile,
+  managedEtcdFile,
+  passwordsFile,
+  renewalKeyFile,
+  rolesFile,
+} from "../../host/witness-secrets.ts";
 import { filesIn } from "../setup/host.ts";
 
 /** Stands for "/" in the names of mounted secrets, because the keys of a Kubernetes Secret have no directories. */
@@ -16,7 +22,7 @@ export const secretSeparator = "__";
 /** Agents change these in all regions together. A mounted copy is older, or would cut this host off from the others. */
 const managedByAgents = /^(token|holdfast\..*|passwords\..*|renewal\.key|trust\/.*|etcd-ca\.key)$/;
 /** Even the absence of these is a state that only agents may change. */
-const agentState = ["admin.pub", "rotation.json"];
+const agentState = [adminPublicFile, "rotation.json"];
 const authorityKey = "trust/authority.key";
 
 /** Returns what it has done, for the log. */
@@ -43,6 +49,10 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
   for (const [name, text] of Object.entries({ ...others, token })) {
     const own = readTextIfAny(join(target, name));
     if (own === text || (!isNew && before?.[name] === digest(text))) continue;
+    // The host renews its first certificates itself.
+    const isCertificate =
+      /^trust\/(agent|edge|member)-/.test(name) || (managedEtcdFile in mounted && name.startsWith("etcd-"));
+    if (!isNew && own !== null && isCertificate) continue;
     const isCopied = isNew || !hasAgent || mayReplace(name, own, before?.[name]);
     if (isCopied) writeSecretsBundle(target, { [name]: text });
     notes.push(
@@ -51,7 +61,7 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
         : `ignored the mounted secret ${name}, which differs from the volume's: see docs/reference/containers.md#secrets`,
     );
   }
-  if (!hasAgent && !(authorityKey in mounted)) rmSync(join(target, authorityKey), { force: true });
+  if (!hasAgent && renewalKeyFile in mounted) rmSync(join(target, authorityKey), { force: true });
   const record = JSON.stringify(
     Object.fromEntries(Object.entries(mounted).map(([name, text]) => [name, digest(text)])),
   );

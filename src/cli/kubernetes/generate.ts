@@ -1,7 +1,7 @@
 /** The steps of `holdfast kubernetes`. It writes nothing before all is checked, and never replaces a topology or a secret. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
+import { createAdminKey, loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
@@ -10,8 +10,6 @@ import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { packageDirectory } from "../../host/program-file.ts";
-import { loadOrMakeToken } from "../../host/token.ts";
-import { passwordsKeyFile } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
 import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
@@ -119,7 +117,7 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   printStep(isNew ? "created" : "kept", `the secrets in ${files.secrets}`);
   for (const { region, pods, values } of updated) {
     replaceFile(valuesFile(region), values, 0o644);
-    replaceFile(secretsFile(region), secretValues(topology, pods, files.secrets));
+    replaceFile(secretsFile(region), await secretValues(topology, pods, files.secrets));
     printStep("written", `${valuesFile(region)}, ${secretsFile(region)}`);
   }
   const chart = quoted(join(packageDirectory, "charts", "holdfast"));
@@ -152,7 +150,7 @@ function storeProblems({ store }: Topology, runsEtcd: boolean) {
 /** The token comes after the CAs, so that an interrupted run is completed by the next. */
 async function createSecrets(directory: string, topology: Topology, runsEtcd: boolean): Promise<void> {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  loadOrMakeToken(join(directory, passwordsKeyFile));
+  createAdminKey(directory);
   await makeTrust(trustDirectoryOf(directory), topology.name);
   if (runsEtcd) await makeEtcdAuthority(directory, topology);
   loadOrMakeSecrets(directory);

@@ -1,6 +1,11 @@
 /** `upgrade-main.ts SECONDS STATEFULSET...`: the chart's upgrade job. It replaces one pod at a time, and stops at the first failure. */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { leafFileOf, needsRenewal, trustDirectoryOf } from "../../adapters/adapters.ts";
+import { certificatesOf } from "../../agent/process/keys/entitlements.ts";
+import { renewByRequest } from "../../agent/process/keys/requests.ts";
 import { hostViews } from "../../core/model/status.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { orNotYet } from "../connect.ts";
 import { handoverOf, notResumedReason, takeTurn } from "../container/handover.ts";
@@ -34,10 +39,10 @@ await orReportError(async () => {
   syncSecrets(mountPath, configDir, false);
   replaceFile(filesIn(configDir).topology, text);
   const sets = await Promise.all(names.map(statefulSet).map(async (set) => ({ set, ...(await set.read()) })));
+  for (const { host } of sets) await prepareCertificates(topology, host);
   // Broken pods first, because the others may have to wait for them.
   sets.sort((a, b) => Number(a.pod?.isReady ?? false) - Number(b.pod?.isReady ?? false));
   for (const { set, host } of sets) {
-    await makeEtcdCertificate(filesIn(configDir).secrets, topology, host);
     const log = progress((line) => print(`${host}: ${line}`));
     const options = { withinMs, pollMs: 1000, log, signal: stopping.signal };
     const outcome = await upgradePod(set, throughAgents(host, log), options);
@@ -51,6 +56,17 @@ await orReportError(async () => {
 });
 // Pending requests to agents would keep the job running.
 process.exit();
+
+/** The certificate in a witness's Secret may have expired. */
+async function prepareCertificates(topology: Topology, host: string): Promise<void> {
+  const { secrets } = filesIn(configDir);
+  await makeEtcdCertificate(secrets, topology, host);
+  const [trust, [agent]] = [trustDirectoryOf(secrets), certificatesOf(topology, host)];
+  if (agent && existsSync(join(trust, leafFileOf(agent.identity))) && needsRenewal(trust, agent))
+    await renewByRequest(topology, secrets, agent).catch((error: Error) =>
+      print(`cannot renew the certificate of ${host}: ${error.message}`),
+    );
+}
 
 function throughAgents(host: string, log: (text: string) => void): UpgradedHost {
   const handover = handoverOf({ configDir, host, log }, "any-agent");

@@ -1,5 +1,6 @@
 /** The two values files of a region: one for version control, and one with its secrets. */
 import { isMap, parseDocument, stringify } from "yaml";
+import { issueFirstCertificates } from "../../agent/process/keys/issuer.ts";
 import { readSecretsBundleFor } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { secretSeparator } from "../container/mounted-secrets.ts";
@@ -53,17 +54,22 @@ export function updateValues(
   return { kind: "updated", text: document.toString({ lineWidth: 0 }) };
 }
 
-/** All that an edge reads, with the CA's key to renew its certificate. */
-const edgeSecrets = /^(token|holdfast\.pub|acme\.key|trust\/.*)$/;
-
-export function secretValues(topology: Topology, pods: readonly Pod[], secretsDir: string): string {
-  const files = pods.flatMap(({ name, values }) =>
-    Object.entries(
-      readSecretsBundleFor(topology, name, secretsDir, filesIn(defaultConfigDir).secrets),
-    ).filter(([file]) => "agent" in values.ports || edgeSecrets.test(file)),
-  );
-  const secrets = Object.fromEntries(
-    files.map(([file, text]) => [file.replaceAll("/", secretSeparator), text]),
-  );
-  return `# Generated from secrets/. Keep it out of version control.\n${stringify({ secrets }, { lineWidth: 0, compat: "yaml-1.1", sortMapEntries: true })}`;
+export async function secretValues(
+  topology: Topology,
+  pods: readonly Pod[],
+  secretsDir: string,
+): Promise<string> {
+  const values: { secrets?: object; hostSecrets?: object } = {};
+  for (const { name, values: pod } of pods) {
+    const files = Object.entries({
+      ...readSecretsBundleFor(topology, name, secretsDir, filesIn(defaultConfigDir).secrets),
+      ...(await issueFirstCertificates(topology, name, secretsDir)),
+    });
+    const secret = Object.fromEntries(
+      files.map(([file, text]) => [file.replaceAll("/", secretSeparator), text]),
+    );
+    if (pod.ownSecret) values.hostSecrets = { ...values.hostSecrets, [name]: secret };
+    else values.secrets = secret;
+  }
+  return `# Generated from secrets/. Keep it out of version control.\n${stringify(values, { lineWidth: 0, compat: "yaml-1.1", sortMapEntries: true })}`;
 }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { readSecretsBundle, writeSecretsBundle } from "../../../src/agent/process/join/secrets-bundle.ts";
+import { readSecretsBundle, writeSecretsBundle } from "../../../src/agent/process/secrets-bundle.ts";
 import { syncSecrets } from "../../../src/cli/container/mounted-secrets.ts";
 import { type MountHistory, observeMount } from "../../../src/cli/container/mounted-topology.ts";
 
@@ -51,7 +51,7 @@ test("a key that was replaced on a volume of 0.4.0 stays until the mount changes
 test("a pod without an agent takes the mounted token, and gives up the CA's key", () => {
   const { mount } = newPod(false);
   mount({ token: "1", "trust__authority.key": "1" });
-  assert.deepEqual(mount({ token: "2" }), { token: "2" });
+  assert.deepEqual(mount({ token: "2", "renewal.key": "2" }), { token: "2" });
 });
 
 test("a topology is applied when the mount changes, unless the cluster has been through it", () => {

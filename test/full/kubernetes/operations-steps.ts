@@ -31,6 +31,8 @@ const tooLarge = [
 const bucket =
   '{ endpoint: "http://10.89.0.1:9000", bucket: archive, region: us-east-1, jurisdiction: home, credentialsFile: /etc/holdfast/secrets/archive-s3 }';
 
+const findCaKeys = "find /etc/holdfast/ /run/holdfast -name *authority.key -o -name etcd-ca.key";
+
 const up = (region: string, ...more: readonly string[]) => helmUpgrade(directory, region, ...more);
 const inPod = (region: string, script: string, container = "holdfast") =>
   kubectl(region, `exec holdfast-${region}-0 -c ${container} -- sh -ec`, script);
@@ -196,6 +198,37 @@ export const operations = (released: string) => ({
     assert.equal(await sql("show work_mem"), "9MB");
   },
 
+  async "the witness gives up its keys, and is still upgraded in its turn"() {
+    await inPod("west", "holdfast security secrets restrict");
+    await run(
+      "sh -c",
+      `kubectl -n west exec holdfast-west-0 -- tar -C /etc/holdfast -c secrets | tar -C ${directory} -x`,
+    );
+    await holdfast("kubernetes", directory);
+    // kubectl has taken over some fields.
+    for (const region of regions) await up(region, "--force-conflicts");
+    await untilHealthy(directory);
+    assert.equal(await podField("north", ".spec.containers[0].image"), "localhost/holdfast:1");
+    assert.equal(await inPod("north", findCaKeys), "");
+  },
+
+  async "the pods apply a new extension once they have mounted it, and PostgreSQL reads no secret"() {
+    await editTopology('[{ name: "shop" }]', "[{ name: shop, extensions: [ltree] }]");
+    for (const region of regions) await up(region);
+    await eventually(
+      "the extension exists",
+      () => sql("select 1 from pg_extension where extname = 'ltree'"),
+      240_000,
+    );
+    const password = `$(sed -n 's/.*"admin": "\\([^"]*\\)".*/\\1/p' /etc/holdfast/secrets/postgres.json)`;
+    const socket = "$(sed -n 5p /var/lib/holdfast/pg-west/postmaster.pid)";
+    const psql = `PGPASSWORD=${password} psql -h "${socket}" -p 7434 -U holdfast postgres -c`;
+    for (const file of ["/etc/holdfast/secrets/token", "/run/holdfast/secrets/token"])
+      await assert.rejects(inPod("west", `${psql} "select length(pg_read_file('${file}'))"`), {
+        stderr: /could not open file .* Permission denied/,
+      });
+  },
+
   async "a point-in-time recovery restores a table, and then everything"() {
     const before = new Date().toISOString();
     await sql("drop table orders");
@@ -235,6 +268,7 @@ export const operations = (released: string) => ({
     for (const region of ["east", "north"]) await up(region);
     await untilHealthy(directory, "pg-west");
     assert.equal(await sql("select count(*) from orders"), "1001");
+    assert.equal(await inPod("north", findCaKeys), "");
     await untilArchived();
   },
 });

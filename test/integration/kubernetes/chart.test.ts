@@ -87,6 +87,13 @@ test("the application's password is only in the private files of regions with a 
   assert.equal(statSync(join(shop, "west.secrets.yaml")).mode & 0o777, 0o600);
 });
 
+test("only regions with a database get a CA's key or the key for topologies", () => {
+  const keys = ["trust__authority.key", "etcd-ca.key", "passwords.key"];
+  const givenTo = (region: string) =>
+    keys.filter((name) => name in parse(read(shop, `${region}.secrets.yaml`)).secrets);
+  assert.deepEqual(regions.map(givenTo), [keys, keys, []]);
+});
+
 test("the witness gets no secret of an archive, whether its path is absolute or relative", async () => {
   const directory = copyOfShop();
   const names = ["archive-s3", "archive.key"];
