@@ -55,7 +55,13 @@ spec:
                 echo "This topology adds a command or library. The pods apply it once every region with a database has mounted it."
                 exit
               fi
-              exec holdfast apply /etc/holdfast/holdfast.yaml --reason "Helm release {{ .Release.Name }} in {{ .Values.region }}"
+              isRollingOut() { holdfast status --json | grep -q '"onItsWay"'; }
+              apply() { holdfast apply /etc/holdfast/holdfast.yaml --reason "Helm release {{ .Release.Name }} in {{ .Values.region }}"; }
+              apply && exit
+              # Another region may have begun to apply the same change.
+              [ $? = 5 ] || exit 1
+              for _ in $(seq 30); do isRollingOut || break; sleep 3; done
+              apply
           volumeMounts:
             - { name: config, mountPath: /run/holdfast, readOnly: true }
             - { name: data, mountPath: /var/lib/holdfast }

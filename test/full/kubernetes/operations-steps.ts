@@ -214,7 +214,7 @@ export const operations = (released: string) => ({
 
   async "the pods apply a new extension once they have mounted it, and PostgreSQL reads no secret"() {
     await editTopology('[{ name: "shop" }]', "[{ name: shop, extensions: [ltree] }]");
-    for (const region of regions) await up(region);
+    for (const region of ["west", "east"]) await up(region);
     await eventually(
       "the extension exists",
       () => sql("select 1 from pg_extension where extname = 'ltree'"),
@@ -270,5 +270,21 @@ export const operations = (released: string) => ({
     assert.equal(await sql("select count(*) from orders"), "1001");
     assert.equal(await inPod("north", findCaKeys), "");
     await untilArchived();
+  },
+
+  async "a pod that has lost either volume joins again"() {
+    for (const [region, volume] of [
+      ["east", "data"],
+      ["north", "etcd"],
+    ] as const) {
+      const pod = `holdfast-${region}-0`;
+      await kubectl(region, `delete pvc/${volume}-${pod} pod/${pod}`);
+      await up(region);
+      await untilHealthy(directory);
+    }
+    await eventually(
+      "etcd has three voters",
+      async () => (await etcdMembers()).match(/, started, .*, false$/gm)?.length === 3,
+    );
   },
 });
