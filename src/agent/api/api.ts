@@ -200,7 +200,7 @@ export function createApi(options: ApiOptions): Api {
     const caller = callerOf(c);
     if (caller?.role !== "agent")
       return refusal("HOLDFAST_REQUEST_PROCESS", "this route needs an agent's certificate");
-    return reply(c, "response", await options.keys.secretsFor(caller.name, body.etcdCertificate));
+    return reply(c, "response", await options.keys.secretsFor(caller.region, body.etcdCertificate));
   });
   const noRollout = () =>
     refusal("HOLDFAST_REQUEST_UNAVAILABLE", "this agent does not support topology rollouts");

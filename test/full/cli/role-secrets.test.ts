@@ -1,7 +1,9 @@
 /** Hosts that `init` and `join` have set up: what the files of a witness or an edge allow, and what works without them having a CA key. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
@@ -91,6 +93,27 @@ test("a witness and an edge cannot administer, and either database host serves t
   assert.equal((await site.try("north", ...addUser)).code, 5);
   await assertStoreWritesIgnored(site);
   await site.run("east", ...addUser);
+  const { token = "" } = await AgentClient.ask(accessTo(site, west.secrets), (client) =>
+    client.breakGlass({ by: "test", why: "a permission test", forMs: 60_000 }),
+  );
+  // The witness verifies an admin's session, and its CLI turns to a database host.
+  const session = join(witness, "session");
+  writeFileSync(session, token);
+  const asAdmin = await holdfast([
+    "people",
+    "remove",
+    "on-call",
+    "--topology",
+    site.files("north").topology,
+    "--token-file",
+    session,
+  ]);
+  assert.equal(asAdmin.code, 0, asAdmin.stderr);
+  assert.deepEqual(
+    [await walStatus(site, "north", "west"), await walStatus(site, "east", "north")],
+    [403, 404],
+  );
+  await assertEdgeRenewsAtStart(site, edge);
   t.diagnostic("refusals: done");
 
   await site.apply("east", (topology) => topology.addAgent("north", "north-b").addAgent("north", "north-c"));
@@ -298,4 +321,40 @@ async function assertExpiredCertificatesRenewed(site: Installation) {
     replaceFile(join(trust, leafFileOf(wanted.identity)), key + certificate);
     await until(() => !needsRenewal(trust, wanted), `${leafFileOf(wanted.identity)} is renewed`);
   }
+}
+
+/** Requests a WAL copy that does not exist, so an admitted agent gets status 404. */
+async function walStatus(site: Installation, from: string, to: string): Promise<number | undefined> {
+  const read = (name: string) => readFileSync(join(site.files(from).secrets, name), "utf8");
+  const pair = read(`trust/agent-${from}.pem`);
+  const headers = { authorization: `Bearer ${read("token").trim()}`, "content-type": "application/json" };
+  const options = {
+    method: "POST",
+    headers,
+    ca: read("trust/authority.pem"),
+    key: pair,
+    cert: pair,
+    agent: false,
+  };
+  const sent = httpsRequest(`https://${site.machines.address(to)}:7400/v1/peer/wal`, options);
+  const [response] = await once(sent.end(JSON.stringify({ copy: "none", from: 0, length: 1 })), "response");
+  return response.resume().statusCode;
+}
+
+/** As a pod with a new volume. It then exits, because its file of client settings is missing. */
+async function assertEdgeRenewsAtStart(site: Installation, secretsDir: string) {
+  const [file, stateDir] = [join(site.home, "edge.yaml"), join(site.home, "edge-state")];
+  writeFileSync(file, running(site).text.replaceAll(site.stateDir("west"), stateDir));
+  const leaf = join(trustDirectoryOf(secretsDir), "edge-edge-east.pem");
+  rmSync(leaf);
+  const { stderr } = await holdfast([
+    "edge",
+    "run",
+    `--topology=${file}`,
+    "--region=east",
+    `--state-dir=${stateDir}`,
+    `--secrets-dir=${secretsDir}`,
+    `--clients=${file}.missing`,
+  ]);
+  assert.ok(existsSync(leaf), stderr);
 }

@@ -1,15 +1,17 @@
 /** A real etcd accepts renewed certificates beside the old ones, so hosts can renew theirs at any time. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { queryEtcdEndpoints } from "../../../../src/adapters/adapters.ts";
+import { createAdminKey, queryEtcdEndpoints, SecretsDirectory } from "../../../../src/adapters/adapters.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
-import { renewEtcdCertificates } from "../../../../src/agent/process/etcd-renewal.ts";
+import { issueEtcdCertificate, renewEtcdCertificates } from "../../../../src/agent/process/etcd-renewal.ts";
 import { checkExpiry } from "../../../../src/agent/process/host-checks/expiry.ts";
+import { createHostKeys } from "../../../../src/agent/process/keys/issuer.ts";
 import {
   etcdTlsSettings,
   makeEtcdAuthority,
@@ -65,4 +67,30 @@ test("etcd's certificates are renewed after five years, and work with the old on
       await exited;
     }
   }
+});
+
+test("a database host extends a witness's own etcd certificate, and no other", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "etcd-renewal-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const agent = { host: "127.0.0.1", port: 7400 };
+  const regions = [
+    { name: "west", agent },
+    { name: "north", role: "witness", agent },
+  ];
+  const topology = { name: "shop", regions, dataStores: [], edges: [] } as unknown as Topology;
+  createAdminKey(directory);
+  await makeEtcdAuthority(directory, topology);
+  const keys = createHostKeys(topology, new SecretsDirectory(directory));
+  const issued = await Promise.all(
+    regions.map(({ name }) => issueEtcdCertificate(directory, topology, name, [])),
+  );
+  t.mock.timers.enable({ apis: ["Date"], now: inYears(6) });
+  const extended = [];
+  for (const files of issued) {
+    const outcome = await keys.secretsFor("north", files["etcd-cert.pem"] ?? "");
+    assert.ok("response" in outcome);
+    const pem = outcome.response.files["etcd-cert.pem"];
+    extended.push(pem && inYears(9) < Date.parse(new X509Certificate(pem).validTo));
+  }
+  assert.deepEqual(extended, [undefined, true]);
 });
