@@ -63,7 +63,11 @@ export function readSecretsBundleFor(
   const hasAgent = hostNamed(topology, host) !== undefined;
   if (hasAgent && !isWitness(topology, host)) return all;
   const named = filesNamedFor(topology, host, [secretsDir, installedDir]);
-  if (!hasAgent) return { ...pickFiles(all, named), ...readEdgeBundle(secretsDir, host) };
+  if (!hasAgent) {
+    // An installation from before 0.4.0 has no renewal keys until it is restricted.
+    const forRenewal = hasPasswordsKey(secretsDir) ? [] : ["trust/authority.key"];
+    return { ...pickFiles(all, [...named, ...forRenewal]), ...readEdgeBundle(secretsDir, host) };
+  }
   const passwords = all[passwordsFile] ?? "";
   const common = { ...pickFiles(all, [...named, ...etcdClientFiles]), ...sharedWithWitnesses(all) };
   if (isRestricted(secretsDir))

@@ -228,3 +228,18 @@ test("a witness deletes an archive key only if a database host has the same one"
     assert.equal(existsSync(keyFile), isKept);
   }
 });
+
+test("an edge pod keeps the CA's key only while its installation has no renewal keys", () => {
+  for (const [hasKey, expected] of [
+    [true, "renewal.key"],
+    [false, "trust/authority.key"],
+  ] as const) {
+    const { folder } = installation(`edge-${hasKey}`, hasKey).west;
+    writeSecretsBundle(folder, { "trust/authority.key": "key of the CA" });
+    const bundle = readSecretsBundleFor(topologyWith("/archive.key"), "region-without-agent", folder);
+    assert.deepEqual(
+      ["renewal.key", "trust/authority.key"].filter((name) => name in bundle),
+      [expected],
+    );
+  }
+});
