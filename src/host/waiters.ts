@@ -1,28 +1,28 @@
-/** Those who wait until something holds. */
+/** A condition variable: callers wait until a predicate is true, or until a timeout. */
 import type { SpanMs } from "../core/model/time.ts";
 
 export class Waiters {
-  readonly #looks = new Set<() => void>();
+  readonly #checks = new Set<() => void>();
 
-  /** To be called after each change on which it depends. */
-  look(): void {
-    if (this.#looks.size > 0) for (const look of this.#looks) look();
+  /** Checks all predicates again. Call it after each change that may affect one. */
+  notify(): void {
+    if (this.#checks.size > 0) for (const check of this.#checks) check();
   }
 
-  /** Resolves when `holds`, or after `withinMs`. */
-  until(holds: () => boolean, withinMs: SpanMs): Promise<void> {
-    if (holds() || withinMs <= 0) return Promise.resolve();
+  /** Resolves when `predicate` is true, or after `withinMs`. */
+  until(predicate: () => boolean, withinMs: SpanMs): Promise<void> {
+    if (predicate() || withinMs <= 0) return Promise.resolve();
     return new Promise((resolve) => {
       const settle = (): void => {
         clearTimeout(timer);
-        this.#looks.delete(look);
+        this.#checks.delete(check);
         resolve();
       };
-      const look = (): void => {
-        if (holds()) settle();
+      const check = (): void => {
+        if (predicate()) settle();
       };
       const timer = setTimeout(settle, withinMs);
-      this.#looks.add(look);
+      this.#checks.add(check);
     });
   }
 }

@@ -6,7 +6,7 @@ import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
 import type { MoveTerms, NextPrimary, SessionInfo } from "../core/model/session.ts";
 import type { InstantMs } from "../core/model/time.ts";
-import type { Abilities, GateMode, PlaneInspection, TrafficCounts } from "../core/model/traffic/plane.ts";
+import type { Capabilities, GateMode, PlaneInspection, TrafficCounts } from "../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../core/model/traffic/traffic-failover.ts";
 
 export type ApplyOutcome =
@@ -19,7 +19,7 @@ export type ApplyOutcome =
 
 export interface Router {
   /** Features of a routing table that the data plane supports. */
-  readonly abilities: Abilities;
+  readonly abilities: Capabilities;
   apply(table: SignedTable, signal: AbortSignal): Promise<ApplyOutcome>;
   /** The table that the data plane uses; null: none yet. */
   current(signal: AbortSignal): Promise<SignedTable | null>;

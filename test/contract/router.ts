@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { suite, test } from "node:test";
 import type { RoutingTable, SignedTable } from "../../src/core/model/routing.ts";
-import { abilityNames } from "../../src/core/model/traffic/plane.ts";
+import { capabilityNames } from "../../src/core/model/traffic/plane.ts";
 import { signTable } from "../../src/edge/table/signature.ts";
 import type { Router } from "../../src/ports/router.ts";
 import { until } from "../edge/parts/edges.ts";
@@ -73,7 +73,7 @@ export function routerContract(
     });
 
     inCase("it answers for every ability that a table can ask for", async ({ router }) => {
-      assert.deepEqual(Object.keys(router.abilities), [...abilityNames]);
+      assert.deepEqual(Object.keys(router.abilities), [...capabilityNames]);
       for (const [name, { how }] of Object.entries(router.abilities)) assert.ok(how.length > 10, name);
     });
 

@@ -5,7 +5,12 @@ import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { SignedTable } from "../../core/model/routing.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { MoveTerms } from "../../core/model/session.ts";
-import type { Abilities, PlaneInspection, TableMark, TrafficCounts } from "../../core/model/traffic/plane.ts";
+import type {
+  Capabilities,
+  PlaneInspection,
+  TableMark,
+  TrafficCounts,
+} from "../../core/model/traffic/plane.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { firstVersion, type VersionInfo } from "../../core/model/version.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -14,7 +19,7 @@ import { countsIn } from "./counts.ts";
 
 const yes = (how: string) => ({ can: "yes", how }) as const;
 
-const abilities: Abilities = {
+const abilities: Capabilities = {
   shift: yes("applies a table to new requests as soon as it is on disk"),
   restart: yes("starts with its last table, even if no agent runs"),
   fence: yes("terminates requests and sessions in a fenced or forbidden region"),

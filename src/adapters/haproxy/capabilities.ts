@@ -1,11 +1,11 @@
 /** What HAProxy, with the configuration from `layout.ts`, can do of a routing table, and what happens instead of the rest. */
-import type { Abilities } from "../../core/model/traffic/plane.ts";
+import type { Capabilities } from "../../core/model/traffic/plane.ts";
 
 const yes = (how: string) => ({ can: "yes", how }) as const;
 const partly = (how: string) => ({ can: "partly", how }) as const;
 const no = (how: string) => ({ can: "no", how }) as const;
 
-export const haproxyCapabilities: Abilities = {
+export const haproxyCapabilities: Capabilities = {
   shift: yes("through the runtime socket, without a reload"),
   restart: yes("starts with its last map and server states"),
   fence: yes("sessions to a fenced or forbidden region are closed"),

@@ -16,7 +16,7 @@ import dns from "node:dns";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
-import type { Abilities, PlaneInspection } from "../../core/model/traffic/plane.ts";
+import type { Capabilities, PlaneInspection } from "../../core/model/traffic/plane.ts";
 import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
@@ -51,7 +51,7 @@ const resolveWithinMs = 500;
 const followWithinMs = 5000;
 
 export class HaproxyRouter implements Router {
-  readonly abilities: Abilities = haproxyCapabilities;
+  readonly abilities: Capabilities = haproxyCapabilities;
   readonly #layout: HaproxyLayout;
   readonly #rules: TableRules;
   readonly #socket: RuntimeSocket;

@@ -11,7 +11,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
 import { type HttpRoute, type Routed, routesInOrder } from "../../core/model/traffic/routes.ts";
-import { answerWithinMs } from "../../core/model/traffic/rules.ts";
+import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { localHost } from "../../host/network/nat.ts";
 
@@ -153,7 +153,7 @@ function backendText(layout: HaproxyLayout, service: ServiceLayout): string {
   const health = (service.checks?.path ?? service.targets[0]?.healthPath ?? "/").replace(/[#'"\\]/g, "\\$&");
   const first = `str(first/${service.name}),map(${mapPathOf(layout)},none)`;
   return `backend ${backendOf(service.name)}
-  timeout server ${Math.ceil(answerWithinMs(service))}ms
+  timeout server ${Math.ceil(responseTimeoutOf(service))}ms
   timeout check ${checkWithinMs(service)}ms
   http-request set-timeout server 1h if { req.hdr(accept) -m sub -i text/event-stream }
   balance roundrobin

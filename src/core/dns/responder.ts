@@ -48,9 +48,9 @@ export interface QuerySource {
 }
 
 /** Answers that are kept: some 300 bytes each. */
-const keptMax = 50_000;
+const cachedMax = 50_000;
 
-interface Kept {
+interface CachedResponse {
   readonly answer: string;
   /** For who has had too many. */
   readonly truncate: string;
@@ -64,9 +64,9 @@ export class Responder {
   /** By what is asked, in lower case; behind it whether signatures are wanted. */
   #bodies = new Map<string, Body>();
   /** Whole messages over UDP, and what is answered, both without their number. */
-  #messages = new Map<string, Kept>();
+  #messages = new Map<string, CachedResponse>();
   /** Answers by their codes, as counted so far. */
-  readonly told = { answered: 0, refused: 0, malformed: 0, limited: 0 };
+  readonly counts = { answered: 0, refused: 0, malformed: 0, limited: 0 };
 
   constructor(options: ResponderOptions) {
     this.#options = options;
@@ -89,40 +89,41 @@ export class Responder {
   }
 
   /** null: silence is the best answer. */
-  answer(message: string, asker: QuerySource): string | null {
-    const kept = asker.isTcp ? undefined : this.#messages.get(message.slice(2));
-    if (kept !== undefined) {
-      const admission = this.#admit(asker, null);
-      if (admission === "answer") this.told.answered++;
-      return admission === "drop" ? null : message.slice(0, 2) + kept[admission];
+  answer(message: string, source: QuerySource): string | null {
+    const cached = source.isTcp ? undefined : this.#messages.get(message.slice(2));
+    if (cached !== undefined) {
+      const admission = this.#admit(source, null);
+      if (admission === "answer") this.counts.answered++;
+      return admission === "drop" ? null : message.slice(0, 2) + cached[admission];
     }
     const reading = readQuery(message);
     if (reading.kind === "silence") return null;
     if (reading.kind === "error") {
-      this.told.malformed++;
-      return this.#admit(asker, null) === "answer" ? errorTo(message, reading.code) : null;
+      this.counts.malformed++;
+      return this.#admit(source, null) === "answer" ? errorTo(message, reading.code) : null;
     }
     const { query } = reading;
-    const answer = () => this.#answerQuery(message, query, asker);
-    return query.tsig ? this.#options.answerSigned(message, query, asker.nowSeconds, answer) : answer();
+    const answer = () => this.#answerQuery(message, query, source);
+    return query.tsig ? this.#options.answerSigned(message, query, source.nowSeconds, answer) : answer();
   }
 
-  #answerQuery(message: string, query: Query, asker: QuerySource): string | null {
+  #answerQuery(message: string, query: Query, source: QuerySource): string | null {
     const { edns } = query;
     if (edns === null) {
-      const admission = this.#admit(asker, null);
+      const admission = this.#admit(source, null);
       if (admission === "drop") return null;
       if (admission === "truncate") return write(query, truncated, 512, "");
-      const { body, isKept } = this.#bodyFor(query, asker, false);
-      const told = write(query, body, asker.isTcp ? 65_535 : 512, "");
-      if (isKept && !query.tsig && !asker.isTcp) this.#keep(message, told, write(query, truncated, 512, ""));
-      return told;
+      const { body, isCached } = this.#bodyFor(query, source, false);
+      const response = write(query, body, source.isTcp ? 65_535 : 512, "");
+      if (isCached && !query.tsig && !source.isTcp)
+        this.#keep(message, response, write(query, truncated, 512, ""));
+      return response;
     }
     const { seal, name } = this.#options;
-    const cookie = readCookie(edns.options, asker.address, asker.nowSeconds, seal);
-    const admission = this.#admit(asker, cookie);
+    const cookie = readCookie(edns.options, source.address, source.nowSeconds, seal);
+    const admission = this.#admit(source, cookie);
     if (admission === "drop") return null;
-    const limit = asker.isTcp ? 65_535 : udpBytesFor(edns.udpBytes);
+    const limit = source.isTcp ? 65_535 : udpBytesFor(edns.udpBytes);
     const options = (cookie.kind === "shown" ? cookie.option : "") + writeServerName(edns.options, name);
     const end = (code: number, more = "") => writeEdns(udpMaxBytes, code, edns.wantsProofs, options + more);
     if (0 < edns.version) return write(query, empty(0), limit, end(codes.badVersion));
@@ -131,60 +132,60 @@ export class Responder {
       return write(query, empty(codes.malformed), limit, end(0));
     if (admission === "truncate") return write(query, truncated, limit, end(0));
     const client = subnet !== null && subnet.bits > 0 ? subnet : null;
-    const { body, scopeBits, isKept } = this.#bodyFor(query, asker, edns.wantsProofs, client);
+    const { body, scopeBits, isCached } = this.#bodyFor(query, source, edns.wantsProofs, client);
     const scope = subnet ? writeSubnet(subnet.value, client ? scopeBits : 0) : "";
-    const told = write(query, body, limit, end(0, scope));
-    if (isKept && !query.tsig && !asker.isTcp && edns.options.length === 0)
-      this.#keep(message, told, write(query, truncated, limit, end(0)));
-    return told;
+    const response = write(query, body, limit, end(0, scope));
+    if (isCached && !query.tsig && !source.isTcp && edns.options.length === 0)
+      this.#keep(message, response, write(query, truncated, limit, end(0)));
+    return response;
   }
 
   #keep(message: string, answer: string, truncate: string): void {
-    if (keptMax <= this.#messages.size) this.#messages.clear();
+    if (cachedMax <= this.#messages.size) this.#messages.clear();
     this.#messages.set(message.slice(2), { answer: answer.slice(2), truncate: truncate.slice(2) });
   }
 
   #admit({ isTcp, address, now }: QuerySource, cookie: Cookie | null) {
     if (isTcp || (cookie?.kind === "shown" && cookie.isOurs)) return "answer";
     const admission = this.#limit.admit(address, now);
-    if (admission !== "answer") this.told.limited++;
+    if (admission !== "answer") this.counts.limited++;
     return admission;
   }
 
   #bodyFor(
     { asked, question }: Query,
-    asker: QuerySource,
+    source: QuerySource,
     withProofs: boolean,
     client: { readonly address: string; readonly bits: number } | null = null,
-  ): { body: Body; scopeBits: number; isKept?: boolean } {
+  ): { body: Body; scopeBits: number; isCached?: boolean } {
     const key = lowerCase(asked) + (withProofs ? "+" : "-");
-    const kept = this.#bodies.get(key);
-    if (kept !== undefined) {
-      this.told.answered++;
-      return { body: kept, scopeBits: 0, isKept: true };
+    const cached = this.#bodies.get(key);
+    if (cached !== undefined) {
+      this.counts.answered++;
+      return { body: cached, scopeBits: 0, isCached: true };
     }
     const views = question.class === 1 ? this.zoneOf(question.name) : undefined;
     if (!views) {
-      this.told.refused++;
+      this.counts.refused++;
       // "Ask another server": a zone of which nothing is known is not an empty one.
       return { body: empty(views === null ? codes.failed : codes.refused), scopeBits: 0 };
     }
     const { type, name } = question;
-    this.told.answered++;
+    this.counts.answered++;
     // Zones are fetched by those who may, over TCP: `transfer.ts`.
     if (type === types.AXFR || type === types.IXFR) return { body: empty(codes.refused), scopeBits: 0 };
-    if (type === types.ANY && !asker.isTcp) return { body: truncated, scopeBits: 0 };
-    const sight: ScopedView = views.common
+    if (type === types.ANY && !source.isTcp) return { body: truncated, scopeBits: 0 };
+    const view: ScopedView = views.common
       ? { zone: views.common, scopeBits: 0 }
-      : views.see(client ?? { address: asker.address, bits: 128 });
-    const answer = answerFrom(sight.zone, name, type, withProofs);
+      : views.see(client ?? { address: source.address, bits: 128 });
+    const answer = answerFrom(view.zone, name, type, withProofs);
     const body = bodyOf(answer, name, withProofs);
     // Names that are not there are without number.
     if (views.common && answer.code === "found" && type !== types.ANY) {
-      if (keptMax <= this.#bodies.size) this.#bodies.clear();
+      if (cachedMax <= this.#bodies.size) this.#bodies.clear();
       this.#bodies.set(key, body);
     }
-    return { body, scopeBits: sight.scopeBits };
+    return { body, scopeBits: view.scopeBits };
   }
 }
 

@@ -10,7 +10,7 @@ import type { RegionName } from "../model/id.ts";
 import type { Scope } from "../model/scope.ts";
 import type { Service } from "../model/topology.ts";
 import { shortage } from "../model/traffic/capacity.ts";
-import { activeDrain, activeTrial, type Drain, keptShare, type Trial } from "../model/traffic/drain.ts";
+import { activeDrain, activeTrial, type Drain, type Trial, undrainedShare } from "../model/traffic/drain.ts";
 import type { AgentState } from "./state.ts";
 
 type DrainFacts = Pick<AgentState, "topology" | "routing" | "drains">;
@@ -98,7 +98,8 @@ function leavesNoRegion(service: Service, others: readonly Drain[], drain: Drain
     ({ region, weight }) => region !== drain.region && weight > 0 && service.allow.includes(region),
   );
   return (
-    remaining.length > 0 && remaining.every(({ region }) => keptShare(others, service.name, region) === 0)
+    remaining.length > 0 &&
+    remaining.every(({ region }) => undrainedShare(others, service.name, region) === 0)
   );
 }
 
@@ -109,7 +110,7 @@ function shortageWith(state: DrainFacts, drains: readonly Drain[]) {
   for (const service of services) {
     const shares = service.endpoints
       .filter(({ region }) => service.allow.includes(region) && isReachable(state, service, region))
-      .map(({ region }) => ({ region, kept: keptShare(drains, service.name, region) }));
+      .map(({ region }) => ({ region, kept: undrainedShare(drains, service.name, region) }));
     const steps = [...new Set(shares.map((share) => share.kept))].sort((a, b) => a - b);
     let previousShare = 0;
     for (const [index, retained] of steps.entries()) {
@@ -133,5 +134,5 @@ function shortageWith(state: DrainFacts, drains: readonly Drain[]) {
 function isReachable(state: DrainFacts, service: Service, region: RegionName): boolean {
   const { table } = state.routing.signed ?? {};
   const isListed = table?.services[service.name]?.targets.some((target) => target.region === region) ?? true;
-  return isListed || keptShare(drainsOf(state), service.name, region) === 0;
+  return isListed || undrainedShare(drainsOf(state), service.name, region) === 0;
 }

@@ -19,8 +19,8 @@ import type {
 } from "../model/routing.ts";
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
-import { type Drain, drainName, keptShare, type Trial } from "../model/traffic/drain.ts";
-import { answerWithinMs } from "../model/traffic/rules.ts";
+import { type Drain, drainName, type Trial, undrainedShare } from "../model/traffic/drain.ts";
+import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
@@ -129,7 +129,11 @@ export function compileTable(request: CompileArguments): RoutingTable {
 function withLongerHold({ rules, dataStores }: Service, { stores }: RoutingFacts): Service["rules"] {
   const holdMs = Math.max(0, ...dataStores.map((name) => stores[name]?.holdMs ?? 0));
   if (holdMs === 0 || rules.holdMaxMs === 0) return rules;
-  return { ...rules, holdMaxMs: rules.holdMaxMs + holdMs, answerTimeoutMs: answerWithinMs(rules) + holdMs };
+  return {
+    ...rules,
+    holdMaxMs: rules.holdMaxMs + holdMs,
+    answerTimeoutMs: responseTimeoutOf(rules) + holdMs,
+  };
 }
 
 /** In mode `observe` edges send no request to another region for a comparison. */
@@ -229,7 +233,7 @@ function isWellAsEver(
   const { drains = [], trials = [] } = facts;
   const isDrainedInPart =
     route.targets.some(({ keeps, version }) => keeps !== undefined || version !== undefined) ||
-    endpoints.some(({ region }) => regions[region] !== "drained" && keptShare(drains, name, region) < 1);
+    endpoints.some(({ region }) => regions[region] !== "drained" && undrainedShare(drains, name, region) < 1);
   const isOrdered =
     levels !== undefined || facts.levels?.[name] !== undefined || facts.modes[name] !== undefined;
   return (
@@ -267,7 +271,7 @@ function serviceRoute(
     service,
     drainTargets(service, listed, drained, regions),
     facts.trials ?? [],
-    (name) => servesLess(regions[name], health[name], keptShare(drained.drains, service.name, name)),
+    (name) => servesLess(regions[name], health[name], undrainedShare(drained.drains, service.name, name)),
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
   const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);

@@ -197,6 +197,6 @@ function newUsual({ usualMs, learnt }: ConcurrencyLimit, meanMs: SpanMs): SpanMs
  */
 const shares: Readonly<Record<Priority, number>> = { critical: 1, standard: 0.9, sheddable: 0.7 };
 
-export function mayEnter(limit: number, inFlight: number, priority: Priority): boolean {
+export function isWithinLimit(limit: number, inFlight: number, priority: Priority): boolean {
   return inFlight < Math.max(1, Math.floor(limit * shares[priority]));
 }

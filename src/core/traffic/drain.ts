@@ -8,7 +8,7 @@
 import type { RegionName } from "../model/id.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service, Topology } from "../model/topology.ts";
-import { type Drain, keptShare } from "../model/traffic/drain.ts";
+import { type Drain, undrainedShare } from "../model/traffic/drain.ts";
 import { mayServe } from "./choose.ts";
 
 export interface DrainFacts {
@@ -48,7 +48,7 @@ export function drainTargets(
   if (facts.drains.length === 0) return targets;
   return targets.flatMap((target) => {
     if (states[target.region] === "drained") return [target];
-    const keeps = keptShare(facts.drains, service.name, target.region);
+    const keeps = undrainedShare(facts.drains, service.name, target.region);
     if (keeps === 1) return [target];
     if (0 < keeps) return [{ ...target, keeps }];
     return needs(service, target.region, facts) ? [target] : [];
@@ -64,7 +64,9 @@ export function needs(service: Service, region: RegionName, facts: DrainFacts): 
   const isNeededAmong = (allowed: readonly RegionName[]) => {
     const able = usable.filter((name) => service.allow.includes(name) && allowed.includes(name));
     if (!able.includes(region)) return false;
-    const others = able.filter((name) => name !== region && keptShare(facts.drains, service.name, name) > 0);
+    const others = able.filter(
+      (name) => name !== region && undrainedShare(facts.drains, service.name, name) > 0,
+    );
     return others.length === 0 || (isUp(region) && !others.some(isUp));
   };
   const limits = service.traffic?.sovereignty?.limits ?? [];

@@ -85,9 +85,9 @@ function lifetimeOf(facts: FreshnessFacts, wallNow: WallMs): SpanMs | null {
 
 /** Section 4.2.3. An unreadable age counts as infinite. */
 function ageOf({ age, date }: FreshnessFacts, wallNow: WallMs): SpanMs {
-  const told = age.length === 0 ? 0 : age.length === 1 ? seconds(age[0]) : null;
-  if (told === null) return Number.POSITIVE_INFINITY;
-  return Math.max(told, wallNow - (only(date) ?? wallNow), 0);
+  const headerAgeMs = age.length === 0 ? 0 : age.length === 1 ? seconds(age[0]) : null;
+  if (headerAgeMs === null) return Number.POSITIVE_INFINITY;
+  return Math.max(headerAgeMs, wallNow - (only(date) ?? wallNow), 0);
 }
 
 export type Reuse =

@@ -25,9 +25,9 @@ interface Pauses {
 }
 
 /** Ten checks per second: a change of primary without a new table is noticed after 50 ms on average. */
-const looking: Pauses = { firstMs: 5, longestMs: 100 };
+const pollingPauses: Pauses = { firstMs: 5, longestMs: 100 };
 /** Hundreds of requests with ten useless checks per second each would take CPU time from requests that can continue. */
-const told: Pauses = { firstMs: 50, longestMs: 1000 };
+const fallbackPauses: Pauses = { firstMs: 50, longestMs: 1000 };
 
 /** Pauses of 5, 10, 20, 40, 80, 100, 100, ... milliseconds, or ten times as long if an event wakes the request. A new table ends a pause. */
 export function decideHold(rules: ServiceRules, facts: HoldFacts): HoldDecision {
@@ -35,7 +35,7 @@ export function decideHold(rules: ServiceRules, facts: HoldFacts): HoldDecision 
     return { kind: "give-up", because: `${facts.held} requests are held already` };
   const leftMs = facts.arrivedAt + rules.holdMaxMs - facts.now;
   if (leftMs <= 0) return { kind: "give-up", because: `held for ${rules.holdMaxMs} ms` };
-  const { firstMs, longestMs } = facts.isWokenByEvent ? told : looking;
+  const { firstMs, longestMs } = facts.isWokenByEvent ? fallbackPauses : pollingPauses;
   const backoffMs = Math.min(longestMs, firstMs * 2 ** Math.min(facts.pauses, 10));
   return { kind: "wait", pauseMs: Math.min(backoffMs, leftMs) };
 }

@@ -15,7 +15,7 @@ import { type SpillRules, spread } from "./spill.ts";
 import { shareWithTrials } from "./trial.ts";
 
 export interface Candidate<T> {
-  readonly who: T;
+  readonly upstream: T;
   readonly target: Target;
   readonly state: RegionState;
   /** Hash of `region` and `url`, so that all edges agree. */
@@ -30,7 +30,7 @@ export interface Candidate<T> {
 interface Level<T> {
   /** Sum of the loads of this level and those before it. */
   readonly upTo: number;
-  readonly who: readonly T[];
+  readonly upstreams: readonly T[];
   /** Running sums of the weights. */
   readonly weightsUpTo: Float64Array;
 }
@@ -53,7 +53,7 @@ export interface ArrangeRules extends SpillRules {
 }
 
 /** The default: the first region takes all requests while half of its upstreams are healthy, so that restarting one of two moves none. */
-export const plainArrangement: ArrangeRules = {
+export const defaultArrangeRules: ArrangeRules = {
   regions: "local-first",
   overprovisioning: 2,
   panicBelow: 0,
@@ -65,7 +65,9 @@ export function arrange<T>(all: readonly Candidate<T>[], rules: ArrangeRules): A
   const healthy = candidates.filter(({ isEjected }) => !isEjected);
   // A preferred standby region comes first, but takes no key away from an active one.
   const best = healthy.some(({ state }) => state === "active") ? "active" : healthy[0]?.state;
-  const ordered = [...healthy, ...candidates.filter(({ isEjected }) => isEjected)].map(({ who }) => who);
+  const ordered = [...healthy, ...candidates.filter(({ isEjected }) => isEjected)].map(
+    ({ upstream }) => upstream,
+  );
   return {
     ordered,
     spill: healthy.length > 0 ? ordered.slice(0, healthy.length) : ordered,
@@ -107,7 +109,7 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: ArrangeRules): 
       weight += weightOf(each);
       return weight;
     });
-    return [{ upTo, who: drawn.map(({ who }) => who), weightsUpTo }];
+    return [{ upTo, upstreams: drawn.map(({ upstream }) => upstream), weightsUpTo }];
   });
 }
 
@@ -130,28 +132,28 @@ function sum(values: readonly number[]): number {
 export type RandomSource = () => number;
 
 /** null: there is no upstream. */
-export function draw<T>({ levels }: Arrangement<T>, chance: RandomSource): T | null {
-  const level = drawLevel(levels, chance);
-  return level === null ? null : drawFrom(level, chance);
+export function draw<T>({ levels }: Arrangement<T>, random: RandomSource): T | null {
+  const level = drawLevel(levels, random);
+  return level === null ? null : drawFrom(level, random);
 }
 
 /** PLACE-3. Draws two upstreams by weight and takes the cheaper one, so that requests do not all go to the fastest. */
 export function drawCheaper<T>(
   { levels }: Arrangement<T>,
-  chance: RandomSource,
-  cost: (who: T) => number,
+  random: RandomSource,
+  cost: (upstream: T) => number,
 ): T | null {
-  const level = drawLevel(levels, chance);
+  const level = drawLevel(levels, random);
   if (level === null) return null;
-  const one = drawFrom(level, chance);
-  const other = drawFrom(level, chance);
+  const one = drawFrom(level, random);
+  const other = drawFrom(level, random);
   return one !== other && cost(other) < cost(one) ? other : one;
 }
 
-function drawLevel<T>(levels: readonly Level<T>[], chance: RandomSource): Level<T> | null {
+function drawLevel<T>(levels: readonly Level<T>[], random: RandomSource): Level<T> | null {
   const { length } = levels;
   if (length <= 1) return levels[0] ?? null;
-  const point = chance();
+  const point = random();
   for (let at = 0; at < length - 1; at++) {
     const level = levels[at] as Level<T>;
     if (point < level.upTo) return level;
@@ -159,24 +161,28 @@ function drawLevel<T>(levels: readonly Level<T>[], chance: RandomSource): Level<
   return levels[length - 1] as Level<T>;
 }
 
-function drawFrom<T>({ who, weightsUpTo }: Level<T>, chance: RandomSource): T {
-  const last = who.length - 1;
-  if (last === 0) return who[0] as T;
-  const point = chance() * (weightsUpTo[last] as number);
-  for (let at = 0; at < last; at++) if (point < (weightsUpTo[at] as number)) return who[at] as T;
-  return who[last] as T;
+function drawFrom<T>({ upstreams, weightsUpTo }: Level<T>, random: RandomSource): T {
+  const last = upstreams.length - 1;
+  if (last === 0) return upstreams[0] as T;
+  const point = random() * (weightsUpTo[last] as number);
+  for (let at = 0; at < last; at++) if (point < (weightsUpTo[at] as number)) return upstreams[at] as T;
+  return upstreams[last] as T;
 }
 
-/** The upstream of a key among those that `may` take it; null: none. */
-export function ownerOf<T>({ keyed }: Arrangement<T>, keyHash: number, may: (who: T) => boolean): T | null {
+/** The eligible upstream that a key hashes to, or null if none is eligible. */
+export function ownerOf<T>(
+  { keyed }: Arrangement<T>,
+  keyHash: number,
+  isEligible: (upstream: T) => boolean,
+): T | null {
   let owner: T | null = null;
   let best = Number.POSITIVE_INFINITY;
-  for (const { who, hash, target } of keyed) {
-    if (!may(who)) continue;
+  for (const { upstream, hash, target } of keyed) {
+    if (!isEligible(upstream)) continue;
     const drawn = drawOf(keyHash, hash, weightFor(target));
     if (best <= drawn) continue;
     best = drawn;
-    owner = who;
+    owner = upstream;
   }
   return owner;
 }

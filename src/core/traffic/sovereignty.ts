@@ -7,7 +7,7 @@
  */
 import type { RegionName } from "../model/id.ts";
 import { inNetwork, parseNetwork } from "../model/traffic/network.ts";
-import type { RequestMark, RequestSovereignty } from "../model/traffic/traffic.ts";
+import type { RequestMatcher, RequestSovereignty } from "../model/traffic/traffic.ts";
 
 export type AllowedRegions = ReadonlySet<RegionName>;
 
@@ -57,7 +57,7 @@ function meet(one: AllowedRegions, other: AllowedRegions): AllowedRegions {
   return new Set([...one].filter((region) => other.has(region)));
 }
 
-function matcherOf(mark: RequestMark): (request: RequestAttributes) => boolean {
+function matcherOf(mark: RequestMatcher): (request: RequestAttributes) => boolean {
   switch (mark.kind) {
     case "header": {
       const name = fieldName(mark.name);

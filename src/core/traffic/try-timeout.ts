@@ -6,7 +6,7 @@
  */
 
 import type { SpanMs } from "../model/time.ts";
-import { answerWithinMs, type ServiceRules } from "../model/traffic/rules.ts";
+import { responseTimeoutOf, type ServiceRules } from "../model/traffic/rules.ts";
 
 /** Long polls are recognized at the first look, and should not keep others waiting until then. */
 const checkEveryMaxMs: SpanMs = 1000;
@@ -58,7 +58,7 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   const everyMs = progressCheckEveryMs(rules);
   if (!isOverdue(rules, quietMs))
     return { kind: "wait", forMs: Math.min(everyMs, rules.tryTimeoutMs - quietMs) };
-  const mostMs = answerWithinMs(rules);
+  const mostMs = responseTimeoutOf(rules);
   if (mostMs <= quietMs) return { kind: "too-slow", afterMs: mostMs };
   const forMs = Math.min(everyMs, mostMs - quietMs);
   // An abandoned try would complete too: it occupies a worker, and may consume a one-time message.

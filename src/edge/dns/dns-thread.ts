@@ -66,7 +66,7 @@ function rebuildZones(): void {
 }
 
 function reportState(): void {
-  send({ kind: "state", counts: { ...responder.told }, zones: zones.map(({ state }) => state) });
+  send({ kind: "state", counts: { ...responder.counts }, zones: zones.map(({ state }) => state) });
 }
 
 function refresh(): void {

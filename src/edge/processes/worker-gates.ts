@@ -66,7 +66,7 @@ export class WorkerGates {
 
   #siblings(member: MemberName): GateSiblings {
     return {
-      share: (news) => this.#send({ kind: "gate-news", member, news }),
+      share: (update) => this.#send({ kind: "gate-update", member, update }),
       redirect: (request) => this.#redirect(member, request),
     };
   }

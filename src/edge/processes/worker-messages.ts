@@ -18,7 +18,7 @@ export interface SequencedTable {
   /** The signed table as it arrived. */
   readonly bytes: Uint8Array;
   /** Sequence number, starting at 1. A newer table has a higher number. */
-  readonly order: number;
+  readonly sequence: number;
 }
 
 /** A worker handles these one after the other. */
@@ -32,10 +32,10 @@ export type ToWorker =
     }
   | ({ readonly kind: "table" } & SequencedTable)
   /** Requests a `WorkerReport`. */
-  | { readonly kind: "tell"; readonly id: number }
+  | { readonly kind: "get-report"; readonly id: number }
   | { readonly kind: "reload"; readonly id: number }
   /** Service -> requests per second that the other workers are offered. */
-  | { readonly kind: "beside"; readonly offered: Readonly<Record<string, number>> }
+  | { readonly kind: "sibling-load"; readonly offered: Readonly<Record<string, number>> }
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "changed"; readonly keys: readonly string[] }
   /** `expected` is null when no new primary is expected any more. */
@@ -84,7 +84,7 @@ export type CancelMessage =
 
 /** Messages that the main process relays to the other workers. */
 export type ToSiblings =
-  | { readonly kind: "gate-news"; readonly member: string; readonly news: GateUpdate }
+  | { readonly kind: "gate-update"; readonly member: string; readonly update: GateUpdate }
   /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {
       readonly kind: "find-session";
@@ -106,10 +106,10 @@ export type FromWorker =
   | { readonly kind: "listening"; readonly addresses: ServingAddresses }
   /** The worker cannot start, and exits. */
   | { readonly kind: "failed"; readonly error: WorkerFailure }
-  /** The worker has applied the table with the sequence number `order`. */
-  | { readonly kind: "goes-by"; readonly order: number }
+  /** The worker has applied the table with this sequence number. */
+  | { readonly kind: "table-applied"; readonly sequence: number }
   /** The worker's report. `id` identifies the request for it; null for a periodic report. */
-  | { readonly kind: "told"; readonly id: number | null; readonly told: WorkerReport }
+  | { readonly kind: "report"; readonly id: number | null; readonly report: WorkerReport }
   | { readonly kind: "reloaded"; readonly id: number }
   /** The worker's requests per second, by service. */
   | { readonly kind: "offered"; readonly offered: Readonly<Record<string, number>> }

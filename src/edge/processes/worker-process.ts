@@ -96,7 +96,7 @@ export class WorkerProcess {
   }
 
   /** Requests a report (`tell`) or a reload. Resolves when the worker has responded, or after `timeoutMs`. */
-  async request(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
+  async request(kind: "get-report" | "reload", timeoutMs: number): Promise<void> {
     if (this.isListening) await this.#request((id) => ({ kind, id }), timeoutMs);
   }
 
@@ -156,11 +156,11 @@ export class WorkerProcess {
       case "failed":
         this.failure = message.error;
         return;
-      case "goes-by":
-        this.tableSequence = message.order;
+      case "table-applied":
+        this.tableSequence = message.sequence;
         return owner.tableApplied(this);
-      case "told":
-        this.lastReport = message.told;
+      case "report":
+        this.lastReport = message.report;
         if (message.id !== null) this.#pendingRequests.get(message.id)?.();
         return;
       case "reloaded":
@@ -168,7 +168,7 @@ export class WorkerProcess {
         return;
       case "result":
         return this.#pendingRequests.get(message.id)?.(message.value);
-      case "gate-news":
+      case "gate-update":
       case "find-session":
         return owner.relayToSiblings(this, message);
       case "offered":

@@ -73,12 +73,12 @@ async function handleMessage(message: ToWorker): Promise<void> {
     case "table":
       return applyTable(message);
     // The main process requests a report.
-    case "tell":
-      return send({ kind: "told", id: message.id, told: createReport() });
+    case "get-report":
+      return send({ kind: "report", id: message.id, report: createReport() });
     case "reload":
       await Promise.all([serving?.reload(), sqlTls?.reload()]);
       return send({ kind: "reloaded", id: message.id });
-    case "beside":
+    case "sibling-load":
       if (serving) serving.levels.otherWorkersRps = message.offered;
       return;
     case "changed":
@@ -143,20 +143,20 @@ async function begin({ config, part, table }: ToWorker & { kind: "begin" }): Pro
     send({ kind: "failed", error: { name, message } }, () => process.exit(1));
     return;
   }
-  setInterval(() => send({ kind: "told", id: null, told: createReport() }), reportEveryMs).unref();
+  setInterval(() => send({ kind: "report", id: null, report: createReport() }), reportEveryMs).unref();
   setInterval(() => {
     if (serving) send({ kind: "offered", offered: serving.levels.offered });
   }, loadReportEveryMs).unref();
 }
 
-async function applyTable({ bytes, order: sequence }: SequencedTable): Promise<void> {
+async function applyTable({ bytes, sequence }: SequencedTable): Promise<void> {
   const loaded = await tableLoader.read(bytes);
   if (loaded.kind === "malformed")
     throw new Error(`the first process sent an invalid table: ${loaded.because}`);
   loaded.adopt();
   serving?.follow(loaded.signed.table);
   // Confirms that this worker now uses the table.
-  send({ kind: "goes-by", order: sequence });
+  send({ kind: "table-applied", sequence });
 }
 
 function createReport(): WorkerReport {
@@ -168,7 +168,7 @@ async function shutDown(): Promise<void> {
   await serving?.close();
   if (serving) await (await gatesReady.promise).close();
   await logForwarder?.end(logFlushTimeoutMs);
-  if (serving) send({ kind: "told", id: null, told: createReport() }, () => process.exit(0));
+  if (serving) send({ kind: "report", id: null, report: createReport() }, () => process.exit(0));
   else process.exit(0);
 }
 

@@ -160,9 +160,9 @@ export class Workers implements Frontend, WorkerOwner {
 
   follow(table: RoutingTable, bytes: Uint8Array): void {
     const sequence = this.#newestSequence + 1;
-    this.#table = { bytes, order: sequence };
+    this.#table = { bytes, sequence };
     this.#tables.set(sequence, table);
-    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, order: sequence });
+    for (const worker of this.#initialized) worker.send({ kind: "table", bytes, sequence });
     this.#killIfLagging(sequence);
   }
 
@@ -209,7 +209,7 @@ export class Workers implements Frontend, WorkerOwner {
     this.#config = { ...this.#config, tcp, tcpReads };
     for (const worker of this.#initialized) worker.send({ kind: "sql", addresses: { tcp, tcpReads } });
     // Each worker responds only after it has applied the change.
-    await this.#requestAll("tell", reloadTimeoutMs);
+    await this.#requestAll("get-report", reloadTimeoutMs);
     return [...problems, this.#mergedState().sqlTrouble].filter((problem) => problem !== "").join("; ");
   }
 
@@ -233,7 +233,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   async state(): Promise<ServingState> {
-    await this.#requestAll("tell", reportTimeoutMs);
+    await this.#requestAll("get-report", reportTimeoutMs);
     return this.#mergedState();
   }
 
@@ -248,7 +248,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   async metrics(): Promise<string> {
-    await this.#requestAll("tell", reportTimeoutMs);
+    await this.#requestAll("get-report", reportTimeoutMs);
     const running = [...this.#running.values()].flatMap(({ lastReport }) =>
       lastReport ? [lastReport.metrics] : [],
     );
@@ -301,7 +301,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   tableApplied(): void {
-    this.#waiters.look();
+    this.#waiters.notify();
   }
 
   /** Responds to a worker's load report with the total load of the other workers. */
@@ -311,7 +311,7 @@ export class Workers implements Frontend, WorkerOwner {
       if (other !== worker)
         for (const [service, rps] of Object.entries(other.offered))
           offered[service] = (offered[service] ?? 0) + rps;
-    worker.send({ kind: "beside", offered });
+    worker.send({ kind: "sibling-load", offered });
   }
 
   cacheInvalidated(worker: WorkerProcess, keys: readonly string[]): void {
@@ -320,7 +320,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   relayToSiblings(worker: WorkerProcess, message: ToSiblings): void {
-    if (message.kind === "gate-news") return this.#gates.get(message.member)?.share(worker, message.news);
+    if (message.kind === "gate-update") return this.#gates.get(message.member)?.share(worker, message.update);
     const { id, member, request } = message;
     const found =
       member === null
@@ -336,7 +336,7 @@ export class Workers implements Frontend, WorkerOwner {
   exited(worker: WorkerProcess, exitReason: string): void {
     this.#running.delete(worker.index);
     if (worker.lastReport) this.#sum.retire(worker.lastReport.metrics);
-    this.#waiters.look();
+    this.#waiters.notify();
     const { index, failure, startedAt } = worker;
     const because = failure === null ? exitReason : `${exitReason}: ${failure.message}`;
     const error = new Error(`${this.#describe(worker)} ended ${because}`);
@@ -377,7 +377,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   get #newestSequence(): number {
-    return this.#table?.order ?? 0;
+    return this.#table?.sequence ?? 0;
   }
 
   #lagging(): readonly WorkerProcess[] {
@@ -411,7 +411,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   /** Requests a report (`tell`) or a reload from every worker. */
-  async #requestAll(kind: "tell" | "reload", timeoutMs: number): Promise<void> {
+  async #requestAll(kind: "get-report" | "reload", timeoutMs: number): Promise<void> {
     await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, timeoutMs)));
   }
 

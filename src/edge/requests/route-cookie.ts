@@ -32,7 +32,7 @@ export function stickyUpstream(
   const inRegion = picker.healthy.filter(({ target }) => target.region === region && isRetained(target));
   const sameInstance = inRegion.find(({ target }) => instanceOf(scope, target.url) === instance);
   const stable = hasSession ? inRegion.filter(({ target }) => !target.isTrial) : [];
-  return (sameInstance ?? stable[(key ?? 0) % stable.length])?.who ?? null;
+  return (sameInstance ?? stable[(key ?? 0) % stable.length])?.upstream ?? null;
 }
 
 /** Adds the routing cookie to the response headers when needed. */

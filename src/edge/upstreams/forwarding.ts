@@ -4,15 +4,15 @@
  */
 import type { ServiceRoute } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { ForwardingTrial, type Way } from "../../core/traffic/distance/forwarding-trial.ts";
+import { ForwardingTrial, type ServingMode } from "../../core/traffic/distance/forwarding-trial.ts";
 import type { Upstream } from "./upstream.ts";
 
 export class Forwarding {
   readonly #trial = new ForwardingTrial();
-  readonly #regions: Readonly<Record<Way, string>>;
+  readonly #regions: Readonly<Record<ServingMode, string>>;
   readonly #onChange: () => void;
 
-  constructor(regions: Readonly<Record<Way, string>>, onChange: () => void) {
+  constructor(regions: Readonly<Record<ServingMode, string>>, onChange: () => void) {
     this.#regions = regions;
     this.#onChange = onChange;
   }
@@ -31,7 +31,7 @@ export class Forwarding {
   }
 
   get isLocal(): boolean {
-    return this.#trial.way === "local";
+    return this.#trial.mode === "local";
   }
 
   /** When to hedge a sample, or null if it is never hedged. */
@@ -46,7 +46,7 @@ export class Forwarding {
     now: InstantMs,
     chooseIn: (region: string) => Upstream | null,
   ): Upstream | null {
-    if (!this.#trial.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#trial.way])
+    if (!this.#trial.wantsSample(now, isRead) || chosen.region !== this.#regions[this.#trial.mode])
       return null;
     const alternative = chooseIn(this.#regions[this.isLocal ? "forwarded" : "local"]);
     if (alternative !== null) this.#trial.beginSample();
@@ -55,10 +55,10 @@ export class Forwarding {
 
   /** `tookMs` is null if the first try got no usable response. */
   count(region: string, tookMs: SpanMs | null, isSample: boolean, now: InstantMs): void {
-    const previous = this.#trial.way;
-    const way = region === this.#regions.local ? "local" : "forwarded";
-    if (isSample) this.#trial.endSample(way, tookMs, now);
-    else if (tookMs !== null && region === this.#regions[way]) this.#trial.count(way, tookMs, now);
-    if (this.#trial.way !== previous) this.#onChange();
+    const previous = this.#trial.mode;
+    const mode = region === this.#regions.local ? "local" : "forwarded";
+    if (isSample) this.#trial.endSample(mode, tookMs, now);
+    else if (tookMs !== null && region === this.#regions[mode]) this.#trial.count(mode, tookMs, now);
+    if (this.#trial.mode !== previous) this.#onChange();
   }
 }

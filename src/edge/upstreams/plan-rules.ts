@@ -1,7 +1,7 @@
 /** The traffic rules of a service, prepared once per route so that each request only looks them up. */
 import type { SpanMs } from "../../core/model/time.ts";
 import type { AffinityRules, TrafficRules } from "../../core/model/traffic/traffic.ts";
-import { type ArrangeRules, plainArrangement } from "../../core/traffic/levels.ts";
+import { type ArrangeRules, defaultArrangeRules } from "../../core/traffic/levels.ts";
 import { compileSovereignty, type LimitOf } from "../../core/traffic/sovereignty.ts";
 
 export interface PlanRules {
@@ -20,7 +20,7 @@ export interface PlanRules {
 
 /** The rules of a service without traffic rules: one shared object, so that they cost nothing. */
 export const defaultPlanRules: PlanRules = {
-  arrange: plainArrangement,
+  arrange: defaultArrangeRules,
   byLatency: false,
   ejectedShareMax: 1,
   limitOf: null,
@@ -33,7 +33,7 @@ export function planRules(traffic: TrafficRules | undefined): PlanRules {
   if (!traffic || Object.keys(traffic).every((name) => name === "failover")) return defaultPlanRules;
   const { sovereignty, balance, affinity, outliers, deadlineMs, hedge } = traffic;
   return {
-    arrange: balance ?? plainArrangement,
+    arrange: balance ?? defaultArrangeRules,
     byLatency: balance?.pick === "latency",
     ejectedShareMax: outliers?.shareMax ?? 1,
     limitOf: sovereignty ? compileSovereignty(sovereignty) : null,

@@ -100,7 +100,7 @@ export class TargetPicker {
     return this.#currentArrangement().ordered;
   }
 
-  /** The healthy targets where a session may stay, each with its upstream (`who`). */
+  /** The healthy targets where a session may stay, each with its upstream (`upstream`). */
   get healthy(): Arrangement<Upstream>["keyed"] {
     return this.#currentArrangement().sticky;
   }
@@ -108,7 +108,9 @@ export class TargetPicker {
   /** Whether requests are spread over several regions, at random or by the hash of an affinity key. */
   spreadsOverRegions(isKeyed: boolean): boolean {
     const { levels, keyed } = this.#currentArrangement();
-    const drawn = isKeyed ? keyed.map(({ who }) => who) : levels.flatMap(({ who }) => who);
+    const drawn = isKeyed
+      ? keyed.map(({ upstream }) => upstream)
+      : levels.flatMap(({ upstreams }) => upstreams);
     return drawn.some(({ region }) => region !== drawn[0]?.region);
   }
 
@@ -189,29 +191,29 @@ export class TargetPicker {
     const usable = orderTargets({ table, targets, allow, ownRegion, preferred, isEjected: () => false });
     // An exchange in flight may still use an older route, some of whose upstreams are gone.
     const candidates = usable.flatMap((target) => {
-      const who = upstreams.get(keyOf(target, this.#route));
-      return who ? [{ target, who, ramp: who.rampAt(now) }] : [];
+      const upstream = upstreams.get(keyOf(target, this.#route));
+      return upstream ? [{ target, upstream, ramp: upstream.rampAt(now) }] : [];
     });
     const ejected = boundEjections(
-      candidates.map(({ who }) => who.ejectedSince),
+      candidates.map(({ upstream }) => upstream.ejectedSince),
       this.#rules.ejectedShareMax,
     );
-    const judged = candidates.map(({ target, who, ramp }, at) => ({
-      who,
+    const judged = candidates.map(({ target, upstream, ramp }, at) => ({
+      upstream,
       target,
       ramp,
       state: table.regions[target.region] as RegionState,
-      hash: who.hash,
+      hash: upstream.hash,
       isPreferred: preferred.includes(target.region),
-      isEjected: who.isUnhealthy || (ejected[at] as boolean),
+      isEjected: upstream.isUnhealthy || (ejected[at] as boolean),
     }));
     const arranged = withoutBackups(judged);
-    const instances = arranged.filter(({ who, isEjected }) => who.isInstance && !isEjected);
+    const instances = arranged.filter(({ upstream, isEjected }) => upstream.isInstance && !isEjected);
     const endpoints = groupBy(instances, ({ target }) => `${target.region} ${target.isTrial}`);
     this.#siblings = new Map(
       [...endpoints.values()].flatMap((group) => {
-        const all = group.map(({ who }) => who);
-        return all.map((who) => [who, all] as const);
+        const all = group.map(({ upstream }) => upstream);
+        return all.map((upstream) => [upstream, all] as const);
       }),
     );
     const allowedRegions = this.#allowedRegions;

@@ -21,7 +21,7 @@ import {
   type ConcurrencyLimit,
   type ConcurrencyRules,
   initialLimit,
-  mayEnter,
+  isWithinLimit,
 } from "../../core/traffic/concurrency.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import {
@@ -178,7 +178,7 @@ export class Upstream implements AttemptTarget {
   }
 
   hasCapacity(priority: Priority): boolean {
-    return this.#isBelowBulkhead && mayEnter(this.#limit.limit, this.activeTries, priority);
+    return this.#isBelowBulkhead && isWithinLimit(this.#limit.limit, this.activeTries, priority);
   }
 
   /** PACE-2. Whether a request of this kind is admitted outside the adaptive concurrency limit. */

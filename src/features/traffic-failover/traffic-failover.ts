@@ -8,7 +8,7 @@ import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { JourneyView, StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
-import { drainName, isStanding } from "../../core/model/traffic/drain.ts";
+import { drainName, isActiveOrder } from "../../core/model/traffic/drain.ts";
 import { type HeldEvacuation, rulesOf, type TrafficView } from "../../core/model/traffic/traffic-failover.ts";
 import { orderTargets } from "../../core/traffic/choose.ts";
 import {
@@ -73,7 +73,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
 
   const shiftOf = (service: Service, region: RegionName): Shift | null => {
     const order = state().drains?.[drainName({ region, service: service.name })]?.record.order;
-    if (!order?.automatic || !isStanding(order)) return null;
+    if (!order?.automatic || !isActiveOrder(order)) return null;
     return { region, number: order.number, percent: order.percent, automatic: order.automatic };
   };
 

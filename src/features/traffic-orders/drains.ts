@@ -13,7 +13,7 @@ import {
   type DrainOrder,
   type DrainRecord,
   drainName,
-  isStanding,
+  isActiveOrder,
   type Maintenance,
 } from "../../core/model/traffic/drain.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -48,7 +48,7 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
     return invalid(`${region} only votes and serves no requests; regions that serve: ${serving.join(", ")}`);
   // What was drained before a region or service left the topology can still be ended.
   const known = drains[drainName({ region, service })]?.record;
-  const isKnown = known !== undefined && isStanding(known.order);
+  const isKnown = known !== undefined && isActiveOrder(known.order);
   if (percent === 0 && isKnown) return whyNotEnded(region, body, known?.order);
   if (!place)
     return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
@@ -174,7 +174,7 @@ function ordered(
 
 /** Begun again, it still knows what was led there at first. */
 function maintenanceOf(before: DrainRecord | null, state: AgentState, region: RegionName): Maintenance {
-  const known = before !== null && isStanding(before.order) ? (before.order.maintenance?.led ?? []) : [];
+  const known = before !== null && isActiveOrder(before.order) ? (before.order.maintenance?.led ?? []) : [];
   const now = Object.values(state.dataStores).flatMap(({ dataStore, lease }) => {
     const { phase, holder = "" } = lease?.record ?? {};
     const isHere = dataStore.members.some((one) => one.name === holder && isInScope(region, one));

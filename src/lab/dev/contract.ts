@@ -3,7 +3,7 @@ import { type Dirent, readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { answerWithinMs } from "../../core/model/traffic/rules.ts";
+import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import type { Dev } from "./dev.ts";
 import { type DevFault, drill } from "./drill.ts";
 import { unloggedTables } from "./marked-rows.ts";
@@ -64,7 +64,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
         const [name = ""] = one.split(": ");
         return note(
           name,
-          `${name} does not begin to answer within 10 s. If it waits on purpose, the request restarts when its region is lost; edges wait ${answerWithinMs({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
+          `${name} does not begin to answer within 10 s. If it waits on purpose, the request restarts when its region is lost; edges wait ${responseTimeoutOf({ tryTimeoutMs: 0 }) / 1000} s (rules.answerTimeout)`,
         );
       }),
     ...(await sessions(dev, routes)),

@@ -6,7 +6,7 @@ import {
   type ConcurrencyLimit,
   concurrencyRules,
   initialLimit,
-  mayEnter,
+  isWithinLimit,
 } from "../../../src/core/traffic/concurrency.ts";
 import { serve } from "./pool.ts";
 
@@ -120,6 +120,6 @@ test("sheddable requests leave room for standard ones, and those for critical on
     [100, "critical", false],
   ] as const;
   for (const [inFlight, priority, expected] of rows)
-    assert.equal(mayEnter(100, inFlight, priority), expected);
-  assert.equal(mayEnter(1, 0, "sheddable"), true);
+    assert.equal(isWithinLimit(100, inFlight, priority), expected);
+  assert.equal(isWithinLimit(1, 0, "sheddable"), true);
 });

@@ -7,7 +7,7 @@ import type { Drain } from "../../../src/core/model/traffic/drain.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
-import { arrange, draw, plainArrangement } from "../../../src/core/traffic/levels.ts";
+import { arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { tableOfFirstVersion } from "../../formats/first-version.ts";
 import { compile, facts, sha256, topology } from "./tables.ts";
@@ -113,14 +113,14 @@ test("a region that is drained in part keeps its share of the requests, and gets
       (table.services.orders?.targets ?? [])
         .filter(({ region }) => regions.includes(region))
         .map((target) => ({
-          who: target.region,
+          upstream: target.region,
           target,
           state: "active" as const,
           hash: hashOf(target.region),
           isEjected: false,
           ramp: 1,
         })),
-      plainArrangement,
+      defaultArrangeRules,
     );
   const share = (regions: readonly string[]) => {
     const arrangement = arranged(regions);

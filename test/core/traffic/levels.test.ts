@@ -7,28 +7,28 @@ import {
   type ArrangeRules,
   arrange,
   type Candidate,
+  defaultArrangeRules,
   draw,
   drawCheaper,
   ownerOf,
-  plainArrangement,
 } from "../../../src/core/traffic/levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { spread } from "../../../src/core/traffic/spill.ts";
 
 function candidate(
-  who: string,
+  upstream: string,
   region: string,
   more: Partial<Candidate<string>> & { readonly weight?: number } = {},
 ): Candidate<string> {
-  const target = { region, url: `http://${who}`, healthPath: "/", weight: more.weight ?? 1 };
-  return { who, target, state: "active", hash: hashOf(who), isEjected: false, ramp: 1, ...more };
+  const target = { region, url: `http://${upstream}`, healthPath: "/", weight: more.weight ?? 1 };
+  return { upstream, target, state: "active", hash: hashOf(upstream), isEjected: false, ramp: 1, ...more };
 }
 
 /** Draws at `points` ^ 3 points evenly over [0, 1)^3: who gets which share. */
 function shares(
   candidates: readonly Candidate<string>[],
   rules: ArrangeRules,
-  cost?: (who: string) => number,
+  cost?: (upstream: string) => number,
   points = 40,
 ): Record<string, number> {
   const arrangement = arrange(candidates, rules);
@@ -37,10 +37,12 @@ function shares(
     const asked = [n % points, Math.floor(n / points) % points, Math.floor(n / points ** 2)];
     // Of one level only two numbers are asked for, or one: those that vary fastest.
     const chance = () => ((asked.shift() ?? 0) + 0.5) / points;
-    const who = cost ? drawCheaper(arrangement, chance, cost) : draw(arrangement, chance);
-    if (who !== null) got[who] = (got[who] ?? 0) + 1 / points ** 3;
+    const upstream = cost ? drawCheaper(arrangement, chance, cost) : draw(arrangement, chance);
+    if (upstream !== null) got[upstream] = (got[upstream] ?? 0) + 1 / points ** 3;
   }
-  return Object.fromEntries(Object.entries(got).map(([who, share]) => [who, Math.round(share * 100) / 100]));
+  return Object.fromEntries(
+    Object.entries(got).map(([upstream, share]) => [upstream, Math.round(share * 100) / 100]),
+  );
 }
 
 const envoy: ArrangeRules = { regions: "local-first", overprovisioning: 1.4, panicBelow: 0.5 };
@@ -88,14 +90,14 @@ test("loads are 1 together, and a panic is only where most are ill everywhere", 
 test("own region first, by weight, the ejected get nothing, and standbys only when nobody else is there", () => {
   const west = [candidate("w1", "west"), candidate("w2", "west", { weight: 3 })];
   const rest = [candidate("c", "central"), candidate("e", "east", { state: "standby" })];
-  assert.deepEqual(shares([...west, ...rest], plainArrangement), { w1: 0.25, w2: 0.75 });
+  assert.deepEqual(shares([...west, ...rest], defaultArrangeRules), { w1: 0.25, w2: 0.75 });
   const ill = west.map((each) => ({ ...each, isEjected: true }));
-  assert.deepEqual(shares([...ill, ...rest], plainArrangement), { c: 1 });
-  assert.deepEqual(shares([...ill, rest[1]!], plainArrangement), { e: 1 });
-  assert.deepEqual(shares(ill, plainArrangement), { w1: 0.25, w2: 0.75 }, "TABLE-5");
+  assert.deepEqual(shares([...ill, ...rest], defaultArrangeRules), { c: 1 });
+  assert.deepEqual(shares([...ill, rest[1]!], defaultArrangeRules), { e: 1 });
+  assert.deepEqual(shares(ill, defaultArrangeRules), { w1: 0.25, w2: 0.75 }, "TABLE-5");
   // A full region is no reason to try one that is dead.
-  assert.deepEqual(arrange([...ill, ...rest], plainArrangement).spill, ["c", "e"]);
-  assert.deepEqual(arrange(ill, plainArrangement).spill, ["w1", "w2"]);
+  assert.deepEqual(arrange([...ill, ...rest], defaultArrangeRules).spill, ["c", "e"]);
+  assert.deepEqual(arrange(ill, defaultArrangeRules).spill, ["w1", "w2"]);
   assert.deepEqual(shares([ill[1]!, west[0]!, ...rest], envoy), { w1: 0.35, c: 0.65 }, "a quarter is left");
   assert.deepEqual(shares([...west, ...rest], { ...envoy, regions: "shared" }), { w1: 0.2, w2: 0.6, c: 0.2 });
   const returning = [candidate("w", "west", { ramp: 0.25 }), rest[0]!];
@@ -110,10 +112,10 @@ test("by latency each keeps within its weight, and the faster gets more", () => 
       fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true })),
       (weights, costs) => {
         const all = weights.map((weight, at) => candidate(`u${at}`, "west", { weight }));
-        const cost = new Map(all.map(({ who }) => [who, costs.next().value as number]));
+        const cost = new Map(all.map(({ upstream }) => [upstream, costs.next().value as number]));
         const total = weights.reduce((sum, weight) => sum + weight, 0);
         // One point for each unit of weight: no share depends on where the points lie.
-        const got = shares(all, envoy, (who) => cost.get(who) as number, total);
+        const got = shares(all, envoy, (upstream) => cost.get(upstream) as number, total);
         for (const [at, weight] of weights.entries()) {
           const p = weight / total;
           const share = got[`u${at}`] ?? 0;
@@ -154,12 +156,12 @@ test("when a region leaves only its own keys move, and they come back with it", 
       for (const key of keys.map(hashOf)) {
         const owner = ownerOf(before, key, anyone);
         const then = ownerOf(without, key, anyone);
-        if (owner !== gone.who) assert.equal(then, owner);
-        else assert.notEqual(then, gone.who);
+        if (owner !== gone.upstream) assert.equal(then, owner);
+        else assert.notEqual(then, gone.upstream);
         assert.equal(ownerOf(ejected, key, anyone), then, "ejected is as good as gone");
         assert.equal(ownerOf(again, key, anyone), owner);
         assert.equal(
-          ownerOf(before, key, (who) => who !== gone.who),
+          ownerOf(before, key, (upstream) => upstream !== gone.upstream),
           then,
           "the next try goes where the key would go",
         );
@@ -177,7 +179,7 @@ test("keys are shared by weight, and never by who is ejected or only a standby",
   ];
   const arrangement = arrange(fleet, envoy);
   const owners = Array.from({ length: 4000 }, (_, n) => ownerOf(arrangement, hashOf(`user-${n}`), anyone));
-  const ofA = owners.filter((who) => who === "a").length;
+  const ofA = owners.filter((upstream) => upstream === "a").length;
   assert.ok(2850 < ofA && ofA < 3150, `${ofA} of 4000 for three quarters`);
   assert.deepEqual([...new Set(owners)].sort(), ["a", "b"]);
   assert.equal(ownerOf(arrange([], envoy), 1, anyone), null);

@@ -3,10 +3,10 @@ import {
   afterResponse,
   type ConcurrencyLimit,
   concurrencyRules,
-  mayEnter,
+  isWithinLimit,
 } from "../../../src/core/traffic/concurrency.ts";
 
-type Priority = Parameters<typeof mayEnter>[2];
+type Priority = Parameters<typeof isWithinLimit>[2];
 
 export interface Pool {
   readonly workers: number;
@@ -62,7 +62,7 @@ export function serve(
     }
     under = under.filter(({ ends }) => now < ends);
     const priority = typeof load.priority === "function" ? load.priority(n) : load.priority;
-    if (!mayEnter(limit.limit, under.length, priority)) {
+    if (!isWithinLimit(limit.limit, under.length, priority)) {
       refusedBy[priority]++;
       continue;
     }

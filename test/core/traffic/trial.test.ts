@@ -6,7 +6,7 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import type { Trial } from "../../../src/core/model/traffic/drain.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
-import { type ArrangeRules, arrange, draw, plainArrangement } from "../../../src/core/traffic/levels.ts";
+import { type ArrangeRules, arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
 import { compile, facts, topology } from "./tables.ts";
 
@@ -28,20 +28,20 @@ function sharesOf(
   {
     ownRegion = "west",
     dead = [],
-    rules = plainArrangement,
+    rules = defaultArrangeRules,
   }: { ownRegion?: string; dead?: readonly string[]; rules?: ArrangeRules } = {},
 ): Readonly<Record<string, number>> {
   const { targets = [], allow = [] } = table.services.orders ?? {};
   const ordered = orderTargets({ table, targets, allow, ownRegion, isEjected: () => false });
   const candidates = ordered.map((target) => ({
-    ...{ who: target.url === next ? "new" : target.region, target, ramp: 1, hash: hashOf(target.url) },
+    ...{ upstream: target.url === next ? "new" : target.region, target, ramp: 1, hash: hashOf(target.url) },
     ...{ state: table.regions[target.region] ?? ("active" as const), isEjected: dead.includes(target.url) },
   }));
   const arrangement = arrange(candidates, rules);
   const found: Record<string, number> = {};
   for (let at = 0; at < 1000; at++) {
-    const who = draw(arrangement, () => (at + 0.5) / 1000) ?? "nobody";
-    found[who] = (found[who] ?? 0) + 1;
+    const upstream = draw(arrangement, () => (at + 0.5) / 1000) ?? "nobody";
+    found[upstream] = (found[upstream] ?? 0) + 1;
   }
   return found;
 }
@@ -50,7 +50,7 @@ test("a tenth of a region's requests gets the new version, and other regions sen
   const table = tableWith([trial(10)]);
   assert.deepEqual(sharesOf(table), { west: 900, new: 100 });
   assert.equal(sharesOf(table, { ownRegion: "central" }).new, undefined);
-  const shared = { ...plainArrangement, regions: "shared" } as const;
+  const shared = { ...defaultArrangeRules, regions: "shared" } as const;
   assert.deepEqual(sharesOf(table, { rules: shared }), {
     ...sharesOf(compile(), { rules: shared }),
     west: 450,

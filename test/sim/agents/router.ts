@@ -1,12 +1,12 @@
 /** The port `Router` on the simulator's edge. */
 import { ownVersionInfo } from "../../../src/core/model/formats.ts";
 import type { SignedTable } from "../../../src/core/model/routing.ts";
-import { abilityNames } from "../../../src/core/model/traffic/plane.ts";
+import { capabilityNames } from "../../../src/core/model/traffic/plane.ts";
 import type { Router } from "../../../src/ports/router.ts";
 import type { Edge } from "../../../src/sim/edge.ts";
 
 const abilities = Object.fromEntries(
-  abilityNames.map((name) => [name, { can: "yes", how: "it is simulated" }]),
+  capabilityNames.map((name) => [name, { can: "yes", how: "it is simulated" }]),
 ) as Router["abilities"];
 
 /** On the disk of each edge. */

@@ -3,7 +3,7 @@ import type { Random } from "../../../src/core/model/primitives/random.ts";
 import { rulesOf } from "../../../src/core/model/traffic/traffic-failover.ts";
 import { Outliers } from "../../../src/core/traffic/failover/outliers.ts";
 import { TrafficSampler } from "../../../src/core/traffic/failover/sampler.ts";
-import { type Arrangement, arrange, draw, plainArrangement } from "../../../src/core/traffic/levels.ts";
+import { type Arrangement, arrange, defaultArrangeRules, draw } from "../../../src/core/traffic/levels.ts";
 import { fullShare } from "../../../src/core/traffic/worker-share.ts";
 import { failureAt, type Instance, type SimulatedService, type World } from "./world.ts";
 
@@ -82,10 +82,10 @@ export class SimulatedEdge {
           keeps,
         };
         const isEjected = this.#ejected.has(who) || (isFaulty && this.#instance(who).isDead);
-        return { who, target, state: "active" as const, hash: who, isEjected, ramp: 1 };
+        return { upstream: who, target, state: "active" as const, hash: who, isEjected, ramp: 1 };
       });
-    this.#arrangement = arrange(regions.flatMap(candidatesIn), plainArrangement);
-    this.#elsewhere = arrange(regions.slice(1).flatMap(candidatesIn), plainArrangement);
+    this.#arrangement = arrange(regions.flatMap(candidatesIn), defaultArrangeRules);
+    this.#elsewhere = arrange(regions.slice(1).flatMap(candidatesIn), defaultArrangeRules);
     this.#scene.isRerouted = true;
     this.shares.set(sharesOf(this.#arrangement, this.shares.length));
     this.#otherShares = sharesOf(this.#elsewhere, this.shares.length);

@@ -33,9 +33,9 @@ export function shortage(
       unplacedRps > 1e-9;
       rounds--
     ) {
-      const path = rounds > 0 ? augment(index, demands, free, placed) : null;
-      if (path === null) return cut(index, demands, capacity, placed);
-      unplacedRps -= push(path, unplacedRps, free, placed);
+      const path = rounds > 0 ? findAugmentingPath(index, demands, free, placed) : null;
+      if (path === null) return minimumCut(index, demands, capacity, placed);
+      unplacedRps -= pushFlow(path, unplacedRps, free, placed);
     }
   }
   return null;
@@ -44,7 +44,7 @@ export function shortage(
 /** A path from a service to a region, then from a service that has load there to another region, and so on. */
 type Hops = readonly { readonly service: number; readonly region: RegionName }[];
 
-function augment(
+function findAugmentingPath(
   start: number,
   demands: readonly Demand[],
   free: ReadonlyMap<RegionName, number>,
@@ -66,7 +66,7 @@ function augment(
   return null;
 }
 
-function push(
+function pushFlow(
   path: Hops,
   unplacedRps: number,
   free: Map<RegionName, number>,
@@ -88,7 +88,7 @@ function push(
 }
 
 /** The shortage: all regions that the unplaced service can reach are full (max-flow, min-cut). */
-function cut(
+function minimumCut(
   start: number,
   demands: readonly Demand[],
   capacity: ReadonlyMap<RegionName, number>,

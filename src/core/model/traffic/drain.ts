@@ -49,10 +49,10 @@ export interface Drain {
 /** The record's active drain, or null. */
 export function activeDrain({ region, service, order }: DrainRecord): Drain | null {
   const { number, percent, version } = order;
-  return isStanding(order) && version === undefined ? { region, service, percent, number } : null;
+  return isActiveOrder(order) && version === undefined ? { region, service, percent, number } : null;
 }
 
-export function isStanding({ percent, ended }: DrainOrder): boolean {
+export function isActiveOrder({ percent, ended }: DrainOrder): boolean {
   return ended === null && percent > 0;
 }
 
@@ -65,12 +65,12 @@ export interface Trial extends Drain {
 /** The record's active canary trial, or null. */
 export function activeTrial({ region, service, order }: DrainRecord): Trial | null {
   const { number, percent, version } = order;
-  if (!isStanding(order) || version === undefined || service === null) return null;
+  if (!isActiveOrder(order) || version === undefined || service === null) return null;
   return { region, service, percent, number, version };
 }
 
 /** Share of its requests that a service keeps in a region, 0 to 1. */
-export function keptShare(drains: readonly Drain[], service: ServiceName, region: RegionName): number {
+export function undrainedShare(drains: readonly Drain[], service: ServiceName, region: RegionName): number {
   return drains.reduce(
     (kept, drain) =>
       drain.region === region && (drain.service === null || drain.service === service)

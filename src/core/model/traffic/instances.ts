@@ -36,7 +36,7 @@ export interface Instance {
   /** The name in the instance's certificate and in the `Host` of health checks. The default is the host of `url`. */
   readonly serverName?: string | undefined;
   readonly healthPath: string;
-  /** Above 0. */
+  /** The relative weight, which is above 0. */
   readonly weight: number;
   /** As in SRV records: an instance gets requests only while none with a lower number is healthy. */
   readonly priority: number;
@@ -48,7 +48,7 @@ export interface GrpcMethods {
   readonly idempotent: readonly string[];
 }
 
-/** Equal for groups with the same instances, in every process. */
+/** A key that is equal for groups with the same instances, in every process. */
 export function groupKey({ region, instances = [] }: RegionalGroup): string {
   const sources = instances.map(({ url, healthPath, weight, discover = "", nameservers = [] }) =>
     [url, healthPath, weight, discover, ...nameservers].join(" "),
@@ -62,7 +62,7 @@ export function serverNameOf({ url, discover }: InstanceSource): string {
   return discover === "srv" ? host.replace(/^(_[^.]*\.)+/, "") : host;
 }
 
-/** Whether an edge before 0.4, which knows only the `url` of a target, would reach a right instance there. */
+/** Whether an edge before 0.4, which knows only the `url` of a target, would reach a valid instance there. */
 export function isReachedByUrl({ instances, relays, protocol }: InstanceGroup): boolean {
   return relays === undefined && protocol === undefined && instances?.[0]?.discover !== "srv";
 }

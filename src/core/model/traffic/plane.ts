@@ -6,7 +6,7 @@ import type { VersionInfo } from "../version.ts";
 export type PlaneKind = "edge" | "haproxy";
 
 /** The capabilities that a routing table may need, in display order. */
-export const abilityNames = [
+export const capabilityNames = [
   "shift",
   "restart",
   "fence",
@@ -23,16 +23,17 @@ export const abilityNames = [
   "gates",
 ] as const;
 
-export type AbilityName = (typeof abilityNames)[number];
+export type CapabilityName = (typeof capabilityNames)[number];
 
-export interface Ability {
+export interface Capability {
   readonly can: "yes" | "partly" | "no";
   /** How the data plane implements the capability, or what it does instead. */
   readonly how: string;
 }
 
-export type Abilities = Readonly<Record<AbilityName, Ability>>;
+export type Capabilities = Readonly<Record<CapabilityName, Capability>>;
 
+/** Identifies a routing table. */
 export interface TableMark {
   readonly epoch: Epoch;
   readonly generation: Generation;
@@ -98,7 +99,7 @@ export interface PlaneView {
   /** How often the agent has corrected the plane since it started, and the last problem. */
   readonly mended: number;
   readonly mendedLast: string;
-  readonly abilities: Abilities;
+  readonly abilities: Capabilities;
   /** Absent if the plane reported no counters. */
   readonly counts?: TrafficCounts;
 }

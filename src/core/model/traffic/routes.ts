@@ -4,7 +4,7 @@ import type { ServiceName } from "../id.ts";
 export interface HttpRoute {
   /** A name in lower case, or `*.` and a name for all names below it. If this field is absent, the route matches any host. */
   readonly host?: string | undefined;
-  /** Whole segments without a slash at the end, so empty for every path. */
+  /** Whole path segments without a trailing slash. An empty prefix matches every path. */
   readonly prefix: string;
 }
 

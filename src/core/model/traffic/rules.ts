@@ -19,8 +19,8 @@ export interface ServiceRules {
 }
 
 /** The default of nginx and most load balancers. */
-const answerTimeoutMs: SpanMs = 60_000;
+const defaultResponseTimeoutMs: SpanMs = 60_000;
 
-export function answerWithinMs(rules: Pick<ServiceRules, "tryTimeoutMs" | "answerTimeoutMs">): SpanMs {
-  return Math.max(rules.answerTimeoutMs ?? answerTimeoutMs, rules.tryTimeoutMs);
+export function responseTimeoutOf(rules: Pick<ServiceRules, "tryTimeoutMs" | "answerTimeoutMs">): SpanMs {
+  return Math.max(rules.answerTimeoutMs ?? defaultResponseTimeoutMs, rules.tryTimeoutMs);
 }

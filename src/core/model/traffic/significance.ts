@@ -6,7 +6,7 @@ export interface Share {
   readonly bad: number;
 }
 
-/** 0 for an empty group. */
+/** The share of bad requests, or 0 for an empty group. */
 export function shareOf({ total, bad }: Share): number {
   return total === 0 ? 0 : bad / total;
 }
@@ -21,13 +21,13 @@ export function sumShares(shares: readonly Share[]): Share {
 }
 
 /**
- * The log-likelihood ratio of "the groups differ" to "they are the same" (half the statistic of a G-test); 0 unless `here` is worse. Equal
- * groups reach 7 about once in 10,000 tests, and 10 once in 250,000. A small `elsewhere` proves little, however good it looks.
+ * The log-likelihood ratio of "the groups differ" to "they are the same" (half the statistic of a G-test); 0 unless `candidate` is worse. Equal
+ * groups reach 7 about once in 10,000 tests, and 10 once in 250,000. A small `baseline` proves little, however good it looks.
  */
-export function evidenceOfWorse(here: Share, elsewhere: Share): number {
-  if (elsewhere.total === 0 || shareOf(here) <= shareOf(elsewhere)) return 0;
-  const pooled = { total: here.total + elsewhere.total, bad: here.bad + elsewhere.bad };
-  return logLikelihood(here) + logLikelihood(elsewhere) - logLikelihood(pooled);
+export function evidenceOfWorse(candidate: Share, baseline: Share): number {
+  if (baseline.total === 0 || shareOf(candidate) <= shareOf(baseline)) return 0;
+  const pooled = { total: candidate.total + baseline.total, bad: candidate.bad + baseline.bad };
+  return logLikelihood(candidate) + logLikelihood(baseline) - logLikelihood(pooled);
 }
 
 function logLikelihood({ total, bad }: Share): number {

@@ -14,7 +14,7 @@ export interface TrafficFailoverRules {
   readonly slowAboveMs: SpanMs;
   /** How long traffic stays away at least, and how long after a move no other region of the service is evacuated. */
   readonly holdDownMs: SpanMs;
-  /** Evacuations of the service in 24 hours. */
+  /** The maximum number of evacuations of the service in 24 hours. */
   readonly movesPerDay: number;
 }
 
@@ -44,7 +44,7 @@ export interface RequestSample {
   /** The time since the try began. */
   readonly ageMs: SpanMs;
   readonly region: RegionName;
-  /** Hashes, so that no input of clients leaves the edge. */
+  /** The route and the client are hashed, so that no client input leaves the edge. */
   readonly route: number;
   readonly client: number;
   /** Whether the region was chosen at random. Only such samples are compared between regions. */
@@ -61,13 +61,14 @@ export interface ResponseTotals {
   readonly responses: number;
   readonly failed: number;
   /**
-   * Further tries that served no user, perhaps without a fault of the region: timeouts on the way, and status 429. The
+   * Other unsuccessful tries, for which the region may not be at fault: timeouts in transit, and status 429. The
    * field is absent if there were no such tries.
    */
   readonly unserved?: number;
   readonly sumMs: SpanMs;
 }
 
+/** The length of the window over which edges sum up responses. */
 export const totalsOverMs: SpanMs = 10_000;
 
 /** What an edge has recently seen of one service. Services without requests in the last minute are not reported. */
@@ -95,7 +96,7 @@ export interface ServiceTraffic {
 /** The first tries of one `totalsOverMs` at the edges of one agent, while traffic of the service is shifted. */
 export interface ShiftResults {
   readonly service: ServiceName;
-  /** Names the orders that were in force, so that the results of different steps are not added up. */
+  /** Identifies the drains that were active, so that the results of different steps are not added up. */
   readonly split: string;
   readonly regions: readonly (Share & { readonly region: RegionName })[];
 }
@@ -151,7 +152,7 @@ export interface ClientResults {
   readonly responses: number;
   readonly failed: number;
   readonly meanMs: SpanMs;
-  /** The longer time that the numbers of a quiet service cover. */
+  /** The measurement window, if it was extended because the service has few requests. */
   readonly overMs?: SpanMs | undefined;
 }
 

@@ -29,12 +29,12 @@ export interface RequestSovereignty {
 }
 
 export interface RequestLimit {
-  readonly when: RequestMark;
+  readonly when: RequestMatcher;
   /** The allowed regions, compiled from regions and jurisdictions. An empty list allows no region. */
   readonly regions: readonly RegionName[];
 }
 
-export type RequestMark =
+export type RequestMatcher =
   /** The name is case-insensitive; the value must match exactly. */
   | { readonly kind: "header"; readonly name: string; readonly value: string }
   /** A host name, or a wildcard such as `*.example.com`. */
@@ -69,10 +69,10 @@ export interface OutlierRules {
   readonly failures: number;
   /** `gateway` counts missing responses, 502 and 504. `all-5xx` also counts other 5xx responses, unless they ask the edge to hold. */
   readonly count: "gateway" | "all-5xx";
-  /** The n-th ejection lasts n times this; n goes down again by one each `ejectionMaxMs` without one. */
+  /** The n-th ejection lasts n times this; n decreases by 1 for each `ejectionMaxMs` without an ejection. */
   readonly ejectionMs: SpanMs;
   readonly ejectionMaxMs: SpanMs;
-  /** The largest share of a service's upstreams that may be ejected, 0 to 1. One may always be. */
+  /** The largest share of a service's upstreams that may be ejected, 0 to 1. One upstream may always be ejected. */
   readonly shareMax: number;
 }
 
@@ -98,7 +98,7 @@ export interface BulkheadRules {
   readonly requests: number;
 }
 
-/** A second try elsewhere when the first takes longer than usual; safe methods only, within the retry budget. */
+/** Hedging sends a second attempt to another upstream when the first is slow. It applies to safe methods, within the retry budget. */
 export interface HedgeRules {
   /** The percentile of recent latencies after which the second attempt starts, 0 to 1. */
   readonly after: number;

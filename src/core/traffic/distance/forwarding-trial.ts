@@ -6,9 +6,9 @@
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
-export type Way = "forwarded" | "local";
+export type ServingMode = "forwarded" | "local";
 
-/** Responses of each way that are compared. */
+/** Responses of each mode that are compared. */
 const compared = 20;
 /** A lost trial has delayed a user, so the next one waits for both of these. */
 const rest = { responses: 1000, ms: 300_000 };
@@ -19,7 +19,7 @@ const toleratedLoss = 5;
 
 export class ForwardingTrial {
   /** Where ordinary requests go. */
-  way: Way = "forwarded";
+  mode: ServingMode = "forwarded";
   #forwarded = { count: 0, meanMs: 0, slowestMs: 0 };
   #local = { count: 0, sumMs: 0, lossMs: 0 };
   #responsesUntilSample = compared;
@@ -32,7 +32,7 @@ export class ForwardingTrial {
     return 3 * this.#forwarded.meanMs + this.#forwarded.slowestMs;
   }
 
-  /** Whether the next request should go the other way. */
+  /** Whether the next request should use the other mode. */
   wantsSample(now: InstantMs, isRead: boolean): boolean {
     if (this.#isSampling || 0 < this.#responsesUntilSample || now < this.#sampleAt) return false;
     // A slow write holds locks and cannot be hedged, so reads go first if there are any.
@@ -42,30 +42,30 @@ export class ForwardingTrial {
   /** The caller must call `endSample`. */
   beginSample(): void {
     this.#isSampling = true;
-    if (this.way === "local") this.#responsesUntilSample = forwardOneOf;
+    if (this.mode === "local") this.#responsesUntilSample = forwardOneOf;
   }
 
   /** `tookMs` null: the sample failed or was abandoned. */
-  endSample(way: Way, tookMs: SpanMs | null, now: InstantMs): void {
+  endSample(mode: ServingMode, tookMs: SpanMs | null, now: InstantMs): void {
     this.#isSampling = false;
-    if (way === "forwarded") {
+    if (mode === "forwarded") {
       if (tookMs !== null) this.#addForwarded(tookMs);
     } else if (tookMs === null || this.sampleLimitMs < tookMs) this.#keepForwarding(now);
     else this.#addLocal(tookMs, now);
   }
 
   /** Counts the response to an ordinary request. */
-  count(way: Way, tookMs: SpanMs, now: InstantMs): void {
-    if (way !== this.way) return;
+  count(mode: ServingMode, tookMs: SpanMs, now: InstantMs): void {
+    if (mode !== this.mode) return;
     this.#responsesUntilSample--;
-    if (way === "local") this.#addLocal(tookMs, now);
+    if (mode === "local") this.#addLocal(tookMs, now);
     else this.#addForwarded(tookMs);
   }
 
   #addForwarded(tookMs: SpanMs): void {
     const forwarded = this.#forwarded;
     // While requests stay local, these are rare, so each weighs more.
-    const window = Math.min(++forwarded.count, this.way === "local" ? 4 : compared);
+    const window = Math.min(++forwarded.count, this.mode === "local" ? 4 : compared);
     forwarded.meanMs += (tookMs - forwarded.meanMs) / window;
     forwarded.slowestMs = Math.max(tookMs, forwarded.slowestMs * (1 - 1 / (10 * window)));
   }
@@ -81,13 +81,13 @@ export class ForwardingTrial {
     const isSlower = toleratedLoss * meanMs + slowestMs < local.lossMs;
     if (isSlower || (isComplete && compared * meanMs <= local.sumMs)) this.#keepForwarding(now);
     else if (isComplete) {
-      this.way = "local";
+      this.mode = "local";
       this.#responsesUntilSample = forwardOneOf;
     }
   }
 
   #keepForwarding(now: InstantMs): void {
-    this.way = "forwarded";
+    this.mode = "forwarded";
     this.#skippedWrites = 0;
     this.#local = { count: 0, sumMs: 0, lossMs: 0 };
     this.#responsesUntilSample = rest.responses;

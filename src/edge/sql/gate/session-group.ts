@@ -255,7 +255,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   }
 
   changed(): void {
-    this.#waiters.look();
+    this.#waiters.notify();
   }
 
   get isDraining(): boolean {

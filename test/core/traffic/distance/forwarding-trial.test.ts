@@ -13,14 +13,14 @@ function servedLocally(
   for (let request = 0; request < 2000; request++) {
     const [now, queries] = [100 * request, queriesOf(request)];
     const isSample = trial.wantsSample(now, true);
-    const way = (trial.way === "local") === isSample ? "forwarded" : "local";
-    const tookMs = way === "local" ? 5 + 70 * (queries ?? 0) : forwardedMs(request);
-    if (way === "local") local++;
+    const mode = (trial.mode === "local") === isSample ? "forwarded" : "local";
+    const tookMs = mode === "local" ? 5 + 70 * (queries ?? 0) : forwardedMs(request);
+    if (mode === "local") local++;
     if (isSample) {
       trial.beginSample();
       assert.ok(!trial.wantsSample(now, true));
-      trial.endSample(way, queries === null ? null : tookMs, now);
-    } else trial.count(way, tookMs, now);
+      trial.endSample(mode, queries === null ? null : tookMs, now);
+    } else trial.count(mode, tookMs, now);
   }
   return local;
 }
