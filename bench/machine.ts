@@ -21,7 +21,7 @@ const values = benchFlags(import.meta.url, {
   services: { type: "string", default: "1,10,100,1000,2000" },
   json: { type: "string" },
 });
-const tools = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
+const hasher = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
 
 function topologyWith(count: number): Topology {
   const topology = topologyOf(plainShape);
@@ -53,9 +53,9 @@ class Region {
 
   tell(body: AgentEventBody): void {
     const event = { ...body, at: this.#at, wall: this.#at };
-    const { state, commands } = transition(this.#state, event, tools);
+    const { state, commands } = transition(this.#state, event, hasher);
     this.#state = state;
-    stepEntry(event, commands, tools);
+    stepEntry(event, commands, hasher);
     for (const command of commands) {
       if (command.kind === "apply-table")
         this.tell({ kind: "table-applied", generation: command.table.table.generation });

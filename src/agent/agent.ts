@@ -162,7 +162,7 @@ export function startAgent(options: AgentOptions): Agent {
   const traceFailovers = createFailoverSpans(parts.clock, parts.spans ?? null, parts.log);
   const controller = createController({
     clock: parts.clock,
-    tools: { digest: parts.digest },
+    hasher: { digest: parts.digest },
     initial: initialState(start),
     perform: (command) => performer.perform(command),
     record: (event, commands, state) => {

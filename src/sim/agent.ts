@@ -8,6 +8,7 @@
  */
 
 import type { Command } from "../core/machine/command.ts";
+import type { Hasher } from "../core/machine/context.ts";
 import type {
   AgentEvent,
   AgentEventBody,
@@ -18,7 +19,6 @@ import type {
 import { transition } from "../core/machine/machine.ts";
 import { createDuplicateAgentWatch } from "../core/machine/observers/rival.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
-import type { Tools } from "../core/machine/turn.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
@@ -76,7 +76,7 @@ export interface AgentOptions {
   readonly site: RegionParts;
   /** The topology file that the agent reads in each of its lives, counted from 1. */
   readonly topologyIn: (life: number) => Topology;
-  readonly tools: Tools;
+  readonly hasher: Hasher;
   /** Whether the agent reports no version, like 0.1.0. The others then write nothing to the store that 0.1.0 would refuse. */
   readonly isFirstVersion: boolean;
 }
@@ -93,7 +93,7 @@ export class Agent {
   readonly #kernel: Kernel;
   readonly #host: Host;
   readonly #topologyIn: AgentOptions["topologyIn"];
-  readonly #tools: Tools;
+  readonly #hasher: Hasher;
   readonly #isFirstVersion: boolean;
   readonly #chance: Random;
   #wakeAt: Micros = Number.POSITIVE_INFINITY;
@@ -113,7 +113,7 @@ export class Agent {
     this.#kernel = options.world.kernel;
     this.#host = options.site.host;
     this.#topologyIn = options.topologyIn;
-    this.#tools = options.tools;
+    this.#hasher = options.hasher;
     this.#isFirstVersion = options.isFirstVersion;
     this.region = options.site.region;
     this.#chance = this.#kernel.chance(`agent ${this.region}`);
@@ -240,7 +240,7 @@ export class Agent {
     const before = this.state;
     if (before === null) return;
     const event = { ...body, at: this.#host.monotonicMs(), wall: this.#host.wallMs() } as AgentEvent;
-    const { state, commands } = transition(before, event, this.#tools);
+    const { state, commands } = transition(before, event, this.#hasher);
     this.state = state;
     this.#world.onTransition(this, before, event, state, commands);
     for (const command of commands) {

@@ -164,7 +164,7 @@ export class World {
       world: this,
       site,
       topologyIn: (life) => files[life > 1 ? 1 : 0],
-      tools: { digest: textDigest },
+      hasher: { digest: textDigest },
       isFirstVersion: site.region === firstVersionIn,
     });
   }

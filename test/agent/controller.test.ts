@@ -50,7 +50,7 @@ function place(perform: (command: Command) => void = () => undefined) {
   recorder.start(start);
   const controller = createController({
     clock: { ...systemClock, now: () => now, wall: () => 1_700_000_000_000 + now },
-    tools: { digest: sha256 },
+    hasher: { digest: sha256 },
     initial: initialState(start),
     perform: (command) => {
       commands.push(command);

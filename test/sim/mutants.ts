@@ -24,8 +24,8 @@ export const mutants: readonly Mutant[] = [
     name: "an asynchronous primary runs on alone, however far it gets ahead",
     trap: 1,
     file: "machine/rpo.ts",
-    find: `if (holdAt <= turn.at) freeze(turn, draft, "rpo");`,
-    replace: "if (holdAt <= turn.at) wakeBy(draft, turn.at + 1000);",
+    find: `if (holdAt <= context.at) freeze(context, draft, "rpo");`,
+    replace: "if (holdAt <= context.at) wakeBy(draft, context.at + 1000);",
     also: [
       {
         file: "machine/guards.ts",
@@ -38,13 +38,13 @@ export const mutants: readonly Mutant[] = [
     name: "the role that is believed is never compared with the real one",
     trap: 2,
     file: "machine/holder.ts",
-    find: "  watchRole(turn, draft);\n",
+    find: "  watchRole(context, draft);\n",
     replace: "",
     also: [
       {
         file: "machine/holder.ts",
-        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);',
-        replace: "renewIfDue(turn, draft);",
+        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);',
+        replace: "renewIfDue(context, draft);",
       },
     ],
   },
@@ -110,8 +110,8 @@ export const mutants: readonly Mutant[] = [
     name: "a standby follows a primary that has not committed",
     trap: 10,
     file: "machine/follower.ts",
-    find: `if (lease.record.phase === "committed") return followPrimary(turn, draft, lease);`,
-    replace: "return followPrimary(turn, draft, lease);",
+    find: `if (lease.record.phase === "committed") return followPrimary(context, draft, lease);`,
+    replace: "return followPrimary(context, draft, lease);",
   },
   // ------------------------------------------------------------------ fence
   {
@@ -132,21 +132,21 @@ export const mutants: readonly Mutant[] = [
     name: "the fencer's deadline is later than the lease allows",
     trap: 0,
     file: "machine/guards.ts",
-    find: "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt;",
+    find: "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt;",
     replace:
-      "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt + turn.state.topology.profile.leaseMs;",
+      "const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt + context.state.topology.profile.leaseMs;",
   },
   {
     name: "the gate is told to pass for longer than the lease",
     trap: 0,
     file: "machine/guards.ts",
     find: "const holdAt = Math.min(freezeAt, rpoHoldAt(draft));",
-    replace: "const holdAt = Math.min(freezeAt + turn.state.topology.profile.leaseMs, rpoHoldAt(draft));",
+    replace: "const holdAt = Math.min(freezeAt + context.state.topology.profile.leaseMs, rpoHoldAt(draft));",
     also: [
       {
         file: "machine/guards.ts",
-        find: `cutAt: wanted === "closed" ? turn.at : stopAt,`,
-        replace: `cutAt: wanted === "closed" ? turn.at : stopAt + turn.state.topology.profile.leaseMs,`,
+        find: `cutAt: wanted === "closed" ? context.at : stopAt,`,
+        replace: `cutAt: wanted === "closed" ? context.at : stopAt + context.state.topology.profile.leaseMs,`,
       },
     ],
   },
@@ -161,7 +161,7 @@ export const mutants: readonly Mutant[] = [
     name: "a standby's fencer is never disarmed",
     trap: 0,
     file: "machine/guards.ts",
-    find: `  turn.commands.push({ kind: "disarm", member, epoch });\n`,
+    find: `  context.commands.push({ kind: "disarm", member, epoch });\n`,
     replace: "",
   },
   {
@@ -175,7 +175,7 @@ export const mutants: readonly Mutant[] = [
     name: "writes are never thawed",
     trap: 0,
     file: "machine/holder.ts",
-    find: `runOp(turn, draft, { kind: "thaw" }, turn.state.timing.endWithinMs);`,
+    find: `runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);`,
     replace: "",
   },
   // ------------------------------------------------------------------ lease
@@ -198,24 +198,24 @@ export const mutants: readonly Mutant[] = [
     name: "whoever has just started takes the lease for expired",
     trap: 0,
     file: "machine/machine.ts",
-    find: "withSendTime({ record, revision, seenAt: turn.at },",
+    find: "withSendTime({ record, revision, seenAt: context.at },",
     replace:
-      "withSendTime({ record, revision, seenAt: turn.state.storeLoaded ? turn.at : turn.at - 60_000 },",
+      "withSendTime({ record, revision, seenAt: context.state.storeLoaded ? context.at : context.at - 60_000 },",
   },
   {
     name: "an observer counts from when it first saw the epoch",
     trap: 0,
     file: "machine/machine.ts",
-    find: "withSendTime({ record, revision, seenAt: turn.at },",
+    find: "withSendTime({ record, revision, seenAt: context.at },",
     replace:
-      "withSendTime({ record, revision, seenAt: before?.epoch === record.epoch ? (draft.lease?.seenAt ?? turn.at) : turn.at },",
+      "withSendTime({ record, revision, seenAt: before?.epoch === record.epoch ? (draft.lease?.seenAt ?? context.at) : context.at },",
   },
   {
     name: "the holder counts from the reply",
     trap: 0,
     file: "machine/lease-write.ts",
     find: "  confirmRenewal(draft, write);\n  return write;",
-    replace: "  confirmRenewal(draft, { ...write, sentAt: turn.at });\n  return write;",
+    replace: "  confirmRenewal(draft, { ...write, sentAt: context.at });\n  return write;",
   },
   {
     name: "the holder stops when the lease ends, not before",
@@ -228,8 +228,8 @@ export const mutants: readonly Mutant[] = [
     name: "a holder that restarts takes its lease for renewed",
     trap: 0,
     file: "machine/holder.ts",
-    find: "initHolderState(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);",
-    replace: "initHolderState(draft, record, turn.at, turn.at, configured);",
+    find: "initHolderState(draft, record, context.at, Number.NEGATIVE_INFINITY, configured);",
+    replace: "initHolderState(draft, record, context.at, context.at, configured);",
   },
   {
     name: "two tries of one renewal are one",
@@ -288,7 +288,7 @@ export const mutants: readonly Mutant[] = [
     name: "a record that vanished is a data store without a past",
     trap: 0,
     file: "machine/bootstrap.ts",
-    find: "const because = whyNoBootstrap(turn, draft);",
+    find: "const because = whyNoBootstrap(context, draft);",
     replace: `const because = "";`,
   },
   // ------------------------------------------------------------------ peers
@@ -296,8 +296,8 @@ export const mutants: readonly Mutant[] = [
     name: "a promise to a peer is forgotten",
     trap: 0,
     file: "machine/follower.ts",
-    find: "const isPromised = turn.at < draft.promisedUntil &&",
-    replace: "const isPromised = turn.at < draft.promisedUntil - 3_600_000 &&",
+    find: "const isPromised = context.at < draft.promisedUntil &&",
+    replace: "const isPromised = context.at < draft.promisedUntil - 3_600_000 &&",
   },
   {
     name: "one promise is a majority",
@@ -311,7 +311,7 @@ export const mutants: readonly Mutant[] = [
     trap: 0,
     file: "machine/lease-extension.ts",
     find: "patchHolderState(draft, { extendedAt: granted.sentAt });",
-    replace: "patchHolderState(draft, { extendedAt: turn.at + 1500 });",
+    replace: "patchHolderState(draft, { extendedAt: context.at + 1500 });",
   },
   {
     name: "a renewal that nobody waited for counts from later than it was sent",
@@ -324,8 +324,8 @@ export const mutants: readonly Mutant[] = [
     name: "whoever says that nothing is new is taken for a store that takes writes",
     trap: 0,
     file: "machine/machine.ts",
-    find: "      turn.state.storeHeardAt = turn.at;\n      return wasStoreLost",
-    replace: "      markStoreAvailable(turn);\n      return wasStoreLost",
+    find: "      context.state.storeHeardAt = context.at;\n      return wasStoreLost",
+    replace: "      markStoreAvailable(context);\n      return wasStoreLost",
   },
   {
     name: "a promise is given after the vote",
@@ -380,15 +380,15 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that was started on a copy of the host gives the lease up",
     trap: 0,
     file: "machine/relinquish.ts",
-    find: "  if (mayBePrimaryElsewhere(turn, draft, holderState, lease)) return;\n",
+    find: "  if (mayBePrimaryElsewhere(context, draft, holderState, lease)) return;\n",
     replace: "",
   },
   {
     name: "an agent that was started on a copy of the host gives a claim up",
     trap: 0,
     file: "machine/holder.ts",
-    find: "      unseenSince: turn.at,\n",
-    replace: `      ...(record.phase === "committed" && { unseenSince: turn.at }),\n`,
+    find: "      unseenSince: context.at,\n",
+    replace: `      ...(record.phase === "committed" && { unseenSince: context.at }),\n`,
     plan: "holder8-copy-during-a-claim.json",
   },
   {
@@ -474,8 +474,8 @@ export const mutants: readonly Mutant[] = [
     name: "an agent that is started anew takes for new what is on no copy",
     trap: 0,
     file: "machine/holder.ts",
-    find: "trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),",
-    replace: "trackedAt: turn.at,",
+    find: "trackedAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),",
+    replace: "trackedAt: context.at,",
   },
   // ------------------------------------------------------------------ copies
   {
@@ -524,7 +524,7 @@ export const mutants: readonly Mutant[] = [
     name: "a copy that is gone is waited for, for ever",
     trap: 0,
     file: "machine/replication-quorum.ts",
-    find: "const isPastGrace = !isManaged && until <= turn.at;",
+    find: "const isPastGrace = !isManaged && until <= context.at;",
     replace: "const isPastGrace = false;",
   },
   {
@@ -554,17 +554,17 @@ export const mutants: readonly Mutant[] = [
     name: "a gate that was left open stays open for the next epoch",
     trap: 0,
     file: "machine/holder.ts",
-    find: `  orderGate(turn, draft, "closed");\n  if (needsInitialization(record)`,
+    find: `  orderGate(context, draft, "closed");\n  if (needsInitialization(record)`,
     replace: "  if (needsInitialization(record)",
     // An order for the next epoch ends what the last one had let in, whatever it is.
-    also: [{ file: "machine/holder.ts", find: `    orderGate(turn, draft, "login");\n`, replace: "" }],
+    also: [{ file: "machine/holder.ts", find: `    orderGate(context, draft, "login");\n`, replace: "" }],
   },
   {
     name: "while its commit is on its way a writer is open to all",
     trap: 0,
     file: "machine/holder.ts",
-    find: `orderGate(turn, draft, "login");`,
-    replace: `orderGate(turn, draft, "open");`,
+    find: `orderGate(context, draft, "login");`,
+    replace: `orderGate(context, draft, "open");`,
   },
   {
     name: "the gate opens before the epoch is committed",
@@ -575,8 +575,8 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/holder.ts",
-        find: "  renewIfDue(turn, draft);\n  if (holderState.renewedAt",
-        replace: "  orderGate(turn, draft);\n  renewIfDue(turn, draft);\n  if (holderState.renewedAt",
+        find: "  renewIfDue(context, draft);\n  if (holderState.renewedAt",
+        replace: "  orderGate(context, draft);\n  renewIfDue(context, draft);\n  if (holderState.renewedAt",
       },
     ],
   },
@@ -584,7 +584,7 @@ export const mutants: readonly Mutant[] = [
     name: "an older inspection overwrites what an operation has changed",
     trap: 0,
     file: "machine/local-member.ts",
-    find: "if (startedAt < local.changedAt || startedAt < local.sightAt) return;",
+    find: "if (startedAt < local.changedAt || startedAt < inspectionStartedAt(local)) return;",
     replace: "",
   },
   {
@@ -598,13 +598,13 @@ export const mutants: readonly Mutant[] = [
     name: "a primary that is hung is waited for, for ever",
     trap: 0,
     file: "machine/holder.ts",
-    find: "    if (turn.at < until) return wakeBy(draft, until);\n    return giveUpLease(draft, ",
-    replace: "    if (turn.at < since + 3_600_000) return;\n    return giveUpLease(draft, ",
+    find: "    if (context.at < until) return wakeBy(draft, until);\n    return giveUpLease(draft, ",
+    replace: "    if (context.at < since + 3_600_000) return;\n    return giveUpLease(draft, ",
     also: [
       {
         file: "machine/holder.ts",
-        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);',
-        replace: "renewIfDue(turn, draft);",
+        find: 'if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);',
+        replace: "renewIfDue(context, draft);",
       },
     ],
   },
@@ -619,8 +619,8 @@ export const mutants: readonly Mutant[] = [
     name: "whoever cannot lead does not say so",
     trap: 0,
     file: "machine/claiming.ts",
-    find: `draft.holding = \`\${member} cannot take over: its state is \${inspection?.state ?? "unknown"}\`;`,
-    replace: `draft.holding = "";`,
+    find: `setWaitReason(draft, \`\${member} cannot take over: its state is \${inspection?.state ?? "unknown"}\`);`,
+    replace: `setWaitReason(draft, "");`,
   },
   // ------------------------------------------------------------------ routing
   {
@@ -648,12 +648,12 @@ export const mutants: readonly Mutant[] = [
     name: "the last words of the dead are counted",
     trap: 0,
     file: "machine/observations.ts",
-    find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, region);",
-    replace: "const fresh = agent !== undefined && isAlive(turn, region);",
+    find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);",
+    replace: "const fresh = agent !== undefined && isAlive(context, region);",
     also: [
       {
         file: "machine/observations.ts",
-        find: "if (region === self) return { region, fresh: true, ...localObservations(turn) };",
+        find: "if (region === self) return { region, fresh: true, ...localObservations(context) };",
         replace: "",
       },
     ],
@@ -714,7 +714,7 @@ export const mutants: readonly Mutant[] = [
     name: "nobody takes over what only the copy of the WAL has",
     trap: 0,
     file: "machine/claiming.ts",
-    find: "if (fetchMissingWal(turn, draft, lease, basis)) return;",
+    find: "if (fetchMissingWal(context, draft, lease, basis)) return;",
     replace: "",
   },
   // ------------------------------------------------------------------ stalled and slow storage

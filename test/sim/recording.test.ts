@@ -20,7 +20,7 @@ import { seconds } from "../../src/sim/kernel.ts";
 import { planFor } from "../../src/sim/swarm.ts";
 import { textDigest, World } from "../../src/sim/world.ts";
 
-const tools = { digest: textDigest };
+const hasher = { digest: textDigest };
 
 /** What the agent of the first region was told in a simulated incident, as it would have written it. */
 function recordingOf(seed: number, rotateEvery: number): string[] {
@@ -44,7 +44,7 @@ function recordingOf(seed: number, rotateEvery: number): string[] {
         since = 0;
       }
       since++;
-      lines.push(encodeEntry(stepEntry(event, commands, tools)));
+      lines.push(encodeEntry(stepEntry(event, commands, hasher)));
     }
     onTransition.call(world, agent, before, event, after, commands);
   };
@@ -58,7 +58,7 @@ function replayAll(lines: readonly string[]): { readonly steps: number; readonly
     const decoded = decodeEntry(line);
     assert.equal(decoded.kind, "entry");
     if (decoded.kind !== "entry") break;
-    const result = replayEntry(replay, decoded.entry, tools);
+    const result = replayEntry(replay, decoded.entry, hasher);
     if (result.kind !== "same") return { steps: replay.steps, because: result.because };
     replay = result.replay;
   }
@@ -94,8 +94,8 @@ test("a recording that was tampered with does not come out the same", () => {
 
 test("a step without a start is no recording, and neither is a torn line", () => {
   const event: AgentEvent = { kind: "woken", at: 5, wall: 6 };
-  const entry = stepEntry(event, [], tools);
-  assert.equal(replayEntry(emptyReplay, entry, tools).kind, "malformed");
+  const entry = stepEntry(event, [], hasher);
+  assert.equal(replayEntry(emptyReplay, entry, hasher).kind, "malformed");
   assert.equal(decodeEntry('{"kind":"step","ev').kind, "malformed");
   assert.equal(decodeEntry('{"kind":"sleep"}').kind, "malformed");
   assert.equal(decodeEntry("null").kind, "malformed");
@@ -104,7 +104,7 @@ test("a step without a start is no recording, and neither is a torn line", () =>
 test("a state survives its line: what JSON has not, such as an instant that never comes, is kept", () => {
   const { topology } = new World(planFor(1).world);
   const state = initialState({ self: "west", boot: "west-1", topology, at: 10 });
-  const { state: next } = transition(state, { kind: "woken", at: 11, wall: 12 }, tools);
+  const { state: next } = transition(state, { kind: "woken", at: 11, wall: 12 }, hasher);
   const decoded = decodeEntry(encodeEntry(stateEntry(next)));
   assert.deepEqual(decoded, { kind: "entry", entry: { kind: "state", schema: 1, version, state: next } });
 });

@@ -14,7 +14,7 @@ import { encodeEntry, startEntry, stepEntry } from "../../src/core/machine/obser
 import { initialState } from "../../src/core/machine/state.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";
 
-const tools = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
+const hasher = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
 const folder = mkdtempSync(join(tmpdir(), "holdfast-replay-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -25,9 +25,9 @@ function recording(): string[] {
   let state = initialState(options);
   const tell = (at: number, body: AgentEventBody) => {
     const event = { ...body, at, wall: at };
-    const step = transition(state, event, tools);
+    const step = transition(state, event, hasher);
     state = step.state;
-    lines.push(encodeEntry(stepEntry(event, step.commands, tools)));
+    lines.push(encodeEntry(stepEntry(event, step.commands, hasher)));
   };
   tell(1001, { kind: "store-loaded" });
   tell(1010, { kind: "woken" });

@@ -7,17 +7,17 @@
  */
 
 import type { Command } from "../../core/machine/command.ts";
+import type { Hasher } from "../../core/machine/context.ts";
 import type { AgentEvent, AgentEventBody } from "../../core/machine/event.ts";
 import { transition } from "../../core/machine/machine.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import type { Tools } from "../../core/machine/turn.ts";
 import { invariant } from "../../core/model/primitives/invariant.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export interface ControllerOptions {
   readonly clock: Clock;
-  readonly tools: Tools;
+  readonly hasher: Hasher;
   readonly initial: AgentState;
   readonly perform: (command: Command) => void;
   /** Called after every event with its result, before the commands run. */
@@ -37,7 +37,7 @@ export interface Controller {
 const pausedMs = 100;
 
 export function createController(options: ControllerOptions): Controller {
-  const { clock, tools, perform, record } = options;
+  const { clock, hasher, perform, record } = options;
   let state = options.initial;
   let closed = false;
   let running = false;
@@ -49,7 +49,7 @@ export function createController(options: ControllerOptions): Controller {
     const event: AgentEvent = { ...body, at: clock.now(), wall: clock.wall() };
     lastAt = event.at;
     try {
-      const result = transition(state, event, tools);
+      const result = transition(state, event, hasher);
       invariant(
         !Number.isNaN(result.state.wakeAt),
         `the state machine requested an invalid wake-up time after ${event.kind}`,

@@ -20,7 +20,7 @@ interface Options {
   readonly story?: boolean;
 }
 
-const tools = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
+const hasher = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
 
 export function register(program: Command): void {
   program
@@ -112,7 +112,7 @@ async function replayFile(file: string, options: Options): Promise<void> {
 function runEntry(replay: Replay, entry: RecordingEntry): Replayed | { readonly kind: "foreign" } {
   const isForeign = replay.version !== version && entry.kind === "step" && replay.state !== null;
   try {
-    const result = replayEntry(replay, entry, tools);
+    const result = replayEntry(replay, entry, hasher);
     return isForeign && result.kind === "differs" ? { kind: "foreign" } : result;
   } catch (error) {
     if (isForeign) return { kind: "foreign" };

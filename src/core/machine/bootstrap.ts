@@ -20,33 +20,34 @@ import type { MemberName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type { MemberReport } from "../model/record.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
+import { inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import { votesFor } from "./claiming.ts";
+import { type DataStoreDraft, note, type TransitionContext } from "./context.ts";
 import { writeLease } from "./lease-write.ts";
 import { localReport, reportsOf } from "./reports.ts";
-import { type DataStoreDraft, note, type Transition } from "./turn.ts";
 
 /**
  * FOLLOWER-5: the first promotable member becomes primary once all members report that they are empty. If there is any trace
  * of an earlier primary, both the disks and the lease may have been lost, and an operator must decide.
  */
-export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
+export function bootstrap(context: TransitionContext, draft: DataStoreDraft): void {
   const { dataStore, member } = draft;
-  draft.holding = `${dataStore.name} has no primary yet`;
-  const first = firstMember(turn, draft);
-  const because = whyNoBootstrap(turn, draft);
+  setWaitReason(draft, `${dataStore.name} has no primary yet`);
+  const first = firstMember(context, draft);
+  const because = whyNoBootstrap(context, draft);
   if (because !== "") {
-    draft.holding = because;
+    setWaitReason(draft, because);
     return;
   }
-  if (!first || first.name !== member || draft.write || turn.state.topology.mode === "observe") return;
-  const inspection = draft.local.sight;
+  if (!first || first.name !== member || draft.write || context.state.topology.mode === "observe") return;
+  const inspection = inspectionOf(draft.local);
   const foreignReason = inspection ? whyForeign(inspection) : "";
   if (foreignReason !== "") {
-    draft.holding = `${dataStore.name} has no primary yet: ${foreignReason}`;
+    setWaitReason(draft, `${dataStore.name} has no primary yet: ${foreignReason}`);
     return;
   }
-  note(turn, "info", dataStore.name, `creating the first primary on ${member}`);
-  writeLease(turn, draft, "bootstrap", {
+  note(context, "info", dataStore.name, `creating the first primary on ${member}`);
+  writeLease(context, draft, "bootstrap", {
     schema: 1,
     epoch: 1,
     phase: "claimed",
@@ -61,30 +62,36 @@ export function bootstrap(turn: Transition, draft: DataStoreDraft): void {
 }
 
 /** Claims a released data store for the local cluster (ADOPT-4). Returns false if the local member has no cluster to adopt. */
-export function adoptAgain(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
+export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { dataStore, member, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!member || inspection?.adoptable !== true) return false;
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const others = dataStore.members.filter(({ name }) => name !== member);
   const silent = others.filter(({ name }) => (reports.get(name)?.state ?? "unknown") === "unknown");
   const adoptable = dataStore.members.filter(({ name }) => reports.get(name)?.adoptable);
   const foreignReason = whyForeign(inspection);
-  if (foreignReason !== "") draft.holding = `${dataStore.name} has no primary: ${foreignReason}`;
+  if (foreignReason !== "") setWaitReason(draft, `${dataStore.name} has no primary: ${foreignReason}`);
   else if (1 < adoptable.length)
-    draft.holding = describeAdoptionConflict(
-      dataStore.name,
-      adoptable.map(({ name }) => name),
-      reports,
+    setWaitReason(
+      draft,
+      describeAdoptionConflict(
+        dataStore.name,
+        adoptable.map(({ name }) => name),
+        reports,
+      ),
     );
   else if (0 < silent.length)
-    draft.holding = `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`;
-  else if (turn.state.topology.mode === "observe")
-    draft.holding = `${dataStore.name} has no primary, and in mode observe no agent makes one`;
-  else if (!draft.write && !local.op && !local.guard) {
+    setWaitReason(
+      draft,
+      `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`,
+    );
+  else if (context.state.topology.mode === "observe")
+    setWaitReason(draft, `${dataStore.name} has no primary, and in mode observe no agent makes one`);
+  else if (!draft.write && !local.op && !runningFencingOp(local)) {
     const floors = others.map(({ name }) => reports.get(name)?.floor ?? 0);
-    note(turn, "info", dataStore.name, `adopting the cluster of ${member} again`);
-    writeLease(turn, draft, "claim", {
+    note(context, "info", dataStore.name, `adopting the cluster of ${member} again`);
+    writeLease(context, draft, "claim", {
       ...lease.record,
       epoch: Math.max(lease.record.epoch, inspection.floor, ...floors) + 1,
       phase: "claimed",
@@ -120,9 +127,9 @@ function cancelCommands(store: string, members: readonly MemberName[], reports: 
  * Chooses the first primary: a member with a cluster to adopt (ADOPT-1), else the previous attempt's choice, else the first
  * promotable member.
  */
-function firstMember(turn: Transition, draft: DataStoreDraft, previousChoice?: MemberName) {
+function firstMember(context: TransitionContext, draft: DataStoreDraft, previousChoice?: MemberName) {
   const promotable = draft.dataStore.members.filter((candidate) => candidate.promotable);
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const adopting = promotable.find(({ name }) => reports.get(name)?.adoptable);
   return adopting ?? promotable.find(({ name }) => name === previousChoice) ?? promotable[0];
 }
@@ -136,9 +143,9 @@ export function whyForeign({ state, incarnation, adoptable, follows, problem }: 
 }
 
 /** Returns why no first primary may be created, or an empty string. */
-function whyNoBootstrap(turn: Transition, draft: DataStoreDraft): string {
+function whyNoBootstrap(context: TransitionContext, draft: DataStoreDraft): string {
   const { dataStore, member } = draft;
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const silent: string[] = [];
   const adoptable: MemberName[] = [];
   for (const { name, dataDir, ...location } of dataStore.members) {
@@ -153,10 +160,10 @@ function whyNoBootstrap(turn: Transition, draft: DataStoreDraft): string {
     return `the adoption waits for the agents of all members; no report yet from ${silent.join(", ")}`;
   if (silent.length > 0)
     return `the first start waits for the agents of all members to report that they are empty; no report yet from ${silent.join(", ")}`;
-  const externalReason = whyExternalPrimaryBlocks(turn, draft);
+  const externalReason = whyExternalPrimaryBlocks(context, draft);
   if (externalReason !== "") return externalReason;
   if (1 < adoptable.length) return describeAdoptionConflict(dataStore.name, adoptable, reports);
-  const routedEpoch = turn.state.routing.signed?.table.stores[dataStore.name]?.epoch ?? 0;
+  const routedEpoch = context.state.routing.signed?.table.stores[dataStore.name]?.epoch ?? 0;
   if (draft.leaseRevision === 0 && routedEpoch === 0) return "";
   const evidence =
     routedEpoch > 0 ? `edges sent traffic to it in epoch ${routedEpoch}` : "this agent has seen its lease";
@@ -164,9 +171,9 @@ function whyNoBootstrap(turn: Transition, draft: DataStoreDraft): string {
 }
 
 /** Returns why an external primary blocks the bootstrap (ADOPT-5), or an empty string. */
-function whyExternalPrimaryBlocks(turn: Transition, draft: DataStoreDraft): string {
+function whyExternalPrimaryBlocks(context: TransitionContext, draft: DataStoreDraft): string {
   const { name } = draft.dataStore;
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const all = [...reports.values()];
   const address = all.find(({ follows, adoptable }) => follows && !adoptable)?.follows?.address;
   const chosen = all.find(({ adoptable }) => adoptable);
@@ -180,26 +187,26 @@ function whyExternalPrimaryBlocks(turn: Transition, draft: DataStoreDraft): stri
 }
 
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */
-export function retryBootstrap(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+export function retryBootstrap(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
   const { dataStore, member, local } = draft;
-  const inspection = local.sight;
-  const first = firstMember(turn, draft, lease.record.holder);
-  draft.holding = `${dataStore.name} has no primary yet; ${first?.name} will be the first`;
-  if (first?.name !== member || draft.write || local.op || local.guard || !inspection) return;
-  const externalReason = whyExternalPrimaryBlocks(turn, draft);
+  const inspection = inspectionOf(local);
+  const first = firstMember(context, draft, lease.record.holder);
+  setWaitReason(draft, `${dataStore.name} has no primary yet; ${first?.name} will be the first`);
+  if (first?.name !== member || draft.write || local.op || runningFencingOp(local) || !inspection) return;
+  const externalReason = whyExternalPrimaryBlocks(context, draft);
   if (externalReason !== "") {
-    draft.holding = externalReason;
+    setWaitReason(draft, externalReason);
     return;
   }
   const foreignReason = whyForeign(inspection);
   if (foreignReason !== "") {
-    draft.holding = `${dataStore.name} has no primary yet: ${foreignReason}`;
+    setWaitReason(draft, `${dataStore.name} has no primary yet: ${foreignReason}`);
     return;
   }
-  const votes = votesFor(turn, draft, lease);
-  const hasVotes = isVoteQuorum(votersOn(lease.record, turn.state.topology), (host) => votes.has(host));
+  const votes = votesFor(context, draft, lease);
+  const hasVotes = isVoteQuorum(votersOn(lease.record, context.state.topology), (host) => votes.has(host));
   if (lease.record.phase !== "vacant" && !hasVotes) return;
-  writeLease(turn, draft, "claim", {
+  writeLease(context, draft, "claim", {
     ...lease.record,
     epoch: Math.max(lease.record.epoch, inspection.floor) + 1,
     phase: "claimed",

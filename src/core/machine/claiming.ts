@@ -12,6 +12,23 @@ import type { LeaseRecord } from "../model/record.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
+import {
+  inspectionOf,
+  inspectionStartedAt,
+  leaseEndedAt,
+  runningFencingOp,
+  setWaitReason,
+  waitReasonOf,
+} from "./accessors.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  note,
+  patchLocal,
+  runOp,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
@@ -20,19 +37,18 @@ import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
-import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
 
 export function sealLocalMember(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   lease: SeenLease,
   inspection: MemberInspection,
   basis = basisOf(lease.record, lease.revision),
 ): void {
   const { local } = draft;
-  if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
-  if (local.guard || inspection.adoptable) return;
-  if (inspection.state === "hung") return killIfHung(turn, draft, turn.state.timing.hungMs);
+  if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+  if (runningFencingOp(local) || inspection.adoptable) return;
+  if (inspection.state === "hung") return killIfHung(context, draft, context.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
   if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
   if (inspection.state === "standby") {
@@ -40,28 +56,37 @@ export function sealLocalMember(
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
     if (!local.op && hasFinalPosition(lease.record, inspection)) return;
-    const inspectedBy = lease.seenAt + turn.state.timing.patienceMs;
-    if (!local.op && lease.record.durable.final && local.sightAt < lease.seenAt && turn.at < inspectedBy)
+    const inspectedBy = lease.seenAt + context.state.timing.patienceMs;
+    if (
+      !local.op &&
+      lease.record.durable.final &&
+      inspectionStartedAt(local) < lease.seenAt &&
+      context.at < inspectedBy
+    )
       return wakeBy(draft, inspectedBy);
-    disarm(turn, draft, lease.record.epoch);
-    return runOp(turn, draft, { kind: "seal", basis }, turn.state.timing.endWithinMs);
+    disarm(context, draft, lease.record.epoch);
+    return runOp(context, draft, { kind: "seal", basis }, context.state.timing.endWithinMs);
   }
   if (inspection.state !== "stopped" || local.op) return;
   // A stopped member with data may complete the proof, but its startup competes with the candidates for CPU and disk. It
   // therefore starts after a delay, unless they need it.
   const at =
-    (draft.overSince ?? turn.at) +
-    (isNeeded(turn, draft, lease.record) ? 0 : turn.state.timing.startStoppedAfterMs);
-  if (turn.at < at) return wakeBy(draft, at);
-  disarm(turn, draft, lease.record.epoch);
-  runOp(turn, draft, { kind: "start-sealed", basis }, turn.state.timing.stopWithinMs * 10);
+    (leaseEndedAt(draft) ?? context.at) +
+    (isNeeded(context, draft, lease.record) ? 0 : context.state.timing.startStoppedAfterMs);
+  if (context.at < at) return wakeBy(draft, at);
+  disarm(context, draft, lease.record.epoch);
+  runOp(context, draft, { kind: "start-sealed", basis }, context.state.timing.stopWithinMs * 10);
 }
 
 /** Whether an automatic failover is impossible without this stopped member. */
-function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }: LeaseRecord): boolean {
+function isNeeded(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  { durable, primary }: LeaseRecord,
+): boolean {
   const wasPrimary = primary?.member === draft.member;
-  if (durable.acknowledgements === 0 || turn.state.topology.mode !== "auto") return wasPrimary;
-  const reports = reportsOf(turn, draft);
+  if (durable.acknowledgements === 0 || context.state.topology.mode !== "auto") return wasPrimary;
+  const reports = reportsOf(context, draft);
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
   const sealable = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   const isPublished = others.length < durable.standbys.length;
@@ -75,35 +100,35 @@ function isNeeded(turn: Transition, draft: DataStoreDraft, { durable, primary }:
  * and the source must both be sealed against this lease.
  */
 function fetchMissingWal(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { record }: SeenLease,
   basis: Revision,
 ): boolean {
   const { dataStore, member, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const { walCopy } = dataStore;
   if (!member || inspection?.sealedBasis !== basis || local.taken?.basis === basis) return false;
-  if (whyNotPermitted(dataStore, turn.state.topology.regions, member) !== "") return false;
-  const copies = trustedCopies(record, basis, reportsOf(turn, draft));
+  if (whyNotPermitted(dataStore, context.state.topology.regions, member) !== "") return false;
+  const copies = trustedCopies(record, basis, reportsOf(context, draft));
   const source =
-    furtherStandby(turn, draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
+    furtherStandby(context, draft, record, copies) ?? copies.find((copy) => copy.member === walCopy?.name);
   if (!source || prove(record, copies, member).kind === "proven") return false;
-  if (turn.at < local.retryAt) {
+  if (context.at < local.retryAt) {
     wakeBy(draft, local.retryAt);
     return false;
   }
   const region = hostOfCopy(dataStore, source.member) ?? "";
   const op = { kind: "take-wal", basis, from: source.member, region, position: source.position } as const;
   if (local.failures === 0)
-    note(turn, "info", dataStore.name, `${member} takes over the end of the WAL from ${source.member}`);
-  runOp(turn, draft, op, turn.state.timing.takeWalWithinMs);
+    note(context, "info", dataStore.name, `${member} takes over the end of the WAL from ${source.member}`);
+  runOp(context, draft, op, context.state.timing.takeWalWithinMs);
   return true;
 }
 
 /** Finds a less preferred standby that has the few commits this member missed (CLAIM-3, CLAIM-4). The fetch is tried only once. */
 function furtherStandby(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
   copies: readonly SealedCopy[],
@@ -111,7 +136,7 @@ function furtherStandby(
   const { dataStore, member, local } = draft;
   const localCopy = copies.find((copy) => copy.member === member);
   if (!localCopy || local.failures > 0 || record.durable.final) return undefined;
-  const unsuited = unsuitedAfter(turn, draft, record);
+  const unsuited = unsuitedAfter(context, draft, record);
   const rank = (copy: SealedCopy) => placeRank(dataStore, record, unsuited, copy.member);
   return copies.find(
     (copy) =>
@@ -122,62 +147,73 @@ function furtherStandby(
   );
 }
 
-function unsuitedAfter({ state }: Transition, { dataStore }: DataStoreDraft, { primary }: LeaseRecord) {
+function unsuitedAfter(
+  { state }: TransitionContext,
+  { dataStore }: DataStoreDraft,
+  { primary }: LeaseRecord,
+) {
   return unsuitedRegions(state, dataStore, regionOf(dataStore, primary?.member ?? ""));
 }
 
-export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+export function claimIfEligible(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
   const { member, local } = draft;
-  const inspection = local.sight;
-  if (!member || draft.write || local.op || local.guard || member === draft.dataStore.walCopy?.name) return;
+  const inspection = inspectionOf(local);
+  if (
+    !member ||
+    draft.write ||
+    local.op ||
+    runningFencingOp(local) ||
+    member === draft.dataStore.walCopy?.name
+  )
+    return;
   if (inspection?.state !== "standby") {
-    draft.holding = `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`;
+    setWaitReason(draft, `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`);
     return;
   }
-  const votes = votesFor(turn, draft, lease);
-  const approval = approvalFor(turn, draft, lease.record);
-  const reports = reportsOf(turn, draft);
+  const votes = votesFor(context, draft, lease);
+  const approval = approvalFor(context, draft, lease.record);
+  const reports = reportsOf(context, draft);
   const basis = basisOf(lease.record, lease.revision);
-  if (fetchMissingWal(turn, draft, lease, basis)) return;
+  if (fetchMissingWal(context, draft, lease, basis)) return;
   const count = votes.size + trustedCopies(lease.record, basis, reports).length;
   if (draft.evidence?.revision !== lease.revision || draft.evidence.count < count)
-    draft.evidence = { revision: lease.revision, count, since: turn.at };
+    draft.evidence = { revision: lease.revision, count, since: context.at };
   const decision = decideClaim({
     lease: lease.record,
     revision: lease.revision,
     basis,
     dataStore: draft.dataStore,
-    regions: turn.state.topology.regions,
-    mode: turn.state.topology.mode,
+    regions: context.state.topology.regions,
+    mode: context.state.topology.mode,
     member,
     reports,
     fetchedWal: local.taken?.basis === basis ? local.taken : null,
     votes,
-    voters: votersOn(lease.record, turn.state.topology),
+    voters: votersOn(lease.record, context.state.topology),
     storeMs: new Map(
-      Object.entries(turn.state.agents).map(([region, { record }]) => [region, record.storeMs ?? 0]),
+      Object.entries(context.state.agents).map(([region, { record }]) => [region, record.storeMs ?? 0]),
     ),
-    silent: new Set(votersOf(turn.state.topology).filter((region) => !isAlive(turn, region))),
-    ...overdueHosts(turn, draft, lease),
-    unsuited: unsuitedAfter(turn, draft, lease.record),
-    drained: drainedRegions(turn.state),
-    leaseEndedAt: draft.overSince ?? turn.at,
+    silent: new Set(votersOf(context.state.topology).filter((region) => !isAlive(context, region))),
+    ...overdueHosts(context, draft, lease),
+    unsuited: unsuitedAfter(context, draft, lease.record),
+    drained: drainedRegions(context.state),
+    leaseEndedAt: leaseEndedAt(draft) ?? context.at,
     evidenceAt: draft.evidence.since,
-    now: turn.at,
-    patienceMs: turn.state.timing.patienceMs,
+    now: context.at,
+    patienceMs: context.state.timing.patienceMs,
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,
   });
   if (decision.kind === "hold") {
-    if (decision.because !== draft.holding)
-      note(turn, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
-    draft.holding = decision.because;
+    if (decision.because !== waitReasonOf(draft))
+      note(context, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
+    setWaitReason(draft, decision.because);
     draft.asked = decision.asks && { because: decision.because, ask: decision.asks };
     if (decision.until !== null) wakeBy(draft, decision.until);
     return;
   }
-  draft.holding = "";
+  setWaitReason(draft, "");
   note(
-    turn,
+    context,
     "alarm",
     draft.dataStore.name,
     `${member} tries to take over with epoch ${decision.epoch}: ${decision.because}`,
@@ -187,7 +223,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
     position: inspection.position,
     approval: approval?.id ?? "",
   };
-  writeLease(turn, draft, "claim", {
+  writeLease(context, draft, "claim", {
     ...lease.record,
     epoch: decision.epoch,
     phase: "claimed",
@@ -202,7 +238,7 @@ export function claimIfEligible(turn: Transition, draft: DataStoreDraft, lease: 
 }
 
 /** SURVIVE-4. Missing heartbeats count only for periods in which this agent could write to the control store itself. */
-function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record }: SeenLease) {
+function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, { record }: SeenLease) {
   const { agents, self, topology, own: heartbeat } = state;
   // Heartbeats are rarer during a planned change.
   const { leaseMs } = record.handover ? topology.profile : inForce(record, topology.profile);
@@ -213,7 +249,7 @@ function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
-    rpoFrom: Math.max(draft.overSince ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
+    rpoFrom: Math.max(leaseEndedAt(draft) ?? at, heartbeat.slowAt ?? state.startedAt) + leaseMs,
   };
 }
 
@@ -221,8 +257,8 @@ function overdueHosts({ at, state }: Transition, draft: DataStoreDraft, { record
  * Hosts that vote on the lease (VOTER-2) and saw it expire at exactly this revision. The vote of this agent counts before the store
  * returns it.
  */
-export function votesFor(turn: Transition, draft: DataStoreDraft, lease: SeenLease): Set<HostName> {
-  const { agents, self, topology } = turn.state;
+export function votesFor(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): Set<HostName> {
+  const { agents, self, topology } = context.state;
   const hasVoted = (host: HostName) =>
     (host === self && draft.voted === lease.revision) ||
     agents[host]?.record.expired[draft.dataStore.name] === lease.revision;

@@ -16,11 +16,12 @@ import type { CutoverOrder } from "../model/database/cutover.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Cutover, LeaseRecord } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
+import { inspectionOf, markLeaseEnded, runningFencingOp, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, isAlive, note, runOp, type TransitionContext, wakeBy } from "./context.ts";
 import { disarm } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
-import { type DataStoreDraft, isAlive, note, runOp, type Transition, wakeBy } from "./turn.ts";
 
 /** To rename a directory and start PostgreSQL takes about a second. */
 const startWithinMs: SpanMs = 20_000;
@@ -66,29 +67,32 @@ export function pendingSwitch({
 }
 
 /** Returns true if the agent must not follow, seal or claim now. */
-export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: SeenLease): boolean {
+export function advanceCutover(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): boolean {
   const { record } = lease;
   const { local, cutover: order } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   // A local primary must be killed first (FOLLOWER-1), and an outdated control store must not switch any data.
   if (!inspection || inspection.state === "primary" || record.epoch < inspection.floor) return false;
   const change = pendingSwitch(draft);
-  const isIdle = !local.op && !local.guard && (local.failures === 0 || local.retryAt <= turn.at);
+  const isIdle =
+    !local.op && !runningFencingOp(local) && (local.failures === 0 || local.retryAt <= context.at);
   const awaitsFirstPrimary = record.phase === "vacant" && record.cutover?.epoch === record.primary?.epoch;
   const isWaiting =
     awaitsFirstPrimary && record.cutover
-      ? awaitMembers(turn, draft, lease, record.cutover)
-      : order?.stopEpoch === record.epoch && awaitTarget(turn, draft, lease, order);
+      ? awaitMembers(context, draft, lease, record.cutover)
+      : order?.stopEpoch === record.epoch && awaitTarget(context, draft, lease, order);
   if (!change && !isWaiting) return false;
-  if (turn.at < local.retryAt) wakeBy(draft, local.retryAt);
+  if (context.at < local.retryAt) wakeBy(draft, local.retryAt);
   // The incident starts here. Other members count from the end of the wait, so the former primary claims first.
-  if (isWaiting && draft.member === record.holder) draft.overSince ??= turn.at;
-  draft.holding = `${draft.dataStore.name} is changing its PostgreSQL version`;
+  if (isWaiting && draft.member === record.holder) markLeaseEnded(draft, context.at);
+  setWaitReason(draft, `${draft.dataStore.name} is changing its PostgreSQL version`);
   if (isIdle && (change || (awaitsFirstPrimary && inspection.state === "stopped"))) {
-    disarm(turn, draft, record.epoch);
+    disarm(context, draft, record.epoch);
     // No operation may preempt a switch, however long it takes.
-    if (change) runOp(turn, draft, { kind: "switch-data", to: change.to }, turn.state.timing.seedWithinMs);
-    else runOp(turn, draft, { kind: "start-sealed", basis: basisOf(record, lease.revision) }, startWithinMs);
+    if (change)
+      runOp(context, draft, { kind: "switch-data", to: change.to }, context.state.timing.seedWithinMs);
+    else
+      runOp(context, draft, { kind: "start-sealed", basis: basisOf(record, lease.revision) }, startWithinMs);
   }
   return true;
 }
@@ -98,17 +102,17 @@ export function advanceCutover(turn: Transition, draft: DataStoreDraft, lease: S
  * cutover, or the pause has timed out.
  */
 function awaitTarget(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { record, seenAt }: SeenLease,
   { id, pauseMaxMs, target }: CutoverOrder,
 ): boolean {
   const { primary, durable, epoch } = record;
-  if (!primary || !isStoppedFor(record, id) || seenAt + pauseMaxMs <= turn.at) return false;
+  if (!primary || !isStoppedFor(record, id) || seenAt + pauseMaxMs <= context.at) return false;
   wakeBy(draft, seenAt + pauseMaxMs);
   const incarnation = target?.incarnations[primary.member];
   if (!target || !incarnation || draft.member !== primary.member || draft.write) return true;
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const copies = Object.entries(target.incarnations).map(([member, incarnation]) => ({
     member,
     incarnation,
@@ -122,7 +126,7 @@ function awaitTarget(
   const standbys = copies.filter(({ member }) => member !== primary.member);
   const acknowledgements = Math.min(durable.acknowledgements, standbys.length);
   const intactSince = target.losesWrites ? epoch + 1 : (record.cutover?.intactSince ?? 0);
-  writeLease(turn, draft, "vacate", {
+  writeLease(context, draft, "vacate", {
     ...record,
     renewal: record.renewal + 1,
     primary: { ...primary, incarnation },
@@ -143,33 +147,33 @@ function awaitTarget(
  * member may claim.
  */
 function awaitMembers(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { record, seenAt }: SeenLease,
   cutover: Cutover,
 ): boolean {
   if (cutover.before && cutover.epoch < record.epoch)
-    return revert(turn, draft, record, cutover, record.because);
-  const reports = reportsOf(turn, draft);
+    return revert(context, draft, record, cutover, record.because);
+  const reports = reportsOf(context, draft);
   const { members } = draft.dataStore;
-  const alive = members.filter((member) => isAlive(turn, hostOf(member)));
+  const alive = members.filter((member) => isAlive(context, hostOf(member)));
   const ready = alive.filter(({ name }) => {
     const report = reports.get(name);
     return report && report.incarnation === cutover.members[name]?.to && hasFinalPosition(record, report);
   });
-  if (ready.length < alive.length && turn.at < seenAt + startWithinMs) {
+  if (ready.length < alive.length && context.at < seenAt + startWithinMs) {
     wakeBy(draft, seenAt + startWithinMs);
     return true;
   }
   if (ready.length === members.length) return false;
   const missing = members.filter((member) => !ready.includes(member));
   const reasons = missing.map(({ name }) => reports.get(name)?.because ?? `${name} did not start`);
-  return revert(turn, draft, record, cutover, reasons.join("; "));
+  return revert(context, draft, record, cutover, reasons.join("; "));
 }
 
 /** Points the lease back at the old data. Returns false if it already names that data. */
 function revert(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
   { before, ...cutover }: Cutover,
@@ -177,11 +181,11 @@ function revert(
 ): boolean {
   if (!before || !record.primary) return false;
   if (draft.write) return true;
-  note(turn, "warning", draft.dataStore.name, `returning to the previous data: ${because}`);
+  note(context, "warning", draft.dataStore.name, `returning to the previous data: ${because}`);
   const members = Object.fromEntries(
     Object.entries(cutover.members).map(([name, { from, to }]) => [name, { from: to, to: from }]),
   );
-  writeLease(turn, draft, "vacate", {
+  writeLease(context, draft, "vacate", {
     ...record,
     renewal: record.renewal + 1,
     primary: { ...record.primary, incarnation: before.incarnation },

@@ -10,33 +10,38 @@ import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { lacksGate } from "../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../model/record.ts";
-import { reportsOf } from "./reports.ts";
+import { inspectionOf } from "./accessors.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
   isAlive,
   note,
   patchHolderState,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import { reportsOf } from "./reports.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
-export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, latest: MemberInspection): void {
+export function logLowDiskSpace(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  latest: MemberInspection,
+): void {
   const { local, dataStore, member } = draft;
-  const previous = local.sight;
+  const previous = inspectionOf(local);
   const wasLow = (previous?.freePercent ?? 100) < lowFreePercent;
   const isLow = (latest.freePercent ?? 100) < lowFreePercent;
   if (latest.full && !previous?.full)
     note(
-      turn,
+      context,
       "alarm",
       dataStore.name,
       `the disk of ${member} is full: writes fail as soon as they need disk space`,
     );
   else if (isLow && !wasLow)
     note(
-      turn,
+      context,
       "warning",
       dataStore.name,
       `the disk of ${member} is nearly full: ${latest.freePercent} % free`,
@@ -44,26 +49,30 @@ export function logLowDiskSpace(turn: Transition, draft: DataStoreDraft, latest:
 }
 
 /** Gives up the lease if the disk stays full or the gate unreachable, and the standbys can take over (HOLDER-7). */
-export function watchDiskAndGate(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): void {
+export function watchDiskAndGate(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  { durable }: LeaseRecord,
+): void {
   const { tenure: holderState, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!holderState) return;
-  const isUnreachable = lacksGate(inspection) && turn.state.topology.mode === "auto";
+  const isUnreachable = lacksGate(inspection) && context.state.topology.mode === "auto";
   if (!inspection?.full && !isUnreachable) {
     if (holderState.fullSince !== null) patchHolderState(draft, { fullSince: null });
     return;
   }
-  const since = holderState.fullSince ?? turn.at;
+  const since = holderState.fullSince ?? context.at;
   if (holderState.fullSince === null) patchHolderState(draft, { fullSince: since });
-  const until = since + turn.state.timing.hungMs;
-  if (turn.at < until) return wakeBy(draft, until);
-  const reports = reportsOf(turn, draft);
+  const until = since + context.state.timing.hungMs;
+  if (context.at < until) return wakeBy(draft, until);
+  const reports = reportsOf(context, draft);
   const areStandbysHealthy = durable.standbys.every((copy) => {
     const host = hostOfCopy(draft.dataStore, copy.member);
     const report = reports.get(copy.member);
     const isStreaming = report?.incarnation === copy.incarnation && report.streaming;
     const isHealthy = isStreaming && !report.full && !report.damaged && !lacksGate(report);
-    return host !== undefined && isAlive(turn, host) && isHealthy;
+    return host !== undefined && isAlive(context, host) && isHealthy;
   });
   // A WAL copy cannot be promoted.
   const hasCandidate = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
@@ -71,7 +80,7 @@ export function watchDiskAndGate(turn: Transition, draft: DataStoreDraft, { dura
     giveUpLease(
       draft,
       inspection?.full
-        ? `the disk of ${draft.member} has been full for ${Math.round(turn.at - since)} ms`
+        ? `the disk of ${draft.member} has been full for ${Math.round(context.at - since)} ms`
         : `the gate of ${draft.member} does not answer`,
     );
 }

@@ -21,10 +21,11 @@ import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { orderedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
+import { holderStateOf, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, isAlive, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { reportsOf } from "./reports.ts";
 import type { DataStoreState } from "./state.ts";
-import { type DataStoreDraft, isAlive, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 const dayMs = 24 * 3_600_000;
 
@@ -33,34 +34,40 @@ export const automaticRequester = "holdfast";
 
 /** Returns the failback request that is due now. Otherwise returns null, and sets `holding` if a failback is waiting. */
 export function dueFailback(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): Omit<RequestRecord, "id"> | null {
-  const { failback, mode } = turn.state.topology;
+  const { failback, mode } = context.state.topology;
   const { dataStore, tenure: holderState } = draft;
   const preferred = dataStore.members.find(({ promotable }) => promotable);
   if (failback.mode !== "auto" || mode !== "auto" || !holderState || !preferred) return null;
   // A primary that an operator chose stays (FAILBACK-1).
   if (preferred.region === regionOf(dataStore, record.holder) || record.primary?.asked) return null;
   const { calmSince: wasHealthySince } = holderState;
-  const degradedReason = whyDegraded(turn, draft, record, preferred);
+  const degradedReason = whyDegraded(context, draft, record, preferred);
   if (degradedReason !== "") {
-    draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`;
+    setWaitReason(
+      draft,
+      `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s: ${degradedReason}`,
+    );
     if (wasHealthySince !== null) patchHolderState(draft, { calmSince: null });
     return null;
   }
-  const healthySince = wasHealthySince ?? turn.at;
+  const healthySince = wasHealthySince ?? context.at;
   if (wasHealthySince === null) patchHolderState(draft, { calmSince: healthySince });
   const dueAt = healthySince + failback.stableForMs;
-  if (turn.at < dueAt) {
-    draft.holding = `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`;
+  if (context.at < dueAt) {
+    setWaitReason(draft, `${preferred.name} ${failbackWaitText} for ${failback.stableForMs / 1000} s`);
     wakeBy(draft, dueAt);
     return null;
   }
-  const failbackCount = countRecentFailbacks(turn, dataStore.name);
+  const failbackCount = countRecentFailbacks(context, dataStore.name);
   if (failback.perDayMax <= failbackCount) {
-    draft.holding = `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks in 24 hours, at most ${failback.perDayMax}`;
+    setWaitReason(
+      draft,
+      `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks in 24 hours, at most ${failback.perDayMax}`,
+    );
     return null;
   }
   return {
@@ -71,14 +78,14 @@ export function dueFailback(
     ifEpoch: record.epoch,
     by: automaticRequester,
     why: `nothing has been degraded for ${failback.stableForMs / 1000} s`,
-    at: turn.wall,
+    at: context.wall,
     status: "pending",
     detail: "",
   };
 }
 
 /** Counts the automatic failbacks of the last 24 hours (FAILBACK-3). */
-function countRecentFailbacks({ at, state }: Transition, dataStore: string): number {
+function countRecentFailbacks({ at, state }: TransitionContext, dataStore: string): number {
   return Object.values(state.requests).filter(
     ({ record, seenAt = at }) =>
       record.kind === "failback" &&
@@ -90,19 +97,19 @@ function countRecentFailbacks({ at, state }: Transition, dataStore: string): num
 
 /** Returns the first unmet condition of FAILBACK-2, or an empty string. */
 function whyDegraded(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
   preferred: Member,
 ): string {
-  const { dataStores, levels, routing, topology } = turn.state;
+  const { dataStores, levels, routing, topology } = context.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
-  if (!everyAgentReads(turn.state, "open-records")) return "not every agent is of this version";
-  if (isInAnyScope(drainedRegions(turn.state), preferred)) return `${hostOf(preferred)} is drained`;
-  const silent = votersOf(topology).find((region) => !isAlive(turn, region));
+  if (!everyAgentReads(context.state, "open-records")) return "not every agent is of this version";
+  if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
+  const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
-  if (draft.tenure?.frozen !== "") return "writes are held";
-  const reports = reportsOf(turn, draft);
+  if (holderStateOf(draft)?.frozen !== "") return "writes are held";
+  const reports = reportsOf(context, draft);
   for (const { name } of draft.dataStore.members) {
     if (name === draft.member) continue;
     const report = reports.get(name);

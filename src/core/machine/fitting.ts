@@ -2,17 +2,18 @@
 import { withDelay } from "../lease/fit.ts";
 import { inForce } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
+import { heartbeatOf } from "./accessors.ts";
+import type { TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
-import type { Transition } from "./turn.ts";
 
 /**
  * Records how late the current timer or heartbeat is (FIT-2). Runs before the event is handled, so that a renewal in the
  * same transition already states the longer lease.
  */
-export function measureLateness({ at, state }: Transition): void {
+export function measureLateness({ at, state }: TransitionContext): void {
   if (state.delays === undefined || !isMeasuring(state, at)) return;
-  const lateMs = Math.max(0, at - state.wakeAt, at - (state.own.pending?.sentAt ?? at));
+  const lateMs = Math.max(0, at - state.wakeAt, at - (heartbeatOf(state).pending?.sentAt ?? at));
   state.delays = withDelay(state.delays, at, lateMs);
 }
 
@@ -20,15 +21,15 @@ export function measureLateness({ at, state }: Transition): void {
  * Records the renewal latency, and derives the timing from the shortest lease. `before` is the state at the start of the
  * transition.
  */
-export function adaptTiming(turn: Transition, before: AgentState): void {
-  const { delays, dataStores, topology, timing } = turn.state;
+export function adaptTiming(context: TransitionContext, before: AgentState): void {
+  const { delays, dataStores, topology, timing } = context.state;
   if (delays === undefined) return;
-  turn.state.delays = withDelay(delays, turn.at, delayOf(turn, before));
+  context.state.delays = withDelay(delays, context.at, delayOf(context, before));
   let { leaseMs } = topology.profile;
   for (const { lease } of Object.values(dataStores))
     leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
   const { leaseMs: shortestMs, renewMs: beatMs } = inForce({ leaseMs }, topology.profile);
-  if (timing.beatMs !== beatMs) turn.state.timing = fittedTiming(topology.profile, shortestMs);
+  if (timing.beatMs !== beatMs) context.state.timing = fittedTiming(topology.profile, shortestMs);
 }
 
 /** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
@@ -39,7 +40,7 @@ function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boo
 }
 
 /** FIT-1: the latency of the slowest renewal that this transition confirmed. */
-function delayOf({ at, state }: Transition, before: AgentState): SpanMs {
+function delayOf({ at, state }: TransitionContext, before: AgentState): SpanMs {
   if (!isMeasuring(before, at)) return 0;
   let delayMs = 0;
   for (const [name, { tenure: holderState }] of Object.entries(before.dataStores)) {

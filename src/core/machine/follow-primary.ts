@@ -11,82 +11,97 @@ import type { LeaseRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import { regionOf } from "../model/topology.ts";
+import { inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import type { Upstream } from "./command.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  note,
+  patchLocal,
+  runOp,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import { disarm } from "./guards.ts";
 import { reportOf, reportsOf } from "./reports.ts";
 import { acceptReseed } from "./reseed.ts";
 import { dueStandbyRestart } from "./restart.ts";
 import { reachableReports } from "./restart-reports.ts";
-import { type DataStoreDraft, isAlive, note, patchLocal, runOp, type Transition, wakeBy } from "./turn.ts";
 
-export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+export function followPrimary(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
   const { local, member } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const { record } = lease;
-  if (!member || !inspection || inspection.state === "unknown" || local.op || local.guard) return;
+  if (!member || !inspection || inspection.state === "unknown" || local.op || runningFencingOp(local)) return;
   if (inspection.adoptable && inspection.follows) {
-    draft.holding = `${member} was to take over the writes of ${inspection.follows.address}, and ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`;
+    setWaitReason(
+      draft,
+      `${member} was to take over the writes of ${inspection.follows.address}, and ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`,
+    );
     return;
   }
   if (inspection.adoptable) {
-    draft.holding = `${member} has a cluster that is to be adopted, and ${draft.dataStore.name} has a primary already: give it back (holdfast release ${draft.dataStore.name}), and let ${member} have an empty folder`;
+    setWaitReason(
+      draft,
+      `${member} has a cluster that is to be adopted, and ${draft.dataStore.name} has a primary already: give it back (holdfast release ${draft.dataStore.name}), and let ${member} have an empty folder`,
+    );
     return;
   }
   // The member's disk has a later epoch than the control store, so following would discard writes. A WAL copy is exempt: its
   // epoch may belong to another cluster, which it detects when it follows (WALCOPY-4).
   if (inspection.floor > record.epoch && member !== draft.dataStore.walCopy?.name) {
     const problem = `the control store is outdated: it knows epoch ${record.epoch}, but ${member} was already primary of epoch ${inspection.floor}; restore a newer copy of the store`;
-    draft.holding = problem;
+    setWaitReason(draft, problem);
     // As part of the member's report, the problem also appears in other agents' status.
     if (local.problem !== problem) patchLocal(draft, { problem });
     return;
   }
   // Every operation writes to the disk first.
   if (local.storage?.report.condition === "stalled") return;
-  const reseed = acceptReseed(turn, draft, record);
+  const reseed = acceptReseed(context, draft, record);
   // The usual case, ten times a second: the member streams from the right primary.
   const isStreaming = inspection.state === "standby" && inspection.streaming && inspection.sealedBasis === 0;
   const followsCurrentEpoch = isStreaming && inspection.epoch === record.epoch && !local.mustRejoin;
-  const restart = followsCurrentEpoch ? dueStandbyRestart(turn, draft) : null;
+  const restart = followsCurrentEpoch ? dueStandbyRestart(context, draft) : null;
   if (restart !== null) {
-    const atLeast = minimumSettingsFor(member, reachableReports(turn, draft));
+    const atLeast = minimumSettingsFor(member, reachableReports(context, draft));
     const op = { kind: "restart", as: "standby", request: restart, ...(atLeast && { atLeast }) } as const;
-    return runOp(turn, draft, op, turn.state.timing.restartWithinMs);
+    return runOp(context, draft, op, context.state.timing.restartWithinMs);
   }
   if (followsCurrentEpoch && local.notStreamingSince === null && reseed === null) return;
-  const upstream = upstreamOf(turn, draft, record);
+  const upstream = upstreamOf(context, draft, record);
   if (!upstream) return;
-  if (turn.at < local.retryAt && !isNeededForCommits(turn, draft, record))
+  if (context.at < local.retryAt && !isNeededForCommits(context, draft, record))
     return wakeBy(draft, local.retryAt);
-  if (reseed !== null) return rejoin(turn, draft, upstream, reseed);
-  const { timing } = turn.state;
+  if (reseed !== null) return rejoin(context, draft, upstream, reseed);
+  const { timing } = context.state;
 
   switch (inspection.state) {
     case "stopped":
       if (isTooSoon(record, member)) return;
-      return rejoin(turn, draft, upstream);
+      return rejoin(context, draft, upstream);
     case "absent":
-      return rejoin(turn, draft, upstream);
+      return rejoin(context, draft, upstream);
     case "hung":
-      return killIfHung(turn, draft, timing.rejoinAfterMs);
+      return killIfHung(context, draft, timing.rejoinAfterMs);
     case "standby": {
-      if (local.mustRejoin) return rejoin(turn, draft, upstream);
+      if (local.mustRejoin) return rejoin(context, draft, upstream);
       if (inspection.epoch !== record.epoch || inspection.sealedBasis !== 0) {
-        disarm(turn, draft, record.epoch);
+        disarm(context, draft, record.epoch);
         const promotedAt = local.failures === 0 ? knownPrefix(draft, lease, inspection) : null;
         const fork = promotedAt === null ? undefined : record.primary?.fork;
         const op = { kind: "follow", upstream, promotedAt, ...(fork && { fork }) } as const;
-        return runOp(turn, draft, op, timing.stopWithinMs);
+        return runOp(context, draft, op, timing.stopWithinMs);
       }
       if (inspection.streaming) {
         if (local.notStreamingSince !== null) patchLocal(draft, { notStreamingSince: null });
         return;
       }
-      const since = local.notStreamingSince ?? turn.at;
+      const since = local.notStreamingSince ?? context.at;
       if (local.notStreamingSince === null) patchLocal(draft, { notStreamingSince: since });
       const until = since + timing.rejoinAfterMs;
-      if (turn.at < until) return wakeBy(draft, until);
-      return rejoin(turn, draft, upstream);
+      if (context.at < until) return wakeBy(draft, until);
+      return rejoin(context, draft, upstream);
     }
     case "rejoining":
     case "primary":
@@ -97,12 +112,12 @@ export function followPrimary(turn: Transition, draft: DataStoreDraft, lease: Se
 }
 
 /** Kills a hung member after `afterMs`, so that it can restart and either stream or be sealed. */
-export function killIfHung(turn: Transition, draft: DataStoreDraft, afterMs: SpanMs): void {
-  const since = draft.local.notStreamingSince ?? turn.at;
+export function killIfHung(context: TransitionContext, draft: DataStoreDraft, afterMs: SpanMs): void {
+  const since = draft.local.notStreamingSince ?? context.at;
   const until = since + afterMs;
-  patchLocal(draft, { notStreamingSince: turn.at < until ? since : null });
-  if (turn.at < until) return wakeBy(draft, until);
-  runOp(turn, draft, { kind: "end" }, turn.state.timing.endWithinMs);
+  patchLocal(draft, { notStreamingSince: context.at < until ? since : null });
+  if (context.at < until) return wakeBy(draft, until);
+  runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);
 }
 
 /**
@@ -117,8 +132,12 @@ function isTooSoon({ renewal, durable }: LeaseRecord, member: MemberName): boole
  * After a switchover the old primary delays its restart by one lease (`local-member.ts`). The delay is skipped if the new
  * primary's commits need this member, as they do with two members.
  */
-function isNeededForCommits(turn: Transition, draft: DataStoreDraft, { durable }: LeaseRecord): boolean {
-  const reports = reportsOf(turn, draft);
+function isNeededForCommits(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  { durable }: LeaseRecord,
+): boolean {
+  const reports = reportsOf(context, draft);
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
   const runningStandbys = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   return (
@@ -153,38 +172,43 @@ function knownPrefix(draft: DataStoreDraft, lease: SeenLease, inspection: Member
   return published ? lease.record.durable.position : null;
 }
 
-function rejoin(turn: Transition, draft: DataStoreDraft, upstream: Upstream, reseed?: string): void {
-  disarm(turn, draft, upstream.epoch);
+function rejoin(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  upstream: Upstream,
+  reseed?: string,
+): void {
+  disarm(context, draft, upstream.epoch);
   patchLocal(draft, { mustRejoin: false, notStreamingSince: null });
   note(
-    turn,
+    context,
     "info",
     draft.dataStore.name,
     `${draft.member} becomes a standby of ${upstream.member} (epoch ${upstream.epoch})${reseed === undefined ? "" : ", with a new copy"}`,
   );
-  const neighbour = seedSourceOf(turn, draft, upstream);
+  const neighbour = seedSourceOf(context, draft, upstream);
   const op = {
     kind: "rejoin",
     upstream,
     ...(neighbour && { neighbour }),
     ...(reseed !== undefined && { reseed }),
   } as const;
-  runOp(turn, draft, op, turn.state.timing.seedWithinMs);
+  runOp(context, draft, op, context.state.timing.seedWithinMs);
 }
 
 /**
  * SURVIVE-6. A new standby outside the primary's region copies a healthy standby of its own region, if there is one.
  */
 function seedSourceOf(
-  turn: Transition,
+  context: TransitionContext,
   { dataStore, member }: DataStoreDraft,
   upstream: Upstream,
 ): Upstream | undefined {
   const localRegion = regionOf(dataStore, member ?? "");
   if (localRegion === regionOf(dataStore, upstream.member)) return undefined;
   const found = dataStore.members.find((one) => {
-    if (one.name === member || one.region !== localRegion || !isAlive(turn, hostOf(one))) return false;
-    const report = reportOf(turn, hostOf(one), one.name);
+    if (one.name === member || one.region !== localRegion || !isAlive(context, hostOf(one))) return false;
+    const report = reportOf(context, hostOf(one), one.name);
     return (
       report?.streaming &&
       report.epoch === upstream.epoch &&
@@ -196,21 +220,21 @@ function seedSourceOf(
 }
 
 /** Following the claimant now would break FOLLOWER-2, but the member can prepare for it. */
-export function expectPrimary(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
-  const upstream = upstreamOf(turn, draft, lease.record);
-  const inspection = draft.local.sight;
+export function expectPrimary(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
+  const upstream = upstreamOf(context, draft, lease.record);
+  const inspection = inspectionOf(draft.local);
   if (!draft.member || !upstream || inspection?.state !== "standby") return;
-  turn.commands.push({ kind: "expect", member: draft.member, upstream });
+  context.commands.push({ kind: "expect", member: draft.member, upstream });
 }
 
 function upstreamOf(
-  turn: Transition,
+  context: TransitionContext,
   { dataStore }: DataStoreDraft,
   { holder, epoch }: LeaseRecord,
 ): Upstream | null {
   const primary = dataStore.members.find((candidate) => candidate.name === holder);
   if (!primary) return null;
   const { name, address } = primary;
-  const coupled = reportOf(turn, hostOf(primary), name)?.coupled?.has;
+  const coupled = reportOf(context, hostOf(primary), name)?.coupled?.has;
   return { member: name, address, epoch, ...(coupled && { coupled }) };
 }

@@ -19,75 +19,86 @@ import { hostOf } from "../model/hosts.ts";
 import type { Revision } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { LeaseRecord } from "../model/record.ts";
+import {
+  clearLeaseEnded,
+  holderStateOf,
+  inspectionOf,
+  leaseEndedAt,
+  markLeaseEnded,
+  runningFencingOp,
+  setHolderState,
+  setWaitReason,
+  waitReasonOf,
+} from "./accessors.ts";
 import { adoptAgain, bootstrap, retryBootstrap } from "./bootstrap.ts";
 import { claimIfEligible, sealLocalMember } from "./claiming.ts";
-import { advanceCutover } from "./cutover.ts";
-import { expectPrimary, followPrimary } from "./follow-primary.ts";
-import { reportsOf } from "./reports.ts";
-import { touchRouting } from "./routing.ts";
 import {
   type DataStoreDraft,
   isAlive,
   note,
   requestHeartbeat,
   runOp,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import { advanceCutover } from "./cutover.ts";
+import { expectPrimary, followPrimary } from "./follow-primary.ts";
+import { reportsOf } from "./reports.ts";
+import { touchRouting } from "./routing.ts";
 
-export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
+export function advanceFollower(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease, local } = draft;
-  const inspection = local.sight;
-  if (draft.tenure) clearHolderState(turn, draft);
+  const inspection = inspectionOf(local);
+  if (holderStateOf(draft)) clearHolderState(context, draft);
   if (!lease) {
-    if (!killIfPrimary(turn, draft)) bootstrap(turn, draft);
+    if (!killIfPrimary(context, draft)) bootstrap(context, draft);
     return;
   }
   if (lease.record.phase === "unknown" || lease.record.phase === "released")
-    return handleUnmanagedLease(turn, draft, lease);
-  if (advanceCutover(turn, draft, lease)) return;
+    return handleUnmanagedLease(context, draft, lease);
+  if (advanceCutover(context, draft, lease)) return;
   const hasLeaseEnded =
-    lease.record.phase === "vacant" || isExpired(lease, turn.state.topology.profile, turn.at);
+    lease.record.phase === "vacant" || isExpired(lease, context.state.topology.profile, context.at);
   if (!hasLeaseEnded) {
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
-    wakeBy(draft, expiresAt(lease, turn.state.topology.profile) + 0.001);
-    draft.overSince = null;
-    const previousHoldReason = draft.holding;
-    draft.holding = "";
-    if (killIfPrimary(turn, draft)) return;
+    wakeBy(draft, expiresAt(lease, context.state.topology.profile) + 0.001);
+    clearLeaseEnded(draft);
+    const previousHoldReason = waitReasonOf(draft);
+    setWaitReason(draft, "");
+    if (killIfPrimary(context, draft)) return;
     const basis = reportedStopBasis(draft, lease);
     if (basis !== null && inspection?.state === "standby")
-      return sealLocalMember(turn, draft, lease, inspection, basis);
-    if (lease.record.phase === "committed") return followPrimary(turn, draft, lease);
-    draft.holding = `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`;
-    if (draft.holding !== previousHoldReason) expectPrimary(turn, draft, lease);
+      return sealLocalMember(context, draft, lease, inspection, basis);
+    if (lease.record.phase === "committed") return followPrimary(context, draft, lease);
+    setWaitReason(draft, `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`);
+    if (waitReasonOf(draft) !== previousHoldReason) expectPrimary(context, draft, lease);
     return;
   }
-  draft.overSince ??= turn.at;
-  if (killIfPrimary(turn, draft)) return;
-  const cannotVote = whyCannotVote(turn, draft, lease);
+  markLeaseEnded(draft, context.at);
+  if (killIfPrimary(context, draft)) return;
+  const cannotVote = whyCannotVote(context, draft, lease);
   if (cannotVote) {
-    draft.holding = cannotVote;
+    setWaitReason(draft, cannotVote);
     return;
   }
   if (lease.record.phase !== "vacant" && draft.voted !== lease.revision) {
     draft.voted = lease.revision;
-    requestHeartbeat(turn);
-    touchRouting(turn);
+    requestHeartbeat(context);
+    touchRouting(context);
     note(
-      turn,
+      context,
       "warning",
       draft.dataStore.name,
       `the lease of epoch ${lease.record.epoch} (${lease.record.holder}) has expired, as seen from this region`,
     );
   }
-  if (lease.record.primary === null) return retryBootstrap(turn, draft, lease);
+  if (lease.record.primary === null) return retryBootstrap(context, draft, lease);
   // An active-active region that has lost all its data starts empty (FOLLOWER-8).
-  if (draft.dataStore.shared && inspection?.state === "absent" && !hasOtherCopy(turn, draft))
-    return retryBootstrap(turn, draft, { ...lease, record: withoutData(lease.record) });
+  if (draft.dataStore.shared && inspection?.state === "absent" && !hasOtherCopy(context, draft))
+    return retryBootstrap(context, draft, { ...lease, record: withoutData(lease.record) });
   if (!draft.member || !inspection) return;
-  sealLocalMember(turn, draft, lease, inspection);
-  claimIfEligible(turn, draft, lease);
+  sealLocalMember(context, draft, lease, inspection);
+  claimIfEligible(context, draft, lease);
 }
 
 /**
@@ -95,30 +106,34 @@ export function advanceFollower(turn: Transition, draft: DataStoreDraft): void {
  *   only if `holdfast release` fails to stop it. The agent also does not vote, seal or claim while the lease has a phase from
  *   a newer version. It cannot renew such a lease, so it kills a local primary (FOLLOWER-1), even the holder's.
  */
-function handleUnmanagedLease(turn: Transition, draft: DataStoreDraft, lease: SeenLease): void {
+function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
   const { record } = lease;
   const isReleased = record.phase === "released";
-  draft.overSince = isReleased ? (draft.overSince ?? turn.at) : null;
-  draft.holding = isReleased
-    ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
-    : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`;
+  if (isReleased) markLeaseEnded(draft, context.at);
+  else clearLeaseEnded(draft);
+  setWaitReason(
+    draft,
+    isReleased
+      ? `${draft.dataStore.name} is no longer managed by Holdfast: ${record.because}`
+      : `the lease of epoch ${record.epoch} (${record.holder}) is in a phase that this version does not know: start this agent with the version of the others`,
+  );
   // `holdfast release` shuts the primary down cleanly, so that its original service can start it without crash recovery.
-  const inspection = draft.local.sight;
+  const inspection = inspectionOf(draft.local);
   const isLocalPrimary = isReleased && record.holder === draft.member && inspection?.state === "primary";
-  const until = (draft.overSince ?? turn.at) + turn.state.timing.releaseWithinMs;
-  if (isLocalPrimary && turn.at < until) return wakeBy(draft, until);
-  if (!killIfPrimary(turn, draft) && isReleased) adoptAgain(turn, draft, lease);
+  const until = (leaseEndedAt(draft) ?? context.at) + context.state.timing.releaseWithinMs;
+  if (isLocalPrimary && context.at < until) return wakeBy(draft, until);
+  if (!killIfPrimary(context, draft) && isReleased) adoptAgain(context, draft, lease);
 }
 
 /**
  * FOLLOWER-8. A region that has lost its active-active data starts empty, and replicates the rows of the other regions. If it
  *   has a standby, both members must report that they are empty.
  */
-function hasOtherCopy(turn: Transition, draft: DataStoreDraft): boolean {
-  const reports = reportsOf(turn, draft);
+function hasOtherCopy(context: TransitionContext, draft: DataStoreDraft): boolean {
+  const reports = reportsOf(context, draft);
   return draft.dataStore.members.some(
     ({ name, ...location }) =>
-      name !== draft.member && !(isAlive(turn, hostOf(location)) && reports.get(name)?.state === "absent"),
+      name !== draft.member && !(isAlive(context, hostOf(location)) && reports.get(name)?.state === "absent"),
   );
 }
 
@@ -138,45 +153,45 @@ function reportedStopBasis({ toldEnd: stopReport }: DataStoreDraft, { record }: 
 }
 
 /** Returns why this agent may not vote, seal or claim yet, or an empty string (FOLLOWER-4). */
-function whyCannotVote(turn: Transition, draft: DataStoreDraft, lease: SeenLease): string {
+function whyCannotVote(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): string {
   // A vacant lease releases this agent from its promise, because the holder has given up.
-  const isPromised = turn.at < draft.promisedUntil && lease.record.phase !== "vacant";
+  const isPromised = context.at < draft.promisedUntil && lease.record.phase !== "vacant";
   if (isPromised) {
     wakeBy(draft, draft.promisedUntil);
-    return `this agent has promised ${lease.record.holder} to wait another ${Math.ceil(draft.promisedUntil - turn.at)} ms`;
+    return `this agent has promised ${lease.record.holder} to wait another ${Math.ceil(draft.promisedUntil - context.at)} ms`;
   }
-  const storeSilenceMs = turn.at - turn.state.storeHeardAt;
-  if (storeSilenceMs > turn.state.timing.storeLostMs)
-    return `the control store has not answered the agent of ${turn.state.self} for ${describeSpan(storeSilenceMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
+  const storeSilenceMs = context.at - context.state.storeHeardAt;
+  if (storeSilenceMs > context.state.timing.storeLostMs)
+    return `the control store has not answered the agent of ${context.state.self} for ${describeSpan(storeSilenceMs)}, so this agent lets no member take over: bring back the store, or the link to it`;
   return "";
 }
 
 /** Closes the gate and discards the holder's state, after this agent has lost the lease. */
-function clearHolderState(turn: Transition, draft: DataStoreDraft): void {
+function clearHolderState(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, member, lease } = draft;
   if (!holderState || !member) return;
-  turn.commands.push({
+  context.commands.push({
     kind: "gate",
     member,
     epoch: holderState.epoch,
     mode: "closed",
-    holdAt: turn.at,
-    cutAt: turn.at,
+    holdAt: context.at,
+    cutAt: context.at,
   });
   if (lease && lease.record.epoch > holderState.epoch)
     note(
-      turn,
+      context,
       "warning",
       draft.dataStore.name,
       `${member} is no longer the primary: ${lease.record.holder} holds epoch ${lease.record.epoch}`,
     );
-  draft.tenure = null;
+  setHolderState(draft, null);
 }
 
 /** Kills the local member if it is a primary or may become one, and returns true in that case (FOLLOWER-1). */
-function killIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
+function killIfPrimary(context: TransitionContext, draft: DataStoreDraft): boolean {
   const { local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const state = inspection?.state;
   const promoting =
     local.op?.op.kind === "promote" ||
@@ -184,11 +199,11 @@ function killIfPrimary(turn: Transition, draft: DataStoreDraft): boolean {
     local.op?.op.kind === "stop-in-order" ||
     (local.op?.op.kind === "restart" && local.op.op.as === "primary");
   if (state !== "primary" && !promoting) return false;
-  if (local.guard?.op.kind === "end") return true;
-  if (turn.at < local.guardRetryAt) {
+  if (runningFencingOp(local)?.op.kind === "end") return true;
+  if (context.at < local.guardRetryAt) {
     wakeBy(draft, local.guardRetryAt);
     return true;
   }
-  runOp(turn, draft, { kind: "end" }, turn.state.timing.endWithinMs);
+  runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);
   return true;
 }

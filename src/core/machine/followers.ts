@@ -14,18 +14,23 @@ import type { DurableSet, LeaseRecord, RpoBound } from "../model/record.ts";
 import { hasMultiHostRegion, publishedCopies } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf, whyNotPermitted } from "../model/topology.ts";
+import { holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
+import type { DataStoreDraft, TransitionContext } from "./context.ts";
+import { note, patchHolderState } from "./context.ts";
 import { orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
 import { writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
 import { enforceRpo, rpoDueAt } from "./rpo.ts";
-import type { DataStoreDraft, Transition } from "./turn.ts";
-import { note, patchHolderState } from "./turn.ts";
 
 /** A standby receives this much within a moment. One that is further behind, such as a new one, must not hold up writes yet. */
 export const caughtUpBytes = 16 * 1024 * 1024;
 
 /** `durable` with the current followers and RPO position, for the next write of the lease. */
-export function withFollowers(turn: Transition, draft: DataStoreDraft, durable: DurableSet): DurableSet {
+export function withFollowers(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  durable: DurableSet,
+): DurableSet {
   const { dataStore, lease } = draft;
   if (lease?.record.phase !== "committed") return durable;
   const { followers: _, rpo, ...withoutFollowers } = durable;
@@ -33,70 +38,74 @@ export function withFollowers(turn: Transition, draft: DataStoreDraft, durable: 
   const followers = dataStore.members.flatMap((one) => {
     if (durable.standbys.some(({ member }) => member === one.name)) return [];
     const published = publishedCopies(lease.record.durable).find(({ member }) => member === one.name);
-    const incarnation = streamOf(turn, draft, one)?.report.incarnation ?? published?.incarnation;
+    const incarnation = streamOf(context, draft, one)?.report.incarnation ?? published?.incarnation;
     return incarnation ? [{ member: one.name, incarnation }] : [];
   });
   return {
     ...withoutFollowers,
     followers,
-    ...(rpo && { rpo: { ...rpo, position: Math.max(rpo.position, remotePosition(turn, draft)) } }),
+    ...(rpo && { rpo: { ...rpo, position: Math.max(rpo.position, remotePosition(context, draft)) } }),
   };
 }
 
 /** SURVIVE-3: publishes, enforces and withdraws the RPO position. */
-export function advanceRemoteRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+export function advanceRemoteRpo(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): void {
   const { dataStore, tenure: holderState, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const { rpo } = record.durable;
   if (!holderState || !inspection || (!dataStore.survive && !rpo && holderState.frozen !== "rpo")) return;
-  const position = remotePosition(turn, draft);
+  const position = remotePosition(context, draft);
   const remote =
     holderState.remote && position <= holderState.remote.position
       ? holderState.remote
-      : { position, since: turn.at };
+      : { position, since: context.at };
   patchHolderState(draft, { remote });
-  const isAdvancing = turn.at < remote.since + dataStore.rpoMs / 4;
+  const isAdvancing = context.at < remote.since + dataStore.rpoMs / 4;
   if (!draft.write && !suspendsQuorum(holderState)) {
     const behindBytes = inspection.position - position;
     const isCaughtUp = 0 < position && behindBytes <= (isAdvancing ? caughtUpBytes : 0);
-    const isDue = rpoDueAt(draft) - dataStore.rpoMs / 8 <= turn.at;
+    const isDue = rpoDueAt(draft) - dataStore.rpoMs / 8 <= context.at;
     if (!rpo) {
       if (dataStore.survive && isCaughtUp)
-        publishRpo(turn, draft, record, { position: inspection.position, maxMs: dataStore.rpoMs });
-    } else if (rpo.maxMs !== dataStore.rpoMs || remoteMembers(turn, draft).length === 0)
-      publishRpo(turn, draft, record, undefined);
+        publishRpo(context, draft, record, { position: inspection.position, maxMs: dataStore.rpoMs });
+    } else if (rpo.maxMs !== dataStore.rpoMs || remoteMembers(context, draft).length === 0)
+      publishRpo(context, draft, record, undefined);
     else if (isDue && !isAdvancing && position <= rpo.position && !dataStore.strict) {
       note(
-        turn,
+        context,
         "alarm",
         dataStore.name,
         "no other region follows: writes continue, and the loss of this region would exceed the RPO",
       );
-      publishRpo(turn, draft, record, undefined);
+      publishRpo(context, draft, record, undefined);
     }
   }
-  enforceRpo(turn, draft, rpo ? position : 0);
+  enforceRpo(context, draft, rpo ? position : 0);
 }
 
 function publishRpo(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
   rpo: RpoBound | undefined,
 ): void {
-  if (!rpoBoundOf(draft)) patchHolderState(draft, { track: [], trackedAt: draft.local.sightAt });
-  const durable = { ...record.durable, rpo, publication: nextPublication(turn, draft, record) };
-  writeLease(turn, draft, "publish", {
+  if (!rpoBoundOf(draft)) patchHolderState(draft, { track: [], trackedAt: inspectionStartedAt(draft.local) });
+  const durable = { ...record.durable, rpo, publication: nextPublication(context, draft, record) };
+  writeLease(context, draft, "publish", {
     ...record,
     renewal: record.renewal + 1,
-    durable: withFollowers(turn, draft, durable),
+    durable: withFollowers(context, draft, durable),
   });
-  if (draft.tenure?.gateOpen) orderGate(turn, draft);
+  if (holderStateOf(draft)?.gateOpen) orderGate(context, draft);
 }
 
 /** The members that may take over after the loss of the primary's region. */
 function remoteMembers(
-  { state: { topology } }: Transition,
+  { state: { topology } }: TransitionContext,
   { dataStore, member }: DataStoreDraft,
 ): readonly Member[] {
   const primaryRegion = regionOf(dataStore, member ?? "");
@@ -107,14 +116,18 @@ function remoteMembers(
 }
 
 /** The highest flush position of those members, or 0 if none streams. */
-function remotePosition(turn: Transition, draft: DataStoreDraft): Lsn {
-  const streams = remoteMembers(turn, draft).flatMap((member) => streamOf(turn, draft, member) ?? []);
+function remotePosition(context: TransitionContext, draft: DataStoreDraft): Lsn {
+  const streams = remoteMembers(context, draft).flatMap((member) => streamOf(context, draft, member) ?? []);
   return Math.max(0, ...streams.map(({ report, flushed }) => (report.damaged ? 0 : flushed)));
 }
 
 /** Undefined unless the primary sees the member stream, and its agent reports this epoch. */
-function streamOf({ state }: Transition, { local, tenure: holderState }: DataStoreDraft, member: Member) {
-  const inspection = local.sight;
+function streamOf(
+  { state }: TransitionContext,
+  { local, tenure: holderState }: DataStoreDraft,
+  member: Member,
+) {
+  const inspection = inspectionOf(local);
   const replica = inspection?.replicas.find((one) => one.member === member.name && one.streaming);
   const report = state.agents[hostOf(member)]?.record.members[member.name];
   return replica && report && report.epoch === holderState?.epoch

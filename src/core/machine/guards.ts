@@ -11,16 +11,17 @@ import type { LeaseProfile } from "../model/profile.ts";
 import type { RpoBound } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/plane.ts";
-import type { HolderState, PlannedChange } from "./state.ts";
+import { holderStateOf, inspectionOf } from "./accessors.ts";
 import {
   type DataStoreDraft,
   isGivingUp,
   note,
   patchHolderState,
   runOp,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import type { HolderState, PlannedChange } from "./state.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
 export function confirmedAt(holderState: HolderState): InstantMs {
@@ -28,19 +29,19 @@ export function confirmedAt(holderState: HolderState): InstantMs {
 }
 
 /** The profile that applies to the current lease. */
-export function profileOf(turn: Transition, { lease }: DataStoreDraft): LeaseProfile {
-  return inForce(lease?.record, turn.state.topology.profile);
+export function profileOf(context: TransitionContext, { lease }: DataStoreDraft): LeaseProfile {
+  return inForce(lease?.record, context.state.topology.profile);
 }
 
-export function freeze(turn: Transition, draft: DataStoreDraft, why: "lease" | "rpo"): void {
-  const holderState = draft.tenure;
-  const { guard, guardRetryAt } = draft.local;
-  if (!holderState || holderState.frozen || guard || draft.lease?.record.phase !== "committed") return;
-  if (turn.at < guardRetryAt) return wakeBy(draft, guardRetryAt);
+export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "lease" | "rpo"): void {
+  const holderState = holderStateOf(draft);
+  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
+  if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
-  runOp(turn, draft, { kind: "freeze" }, turn.state.timing.endWithinMs);
+  runOp(context, draft, { kind: "freeze" }, context.state.timing.endWithinMs);
   note(
-    turn,
+    context,
     "warning",
     draft.dataStore.name,
     why === "lease"
@@ -50,22 +51,22 @@ export function freeze(turn: Transition, draft: DataStoreDraft, why: "lease" | "
 }
 
 /** Extends the deadlines of the fencer and the gate, after a confirmed renewal or extension (HOLDER-4). */
-export function renewGuards(turn: Transition, draft: DataStoreDraft): void {
-  sendKeepalive(turn, draft);
-  const { tenure: holderState } = draft;
+export function renewGuards(context: TransitionContext, draft: DataStoreDraft): void {
+  sendKeepalive(context, draft);
+  const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState) || draft.lease?.record.phase !== "committed") return;
-  if (gateModeOf(holderState) !== "closed") orderGate(turn, draft);
+  if (gateModeOf(holderState) !== "closed") orderGate(context, draft);
 }
 
-export function sendKeepalive(turn: Transition, draft: DataStoreDraft): void {
+export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, member, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
   if (!holderState || !member || isGivingUp(holderState) || inspection?.adoptable || inspection?.follows)
     return;
-  const deadline = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft)).stopAt;
+  const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt;
   if (Number.isFinite(deadline))
-    turn.commands.push({ kind: "keepalive", member, epoch: holderState.epoch, deadline });
+    context.commands.push({ kind: "keepalive", member, epoch: holderState.epoch, deadline });
 }
 
 /**
@@ -73,11 +74,15 @@ export function sendKeepalive(turn: Transition, draft: DataStoreDraft): void {
  * epoch below its own, and `leaseEpoch` may be one if the control store was restored from a backup. The member's disk and the fencer
  * still know the later epoch.
  */
-export function disarm(turn: Transition, { member, local }: DataStoreDraft, leaseEpoch: number): void {
-  const inspection = local.sight;
+export function disarm(
+  context: TransitionContext,
+  { member, local }: DataStoreDraft,
+  leaseEpoch: number,
+): void {
+  const inspection = inspectionOf(local);
   if (!member) return;
   const epoch = Math.max(leaseEpoch, inspection?.floor ?? 0, local.firedEpoch);
-  turn.commands.push({ kind: "disarm", member, epoch });
+  context.commands.push({ kind: "disarm", member, epoch });
 }
 
 /** Mode of the gate while the lease is fresh. A planned change sets it to hold, and closes it before the stop. */
@@ -89,21 +94,21 @@ export function gateModeOf(holderState: HolderState): "open" | "hold" | "closed"
   return drain && !drain.event.startsWith("undo") ? "hold" : "open";
 }
 
-export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMode): void {
+export function orderGate(context: TransitionContext, draft: DataStoreDraft, mode?: GateMode): void {
   const { tenure: holderState, member } = draft;
   if (!holderState || !member) return;
-  const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(turn, draft));
+  const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(context, draft));
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
   const wanted = mode ?? gateModeOf(holderState);
   const holdAt = Math.min(freezeAt, rpoHoldAt(draft));
-  const lostRegions = wanted === "closed" ? [] : lostHostsOf(turn);
-  turn.commands.push({
+  const lostRegions = wanted === "closed" ? [] : lostHostsOf(context);
+  context.commands.push({
     kind: "gate",
     member,
     epoch: holderState.epoch,
     mode: wanted,
-    holdAt: wanted === "closed" ? turn.at : holdAt,
-    cutAt: wanted === "closed" ? turn.at : stopAt,
+    holdAt: wanted === "closed" ? context.at : holdAt,
+    cutAt: wanted === "closed" ? context.at : stopAt,
     ...(lostRegions.length > 0 && { lostRegions }),
   });
   if (holderState.gateOpen !== (wanted !== "closed"))
@@ -111,7 +116,7 @@ export function orderGate(turn: Transition, draft: DataStoreDraft, mode?: GateMo
 }
 
 /** Hosts whose heartbeats have stopped. If all have, this agent is the one that is partitioned, and the list is empty. */
-function lostHostsOf({ at, state }: Transition): HostName[] {
+function lostHostsOf({ at, state }: TransitionContext): HostName[] {
   const others = Object.entries(state.agents).filter(([host]) => host !== state.self);
   const lost = others.filter(([, { seenAt }]) => state.timing.lostMs < at - seenAt);
   return lost.length < others.length ? lost.map(([host]) => host).sort() : [];

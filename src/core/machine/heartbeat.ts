@@ -9,34 +9,38 @@ import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { edgesManagedBy } from "../model/voters.ts";
+import { heartbeatOf, setHeartbeat, waitReasonOf } from "./accessors.ts";
+import { nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
 import { localReport } from "./reports.ts";
 import { touchDistances } from "./routing.ts";
-import { nextId, type Transition } from "./turn.ts";
 
-export function advanceHeartbeat(turn: Transition): void {
-  const { own: heartbeat, timing } = turn.state;
-  if (!turn.state.storeLoaded || heartbeat.pending) return;
-  if (!heartbeat.dirty && turn.at < heartbeat.nextBeatAt) return;
-  const until = Math.max(delayForSeal(turn), heartbeat.dirty ? Number.NEGATIVE_INFINITY : delayedUntil(turn));
-  if (turn.at < until) {
-    turn.state.own = { ...heartbeat, nextBeatAt: until };
+export function advanceHeartbeat(context: TransitionContext): void {
+  const { own: heartbeat, timing } = context.state;
+  if (!context.state.storeLoaded || heartbeat.pending) return;
+  if (!heartbeat.dirty && context.at < heartbeat.nextBeatAt) return;
+  const until = Math.max(
+    delayForSeal(context),
+    heartbeat.dirty ? Number.NEGATIVE_INFINITY : delayedUntil(context),
+  );
+  if (context.at < until) {
+    setHeartbeat(context.state, { ...heartbeat, nextBeatAt: until });
     return;
   }
-  const id = nextId(turn);
-  const record = buildAgentRecord(turn, heartbeat.beat + 1);
-  turn.state.own = {
+  const id = nextId(context);
+  const record = buildAgentRecord(context, heartbeat.beat + 1);
+  setHeartbeat(context.state, {
     ...heartbeat,
     beat: heartbeat.beat + 1,
     dirty: false,
-    pending: { id, record, sentAt: turn.at },
-    nextBeatAt: turn.at + timing.beatMs,
-  };
-  turn.commands.push({
+    pending: { id, record, sentAt: context.at },
+    nextBeatAt: context.at + timing.beatMs,
+  });
+  context.commands.push({
     kind: "write",
     id,
-    key: recordKeys.agent(turn.state.self),
+    key: recordKeys.agent(context.state.self),
     expect: heartbeat.revision,
     record,
     timeoutMs: timing.storeTimeoutMs,
@@ -47,11 +51,11 @@ export function advanceHeartbeat(turn: Transition): void {
  * A claim needs both this agent's vote and its member's seal, so one write for both saves a round trip. A seal takes about 10
  * ms; if it takes much longer, the vote does not wait for it.
  */
-function delayForSeal(turn: Transition): InstantMs {
+function delayForSeal(context: TransitionContext): InstantMs {
   let until = Number.NEGATIVE_INFINITY;
-  for (const { local } of Object.values(turn.state.dataStores))
+  for (const { local } of Object.values(context.state.dataStores))
     if (local.op?.op.kind === "seal")
-      until = Math.max(until, local.op.startedAt + turn.state.timing.tellSealWithinMs);
+      until = Math.max(until, local.op.startedAt + context.state.timing.tellSealWithinMs);
   return until;
 }
 
@@ -59,8 +63,8 @@ function delayForSeal(turn: Transition): InstantMs {
  * Delays a routine heartbeat when a lease is about to expire, because the vote would queue behind it. With an 80 ms round
  * trip to the store, that would affect every second vote. The heartbeat follows the vote or the next renewal.
  */
-function delayForExpiry(turn: Transition): InstantMs {
-  const { dataStores, own: heartbeat, topology } = turn.state;
+function delayForExpiry(context: TransitionContext): InstantMs {
+  const { dataStores, own: heartbeat, topology } = context.state;
   // At most half a lease, so that a slow store does not make this agent look silent.
   const spanMs = 2 * (heartbeat.took.at(-1) ?? 0);
   let until = Number.NEGATIVE_INFINITY;
@@ -68,7 +72,7 @@ function delayForExpiry(turn: Transition): InstantMs {
     if (!lease || lease.record.phase === "vacant" || lease.record.holder === member) continue;
     const expiry = expiresAt(lease, topology.profile);
     const { leaseMs } = inForce(lease.record, topology.profile);
-    if (turn.at <= expiry && expiry <= turn.at + Math.min(spanMs, leaseMs / 2))
+    if (context.at <= expiry && expiry <= context.at + Math.min(spanMs, leaseMs / 2))
       until = Math.max(until, expiry + 0.001);
   }
   return until;
@@ -78,8 +82,8 @@ function delayForExpiry(turn: Transition): InstantMs {
  * Also delays heartbeats during a planned change, from the announcement to the commit, since the change does not need them. Each costs a
  * write on every member of the store, and a read by every agent, while writes are paused.
  */
-function delayForHandover(turn: Transition): InstantMs {
-  const { agents, dataStores, self, topology } = turn.state;
+function delayForHandover(context: TransitionContext): InstantMs {
+  const { agents, dataStores, self, topology } = context.state;
   const isHandedOver = Object.values(dataStores).some(({ lease }) => lease?.record.handover);
   const lastBeatAt = agents[self]?.seenAt;
   return isHandedOver && lastBeatAt !== undefined
@@ -87,51 +91,51 @@ function delayForHandover(turn: Transition): InstantMs {
     : Number.NEGATIVE_INFINITY;
 }
 
-function delayedUntil(turn: Transition): InstantMs {
-  return Math.max(delayForExpiry(turn), delayForHandover(turn));
+function delayedUntil(context: TransitionContext): InstantMs {
+  return Math.max(delayForExpiry(context), delayForHandover(context));
 }
 
 /**
  * Whether this agent is delaying its heartbeat. It sends no writes then, so a lack of responses does not mean that the store
  * is down.
  */
-export function isDelayingHeartbeat(turn: Transition): boolean {
-  return turn.state.own.pending === null && turn.at < delayedUntil(turn);
+export function isDelayingHeartbeat(context: TransitionContext): boolean {
+  return heartbeatOf(context.state).pending === null && context.at < delayedUntil(context);
 }
 
-export function handleHeartbeatOutcome(turn: Transition, outcome: WriteOutcome): void {
-  const { own: heartbeat, self } = turn.state;
+export function handleHeartbeatOutcome(context: TransitionContext, outcome: WriteOutcome): void {
+  const { own: heartbeat, self } = context.state;
   const written = heartbeat.pending?.record;
   if (outcome.kind === "succeeded" && written) {
     const revision = Math.max(heartbeat.revision, outcome.revision);
-    const latencies = [...heartbeat.took, turn.at - (heartbeat.pending?.sentAt ?? turn.at)].slice(
+    const latencies = [...heartbeat.took, context.at - (heartbeat.pending?.sentAt ?? context.at)].slice(
       -latencySamples,
     );
-    turn.state.own = { ...heartbeat, pending: null, revision, took: latencies };
-    const before = turn.state.agents[self];
-    touchDistances(turn, before?.record, written);
+    setHeartbeat(context.state, { ...heartbeat, pending: null, revision, took: latencies });
+    const before = context.state.agents[self];
+    touchDistances(context, before?.record, written);
     if (!before || before.revision < outcome.revision)
-      turn.state.agents = {
-        ...turn.state.agents,
+      context.state.agents = {
+        ...context.state.agents,
         [self]: {
           record: written,
           revision: outcome.revision,
-          seenAt: turn.at,
-          aliveSince: before?.aliveSince ?? turn.at,
+          seenAt: context.at,
+          aliveSince: before?.aliveSince ?? context.at,
         },
       };
     return;
   }
   // The write may have failed, so retry it. A conflict reports the current revision, even if the record was deleted.
   const { revision = heartbeat.revision } = outcome.kind === "conflict" ? outcome : heartbeat;
-  turn.state.own = {
+  setHeartbeat(context.state, {
     ...heartbeat,
     revision,
     pending: null,
     dirty: outcome.kind === "conflict",
-    ...(outcome.kind === "unknown" && { slowAt: turn.at }),
-    nextBeatAt: Math.min(heartbeat.nextBeatAt, turn.at + turn.state.timing.retryMs),
-  };
+    ...(outcome.kind === "unknown" && { slowAt: context.at }),
+    nextBeatAt: Math.min(heartbeat.nextBeatAt, context.at + context.state.timing.retryMs),
+  });
 }
 
 /** How many write latencies are stored. Their minimum estimates the distance to the store, without delays from a busy host. */
@@ -140,7 +144,7 @@ const latencySamples = 8;
 /** Latency is rounded so that nearby hosts report the same value: 40 ms is half the cost of an etcd member that is 40 ms away. */
 const storeStepMs = 40;
 
-function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
+function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord {
   const {
     speaks: versionInfo,
     neighbours: localProcesses = {},
@@ -148,43 +152,43 @@ function buildAgentRecord(turn: Transition, beat: number): AgentRecord {
     roundTripMs,
     self,
     topology,
-  } = turn.state;
+  } = context.state;
   const edges = edgesManagedBy(topology, self).map(({ name }) => name);
   const expired: Record<string, number> = {};
   const withoutPrimaryMs: Record<string, number> = {};
   const members: Record<string, MemberReport> = {};
   const holdReasons: Record<string, string> = {};
   const pendingDecisions: Record<string, PendingDecision> = {};
-  for (const current of Object.values(turn.state.dataStores)) {
+  for (const current of Object.values(context.state.dataStores)) {
     const { name } = current.dataStore;
     if (current.voted !== null && current.voted === current.lease?.revision) expired[name] = current.voted;
     const phase = current.lease?.record.phase;
     if (name in expired || phase === "vacant" || phase === "claimed")
-      withoutPrimaryMs[name] = Math.round(turn.at - current.heardAt);
+      withoutPrimaryMs[name] = Math.round(context.at - current.heardAt);
     const report = current.member ? localReport({ ...current }) : null;
     if (report && current.member) members[current.member] = report;
-    const why = current.holding || current.local.problem;
+    const why = waitReasonOf(current) || current.local.problem;
     if (why) holdReasons[name] = why;
     if (current.asked?.because === why) pendingDecisions[name] = current.asked.ask;
   }
   return {
     schema: 1,
-    region: turn.state.self,
-    boot: turn.state.boot,
+    region: context.state.self,
+    boot: context.state.boot,
     beat,
     expired,
     ...(Object.keys(withoutPrimaryMs).length > 0 && { unledMs: withoutPrimaryMs }),
     members,
-    ...reportedObservations(turn),
-    applied: turn.state.routing.applied,
-    storeMs: Math.round(Math.min(...turn.state.own.took, 10_000) / storeStepMs) * storeStepMs,
+    ...reportedObservations(context),
+    applied: context.state.routing.applied,
+    storeMs: Math.round(Math.min(...heartbeatOf(context.state).took, 10_000) / storeStepMs) * storeStepMs,
     ...(versionInfo && reportedVersions(versionInfo, localProcesses, edges)),
     ...(roundTripMs && { roundTripMs }),
     ...(silentPlanes && { silentPlanes }),
-    topology: turn.state.topology.digest,
+    topology: context.state.topology.digest,
     holding: holdReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
-    ...(turn.state.delays && { fit: fit(turn.state.delays, turn.at).because }),
+    ...(context.state.delays && { fit: fit(context.state.delays, context.at).because }),
   };
 }
 

@@ -16,7 +16,27 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
+import {
+  clearLeaseEnded,
+  givingUp,
+  holderStateOf,
+  inspectionOf,
+  inspectionStartedAt,
+  runningFencingOp,
+  setHolderState,
+  setWaitReason,
+} from "./accessors.ts";
 import { whyForeign } from "./bootstrap.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isGivingUp,
+  note,
+  patchHolderState,
+  runOp,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import { watchDiskAndGate } from "./disk-space.ts";
 import { withFollowers } from "./followers.ts";
 import { confirmedAt, freeze, gateModeOf, orderGate, profileOf, sendKeepalive } from "./guards.ts";
@@ -31,16 +51,6 @@ import { touchRouting } from "./routing.ts";
 import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
-import {
-  type DataStoreDraft,
-  giveUpLease,
-  isGivingUp,
-  note,
-  patchHolderState,
-  runOp,
-  type Transition,
-  wakeBy,
-} from "./turn.ts";
 
 export function initHolderState(
   draft: DataStoreDraft,
@@ -49,7 +59,7 @@ export function initHolderState(
   renewedAt: InstantMs,
   configured: QuorumSet,
 ): void {
-  draft.tenure = {
+  setHolderState(draft, {
     epoch: record.epoch,
     since: at,
     promoteFrom: at,
@@ -76,45 +86,45 @@ export function initHolderState(
     track: [],
     trackedAt: at,
     ...(record.storageMoves && { storageMoves: record.storageMoves }),
-  };
+  });
 }
 
-export function advanceHolder(turn: Transition, draft: DataStoreDraft): void {
+export function advanceHolder(context: TransitionContext, draft: DataStoreDraft): void {
   const lease = draft.lease;
   if (!lease || !draft.member) return;
-  draft.overSince = null;
-  draft.holding = "";
-  if (draft.tenure?.epoch !== lease.record.epoch) {
+  clearLeaseEnded(draft);
+  setWaitReason(draft, "");
+  if (holderStateOf(draft)?.epoch !== lease.record.epoch) {
     // This agent has restarted and still holds the lease. Nothing is confirmed before the first renewal.
     const { record } = lease;
-    const configured = record.phase === "claimed" ? initialQuorum(turn, draft, null) : record.durable;
-    initHolderState(draft, record, turn.at, Number.NEGATIVE_INFINITY, configured);
+    const configured = record.phase === "claimed" ? initialQuorum(context, draft, null) : record.durable;
+    initHolderState(draft, record, context.at, Number.NEGATIVE_INFINITY, configured);
     patchHolderState(draft, {
-      unseenSince: turn.at,
+      unseenSince: context.at,
       // The age of unreplicated writes is unknown, so they count as exceeding the RPO until a standby has them (P3).
-      trackedAt: turn.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
+      trackedAt: context.at - Math.max(draft.dataStore.rpoMs, record.durable.rpo?.maxMs ?? 0),
       // The claim may be older than a promise of this agent, so the promotion waits until the promise ends (LEASE-2, LEASE-6).
       promoteFrom:
         record.primary === null
-          ? turn.at
+          ? context.at
           : Math.max(
               draft.promisedUntil,
-              turn.state.startedAt + observedMs(record, turn.state.topology.profile),
+              context.state.startedAt + observedMs(record, context.state.topology.profile),
             ),
     });
-    touchRouting(turn);
+    touchRouting(context);
   }
 
-  watchRole(turn, draft);
-  watchDeadlines(turn, draft);
-  if (isGivingUp(draft.tenure)) return relinquish(turn, draft);
+  watchRole(context, draft);
+  watchDeadlines(context, draft);
+  if (isGivingUp(holderStateOf(draft))) return relinquish(context, draft);
 
-  if (lease.record.phase === "claimed") advancePromotion(turn, draft, lease.record);
-  else advancePrimary(turn, draft, lease.record);
+  if (lease.record.phase === "claimed") advancePromotion(context, draft, lease.record);
+  else advancePrimary(context, draft, lease.record);
 }
 
 /** Gives up the lease if the member does not have the role that the lease implies (HOLDER-1). */
-function watchRole(turn: Transition, draft: DataStoreDraft): void {
+function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, local } = draft;
   const lease = draft.lease;
   if (!holderState || isGivingUp(holderState) || !lease) return;
@@ -123,7 +133,7 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
   // The lease already records a failover because of stalled storage (STORAGE-6).
   const stall = stallIn(lease.record);
   if (stall) return giveUpLease(draft, stall.because);
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!inspection || inspection.state === "unknown" || isStopping(draft)) return;
   if (lease.record.phase !== "committed") {
     if (needsInitialization(lease.record)) return;
@@ -152,24 +162,26 @@ function watchRole(turn: Transition, draft: DataStoreDraft): void {
     const ahead = record.durable.standbys.find(({ flushed = 0 }) => 0 < inserted && inserted < flushed);
     if (ahead)
       return patchHolderState(draft, {
-        over: `${draft.member} lacks writes that ${ahead.member} has from it: it was put back while it ran`,
-        unseenSince: holderState.unseenSince ?? turn.at,
+        ...givingUp(
+          `${draft.member} lacks writes that ${ahead.member} has from it: it was put back while it ran`,
+        ),
+        unseenSince: holderState.unseenSince ?? context.at,
       });
     if (holderState.hungSince !== null || holderState.unseenSince !== undefined)
       patchHolderState(draft, { hungSince: null, unseenSince: undefined });
-    return watchDiskAndGate(turn, draft, record);
+    return watchDiskAndGate(context, draft, record);
   }
   if (inspection.state === "hung" || inspection.state === "rejoining") {
-    const since = holderState.hungSince ?? turn.at;
+    const since = holderState.hungSince ?? context.at;
     if (holderState.hungSince === null) patchHolderState(draft, { hungSince: since });
-    if (isBlockedByStorage(turn, draft, record)) {
+    if (isBlockedByStorage(context, draft, record)) {
       // After a stall PostgreSQL gets the full time to respond again.
-      if (local.storage?.report.condition === "stalled") patchHolderState(draft, { hungSince: turn.at });
+      if (local.storage?.report.condition === "stalled") patchHolderState(draft, { hungSince: context.at });
       return;
     }
-    const until = since + turn.state.timing.hungMs;
-    if (turn.at < until) return wakeBy(draft, until);
-    return giveUpLease(draft, `${draft.member} has not answered for ${Math.round(turn.at - since)} ms`);
+    const until = since + context.state.timing.hungMs;
+    if (context.at < until) return wakeBy(draft, until);
+    return giveUpLease(draft, `${draft.member} has not answered for ${Math.round(context.at - since)} ms`);
   }
   giveUpLease(
     draft,
@@ -187,47 +199,47 @@ function provenPosition({ proof, claim, tenure: holderState }: DataStoreDraft): 
 }
 
 /** LEASE-5: freezes, then stops the member, by the holder's own clock. The gate and the fencer use their own clocks (LEASE-7). */
-function watchDeadlines(turn: Transition, draft: DataStoreDraft): void {
-  const holderState = draft.tenure;
+function watchDeadlines(context: TransitionContext, draft: DataStoreDraft): void {
+  const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState)) return;
   const confirmed = confirmedAt(holderState);
   if (confirmed === Number.NEGATIVE_INFINITY) return;
-  const { freezeAt, stopAt } = holderDeadlines(confirmed, profileOf(turn, draft));
-  if (turn.at >= stopAt)
+  const { freezeAt, stopAt } = holderDeadlines(confirmed, profileOf(context, draft));
+  if (context.at >= stopAt)
     return giveUpLease(
       draft,
-      `the lease of epoch ${holderState.epoch} was not renewed for ${Math.round(turn.at - confirmed)} ms`,
+      `the lease of epoch ${holderState.epoch} was not renewed for ${Math.round(context.at - confirmed)} ms`,
     );
   wakeBy(draft, stopAt);
-  if (turn.at < freezeAt) return wakeBy(draft, freezeAt);
-  freeze(turn, draft, "lease");
+  if (context.at < freezeAt) return wakeBy(draft, freezeAt);
+  freeze(context, draft, "lease");
 }
 
 /** Turns a claim of this agent into a primary: promotes the member, then commits. */
-function advancePromotion(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const holderState = draft.tenure;
+function advancePromotion(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const holderState = holderStateOf(draft);
   if (!holderState || !draft.member) return;
-  const { promoteWithinMs, initializeWithinMs } = turn.state.timing;
+  const { promoteWithinMs, initializeWithinMs } = context.state.timing;
   const withinMs = needsInitialization(record) ? initializeWithinMs : promoteWithinMs;
   const giveUpAt = holderState.since + withinMs;
-  if (turn.at >= giveUpAt) {
+  if (context.at >= giveUpAt) {
     giveUpLease(
       draft,
       `${draft.member} did not become primary of epoch ${holderState.epoch} within ${withinMs} ms`,
     );
-    return relinquish(turn, draft);
+    return relinquish(context, draft);
   }
   wakeBy(draft, giveUpAt);
   const { local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
 
   const { promoted } = holderState;
   if (promoted) {
     if (draft.write) return;
     // Clients may authenticate while the commit is in flight.
-    orderGate(turn, draft, "login");
-    touchRouting(turn);
-    return writeLease(turn, draft, "commit", {
+    orderGate(context, draft, "login");
+    touchRouting(context);
+    return writeLease(context, draft, "commit", {
       ...record,
       phase: "committed",
       renewal: record.renewal + 1,
@@ -244,22 +256,22 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
         ...holderState.configured,
         position: promoted.position,
         final: false,
-        ...promotionOf(turn.state, record, promoted),
+        ...promotionOf(context.state, record, promoted),
       },
       handover: null,
       because: record.because,
     });
   }
-  renewIfDue(turn, draft);
+  renewIfDue(context, draft);
   if (holderState.renewedAt === Number.NEGATIVE_INFINITY) return;
-  if (turn.at < holderState.promoteFrom) return wakeBy(draft, holderState.promoteFrom);
-  if (local.op || local.guard || !inspection || inspection.state === "unknown") return;
-  if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
-  sendKeepalive(turn, draft);
+  if (context.at < holderState.promoteFrom) return wakeBy(draft, holderState.promoteFrom);
+  if (local.op || runningFencingOp(local) || !inspection || inspection.state === "unknown") return;
+  if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+  sendKeepalive(context, draft);
   // The gate may still be open from an earlier epoch, which an agent forgets when it restarts. In this epoch it stays closed until
   // the commit.
-  orderGate(turn, draft, "closed");
-  if (needsInitialization(record) && !advanceInitialization(turn, draft, record)) return;
+  orderGate(context, draft, "closed");
+  if (needsInitialization(record) && !advanceInitialization(context, draft, record)) return;
   const acknowledgements = Math.min(
     draft.dataStore.replication === "synchronous" ? draft.dataStore.acknowledgements : 0,
     holderState.configured.standbys.length,
@@ -273,7 +285,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
   };
   patchHolderState(draft, { configured: quorum });
   runOp(
-    turn,
+    context,
     draft,
     {
       kind: "promote",
@@ -281,7 +293,7 @@ function advancePromotion(turn: Transition, draft: DataStoreDraft, record: Lease
       acknowledgements,
       standbys: acknowledgements > 0 ? names(quorum.standbys) : [],
     },
-    giveUpAt - turn.at,
+    giveUpAt - context.at,
   );
 }
 
@@ -296,15 +308,19 @@ function needsInitialization(record: LeaseRecord): boolean {
 }
 
 /** Creates, adopts or restores the member's data, resuming an interrupted attempt. Returns true when it is ready for promotion. */
-function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
+function advanceInitialization(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): boolean {
   const { tenure: holderState, local, lease } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!holderState || !inspection || !lease) return false;
   const { state, epoch, position, incarnation, adoptable, follows } = inspection;
-  const { initializeWithinMs } = turn.state.timing;
+  const { initializeWithinMs } = context.state.timing;
   if (isRestoring(record) && state !== "primary") {
     const op = { kind: "initialize", epoch: record.epoch, adopts: true, restores: true } as const;
-    runOp(turn, draft, op, initializeWithinMs);
+    runOp(context, draft, op, initializeWithinMs);
     return false;
   }
   if (
@@ -316,53 +332,59 @@ function advanceInitialization(turn: Transition, draft: DataStoreDraft, record: 
   if (foreignReason !== "") giveUpLease(draft, foreignReason);
   else if (state === "absent" || adoptable)
     runOp(
-      turn,
+      context,
       draft,
       { kind: "initialize", epoch: record.epoch, ...(adoptable && { adopts: true }) },
       initializeWithinMs,
     );
   else if (state === "stopped")
-    runOp(turn, draft, { kind: "start-sealed", basis: lease.revision }, turn.state.timing.stopWithinMs * 10);
+    runOp(
+      context,
+      draft,
+      { kind: "start-sealed", basis: lease.revision },
+      context.state.timing.stopWithinMs * 10,
+    );
   else if (state === "primary" && epoch === holderState.epoch && incarnation) {
     patchHolderState(draft, { promoted: { position, incarnation } });
-    wakeBy(draft, turn.at);
+    wakeBy(draft, context.at);
   }
   return false;
 }
 
 /** Runs a committed primary: renews the lease, controls its guards, maintains the commit quorum and performs planned changes. */
-function advancePrimary(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const inspection = draft.local.sight;
+function advancePrimary(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const inspection = inspectionOf(draft.local);
   // The lease is renewed only after an inspection has shown a primary (HOLDER-1).
   if (!inspection || inspection.state === "unknown") return;
-  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(turn, draft);
-  if (isBlockedByStorage(turn, draft, record)) renewIfDue(turn, draft);
-  requestExtensionIfDue(turn, draft);
-  const holderState = draft.tenure;
+  if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
+  if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
+  requestExtensionIfDue(context, draft);
+  const holderState = holderStateOf(draft);
   if (!holderState) return;
   const confirmed = confirmedAt(holderState);
   const isLeaseFresh =
-    confirmed !== Number.NEGATIVE_INFINITY && turn.at < confirmed + profileOf(turn, draft).freezeMs;
-  if (tracksRpo(turn, draft, record)) trackUnreplicatedWrites(turn, draft);
+    confirmed !== Number.NEGATIVE_INFINITY && context.at < confirmed + profileOf(context, draft).freezeMs;
+  if (tracksRpo(context, draft, record)) trackUnreplicatedWrites(context, draft);
   const isStaleFreeze =
-    holderState.frozen === "" && inspection.frozen && draft.local.sightAt > holderState.since;
-  const { guard, guardRetryAt } = draft.local;
-  const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !guard;
+    holderState.frozen === "" && inspection.frozen && inspectionStartedAt(draft.local) > holderState.since;
+  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  const hasNeedlessFreeze = (holderState.frozen === "lease" || isStaleFreeze) && isLeaseFresh && !fencingOp;
   // If the RPO requires it too, writes stay on hold, now for that reason.
-  if (hasNeedlessFreeze && rpoDueAt(draft) <= turn.at) patchHolderState(draft, { frozen: "rpo" });
-  const mayThaw = hasNeedlessFreeze && draft.tenure?.frozen !== "rpo";
-  if (mayThaw && turn.at < guardRetryAt) wakeBy(draft, guardRetryAt);
+  if (hasNeedlessFreeze && rpoDueAt(draft) <= context.at) patchHolderState(draft, { frozen: "rpo" });
+  const mayThaw = hasNeedlessFreeze && holderStateOf(draft)?.frozen !== "rpo";
+  if (mayThaw && context.at < fencingRetryAt) wakeBy(draft, fencingRetryAt);
   else if (mayThaw) {
     patchHolderState(draft, { frozen: "" });
-    runOp(turn, draft, { kind: "thaw" }, turn.state.timing.endWithinMs);
-    note(turn, "info", draft.dataStore.name, "writes continue: the lease is renewed");
+    runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);
+    note(context, "info", draft.dataStore.name, "writes continue: the lease is renewed");
   }
-  if (isLeaseFresh && !holderState.gateOpen && gateModeOf(holderState) !== "closed") orderGate(turn, draft);
-  advanceQuorum(turn, draft, record);
-  advanceChange(turn, draft, record);
-  watchStorage(turn, draft, record);
+  if (isLeaseFresh && !holderState.gateOpen && gateModeOf(holderState) !== "closed")
+    orderGate(context, draft);
+  advanceQuorum(context, draft, record);
+  advanceChange(context, draft, record);
+  watchStorage(context, draft, record);
   // A primary is never reseeded, so this only refuses invalid requests.
-  acceptReseed(turn, draft, record);
+  acceptReseed(context, draft, record);
 }
 
 /** Whether this agent is stopping the member itself, for a handover or a restart. */
@@ -370,20 +392,20 @@ function isStopping({ local }: DataStoreDraft): boolean {
   return local.op?.op.kind === "stop-in-order" || local.op?.op.kind === "restart";
 }
 
-function renewIfDue(turn: Transition, draft: DataStoreDraft): void {
+function renewIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, lease } = draft;
   if (!holderState || !lease) return;
   if (draft.write) return;
-  if (turn.at < holderState.nextRenewAt) return wakeBy(draft, holderState.nextRenewAt);
-  const nextRenewAt = nextRenewalAt(turn, profileOf(turn, draft).renewMs);
+  if (context.at < holderState.nextRenewAt) return wakeBy(draft, holderState.nextRenewAt);
+  const nextRenewAt = nextRenewalAt(context, profileOf(context, draft).renewMs);
   patchHolderState(draft, { nextRenewAt });
   const { durable } = lease.record;
   const record = {
     ...lease.record,
-    ...movesToRecord(turn, draft, lease.record),
-    durable: withFollowers(turn, draft, { ...durable, standbys: withFlushed(draft, durable.standbys) }),
+    ...movesToRecord(context, draft, lease.record),
+    durable: withFollowers(context, draft, { ...durable, standbys: withFlushed(draft, durable.standbys) }),
   };
-  writeLease(turn, draft, "renew", renewed(record, publishedPosition(draft)));
+  writeLease(context, draft, "renew", renewed(record, publishedPosition(draft)));
   wakeBy(draft, nextRenewAt);
 }
 

@@ -5,6 +5,8 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type Chronicle, emptyChronicle, type IncidentRecord, withStep } from "../review/incident.ts";
+import { giveUpReasonOf, holderStateOf, inspectionOf, leaseEndedAt } from "./accessors.ts";
+import { type DataStoreDraft, nextId, note, type TransitionContext, wakeBy } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
@@ -12,29 +14,30 @@ import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { stallIn } from "./storage.ts";
 import { completeRequest } from "./switchover.ts";
-import { type DataStoreDraft, nextId, note, type Transition, wakeBy } from "./turn.ts";
 
 export function openIncident(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
   { record: claimed, sentAt }: LeaseWrite,
 ): void {
   const stall = before ? stallIn(before) : undefined;
   const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
-  const pauseMs = pauseMsIn(before?.phase === "vacant" ? before.because : (draft.tenure?.over ?? ""));
-  const detectedAt = (draft.overSince ?? sentAt) - stuckMs;
+  const pauseMs = pauseMsIn(
+    before?.phase === "vacant" ? before.because : giveUpReasonOf(holderStateOf(draft)),
+  );
+  const detectedAt = (leaseEndedAt(draft) ?? sentAt) - stuckMs;
   const startedAt =
-    pauseMs === null ? Math.min(lastPrimaryAt(turn, draft), turn.at) - stuckMs : detectedAt - pauseMs;
-  const request = claimed.handover ? turn.state.requests[claimed.handover.request]?.record : undefined;
+    pauseMs === null ? Math.min(lastPrimaryAt(context, draft), context.at) - stuckMs : detectedAt - pauseMs;
+  const request = claimed.handover ? context.state.requests[claimed.handover.request]?.record : undefined;
   const kind = incidentKind(claimed, request);
   const since = (at: number | null) => (at === null ? null : Math.max(0, at - startedAt));
-  const decided = since(turn.at);
+  const decided = since(context.at);
   // An agent that was dead or cut off does not know when the others noticed.
-  const isRestartedHolder = before?.holder === claimed.holder && startedAt < turn.state.startedAt;
+  const isRestartedHolder = before?.holder === claimed.holder && startedAt < context.state.startedAt;
   const missedDetection =
     kind === "failover" &&
-    (isRestartedHolder || 3 * turn.state.topology.profile.leaseMs < detectedAt - startedAt);
+    (isRestartedHolder || 3 * context.state.topology.profile.leaseMs < detectedAt - startedAt);
   const because =
     kind === "failover" && before ? `${whyEnded(before, draft)}; ${claimed.because}` : claimed.because;
   const record: IncidentRecord = {
@@ -46,8 +49,8 @@ export function openIncident(
     epoch: claimed.epoch,
     from: before?.primary?.member ?? null,
     to: claimed.holder,
-    writtenBy: turn.state.self,
-    impactAt: turn.wall - (turn.at - startedAt),
+    writtenBy: context.state.self,
+    impactAt: context.wall - (context.at - startedAt),
     chronicle: {
       ...emptyChronicle,
       // A hung primary's agent detected the problem when it began.
@@ -60,7 +63,7 @@ export function openIncident(
     because,
     steps: [
       { at: decided ?? 0, name: "claim", outcome: "succeeded", because },
-      ...describeLostSlots(turn, draft, before, claimed).map((because) => ({
+      ...describeLostSlots(context, draft, before, claimed).map((because) => ({
         at: decided ?? 0,
         name: "logical slots",
         outcome: "failed" as const,
@@ -82,7 +85,7 @@ export function openIncident(
     pending: null,
     request: claimed.handover?.request ?? draft.proof?.approval ?? "",
     validating: null,
-    validateAt: turn.at,
+    validateAt: context.at,
   };
 }
 
@@ -121,7 +124,7 @@ function stuckMsOf(before: LeaseRecord | null): SpanMs {
 
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */
 function lastPrimaryAt(
-  { at, state }: Transition,
+  { at, state }: TransitionContext,
   { dataStore, heardAt: lastRenewalSeenAt }: DataStoreDraft,
 ): InstantMs {
   const reportedTimes = Object.values(state.agents).flatMap(({ record, seenAt }) => {
@@ -136,13 +139,13 @@ function lastPrimaryAt(
 
 /** Describes logical replication slots that the new primary lacks, to explain why their consumers have stopped. */
 function describeLostSlots(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
   claimed: LeaseRecord,
 ): readonly string[] {
   const oldPrimary = before?.primary?.member;
-  const reports = reportsOf(turn, draft);
+  const reports = reportsOf(context, draft);
   const copies = reports.get(claimed.holder)?.slotCopies ?? [];
   const slots = (reports.get(oldPrimary ?? "")?.slots ?? []).filter((slot) => !copies.includes(slot));
   if (oldPrimary === claimed.holder || slots.length === 0) return [];
@@ -152,7 +155,7 @@ function describeLostSlots(
 }
 
 export function markStep(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   name: string,
   outcome: "started" | "succeeded" | "failed" | "unknown",
@@ -161,11 +164,11 @@ export function markStep(
   const incident = draft.incident;
   if (incident?.record.status !== "running") return;
   patch(draft, {
-    record: withStep(incident.record, { at: turn.at - incident.startedAt, name, outcome, because }),
+    record: withStep(incident.record, { at: context.at - incident.startedAt, name, outcome, because }),
   });
 }
 
-export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
+export function advanceIncident(context: TransitionContext, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident || incident.pending !== null) return;
   const { tenure: holderState, lease } = draft;
@@ -173,17 +176,17 @@ export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
     if (lease && lease.record.epoch > incident.record.epoch) draft.incident = null;
     return;
   }
-  if (incident.record.status !== "running") return void (incident.dirty && write(turn, draft));
+  if (incident.record.status !== "running") return void (incident.dirty && write(context, draft));
   const { chronicle: timeline } = incident.record;
   const writable = isWritable(draft);
   if (timeline.t5Writable === null && writable) {
-    mark(turn, draft, { t5Writable: turn.at - incident.startedAt }, "writable");
+    mark(context, draft, { t5Writable: context.at - incident.startedAt }, "writable");
     patch(draft, {
       record: { ...draft.incident!.record, redundancy: holderState.configured.acknowledgements },
     });
   }
-  if (timeline.t6Routed === null && isRouted(turn, draft))
-    mark(turn, draft, { t6Routed: turn.at - incident.startedAt }, "route");
+  if (timeline.t6Routed === null && isRouted(context, draft))
+    mark(context, draft, { t6Routed: context.at - incident.startedAt }, "route");
   const latestTimeline = draft.incident?.record.chronicle;
   if (
     !latestTimeline ||
@@ -193,18 +196,18 @@ export function advanceIncident(turn: Transition, draft: DataStoreDraft): void {
   )
     return;
   if (latestTimeline.t7Validated === null) {
-    if (turn.at < incident.validateAt) return wakeBy(draft, incident.validateAt);
-    const id = nextId(turn);
-    const timeoutMs = Math.max(1000, turn.state.topology.profile.leaseMs);
-    patch(draft, { validating: id, validateAt: turn.at + timeoutMs / 2 });
-    turn.commands.push({ kind: "validate", id, dataStore: draft.dataStore.name, timeoutMs });
+    if (context.at < incident.validateAt) return wakeBy(draft, incident.validateAt);
+    const id = nextId(context);
+    const timeoutMs = Math.max(1000, context.state.topology.profile.leaseMs);
+    patch(draft, { validating: id, validateAt: context.at + timeoutMs / 2 });
+    context.commands.push({ kind: "validate", id, dataStore: draft.dataStore.name, timeoutMs });
     return;
   }
-  declareMitigated(turn, draft);
+  declareMitigated(context, draft);
 }
 
 export function handleValidation(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   ok: boolean,
   because: string,
@@ -212,14 +215,18 @@ export function handleValidation(
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, { validating: null });
-  if (ok) mark(turn, draft, { t7Validated: turn.at - incident.startedAt }, "validate");
+  if (ok) mark(context, draft, { t7Validated: context.at - incident.startedAt }, "validate");
   else {
-    markStep(turn, draft, "validate", "failed", because);
+    markStep(context, draft, "validate", "failed", because);
     wakeBy(draft, incident.validateAt);
   }
 }
 
-export function handleIncidentOutcome(turn: Transition, draft: DataStoreDraft, outcome: WriteOutcome): void {
+export function handleIncidentOutcome(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  outcome: WriteOutcome,
+): void {
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, {
@@ -228,32 +235,32 @@ export function handleIncidentOutcome(turn: Transition, draft: DataStoreDraft, o
       ? { revision: outcome.revision }
       : { dirty: incident.revision === 0 && outcome.kind === "unknown" }),
   });
-  if (outcome.kind !== "succeeded") wakeBy(draft, turn.at + turn.state.timing.retryMs);
+  if (outcome.kind !== "succeeded") wakeBy(draft, context.at + context.state.timing.retryMs);
 }
 
-function declareMitigated(turn: Transition, draft: DataStoreDraft): void {
+function declareMitigated(context: TransitionContext, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident) return;
-  mark(turn, draft, { t8Mitigated: turn.at - incident.startedAt }, "declare");
+  mark(context, draft, { t8Mitigated: context.at - incident.startedAt }, "declare");
   patch(draft, { record: { ...draft.incident!.record, status: "declared" } });
   const { record } = draft.incident!;
   note(
-    turn,
+    context,
     "info",
     record.dataStore,
     `${record.kind === "failover" && record.from === record.to ? "restart" : record.kind} declared: ${record.to} is primary in epoch ${record.epoch}, writable after ${Math.round(record.chronicle.t5Writable ?? 0)} ms, validated after ${Math.round(record.chronicle.t7Validated ?? 0)} ms`,
   );
-  const request = turn.state.requests[incident.request];
+  const request = context.state.requests[incident.request];
   const { to: holder, epoch, because } = record;
   if (request)
-    completeRequest(turn, draft, request.record, request.revision, { holder, epoch, because }, true);
-  write(turn, draft);
+    completeRequest(context, draft, request.record, request.revision, { holder, epoch, because }, true);
+  write(context, draft);
 }
 
 /** Whether writes can be acknowledged: enough standbys stream, and confirm. */
 function isWritable(draft: DataStoreDraft): boolean {
   const { tenure: holderState, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!holderState || holderState.frozen || inspection?.state !== "primary") return false;
   const confirming = holderState.configured.standbys.filter((copy) =>
     inspection.replicas.some(
@@ -264,32 +271,37 @@ function isWritable(draft: DataStoreDraft): boolean {
 }
 
 /** Whether the data planes of every live agent use a table with this epoch. */
-function isRouted(turn: Transition, draft: DataStoreDraft): boolean {
-  const table = turn.state.routing.signed?.table;
+function isRouted(context: TransitionContext, draft: DataStoreDraft): boolean {
+  const table = context.state.routing.signed?.table;
   const route = table?.stores[draft.dataStore.name];
-  if (!table || route?.epoch !== draft.tenure?.epoch || route?.changing) return false;
-  return isAppliedByAll(turn, table.generation);
+  if (!table || route?.epoch !== holderStateOf(draft)?.epoch || route?.changing) return false;
+  return isAppliedByAll(context, table.generation);
 }
 
-function mark(turn: Transition, draft: DataStoreDraft, marks: Partial<Chronicle>, step: string): void {
+function mark(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  marks: Partial<Chronicle>,
+  step: string,
+): void {
   const incident = draft.incident;
   if (!incident) return;
   patch(draft, { record: { ...incident.record, chronicle: { ...incident.record.chronicle, ...marks } } });
-  markStep(turn, draft, step, "succeeded");
+  markStep(context, draft, step, "succeeded");
 }
 
-function write(turn: Transition, draft: DataStoreDraft): void {
+function write(context: TransitionContext, draft: DataStoreDraft): void {
   const incident = draft.incident;
   if (!incident) return;
-  const id = nextId(turn);
+  const id = nextId(context);
   patch(draft, { pending: id, dirty: false });
-  turn.commands.push({
+  context.commands.push({
     kind: "write",
     id,
     key: recordKeys.incident(incident.record.id),
     expect: incident.revision,
     record: incident.record,
-    timeoutMs: turn.state.timing.storeTimeoutMs,
+    timeoutMs: context.state.timing.storeTimeoutMs,
   });
 }
 

@@ -5,21 +5,22 @@ import { basisOf } from "../lease/lease.ts";
 import { hostOfCopy } from "../model/hosts.ts";
 import type { CopyRef, LeaseRecord } from "../model/record.ts";
 import { publishedCopies, standbyRole } from "../model/survival.ts";
+import { inspectionOf } from "./accessors.ts";
+import { type DataStoreDraft, isAlive, type TransitionContext } from "./context.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { reportOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
-import { type DataStoreDraft, isAlive, type Transition } from "./turn.ts";
 
 /**
  * Chooses among the other published standbys, and the old primary if it shut down cleanly. They need not be trusted: a write
  * is acknowledged only after they flush it, and a standby below the position of the promotion proves nothing (PROOF-3).
  */
 export function initialQuorum(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   before: LeaseRecord | null,
 ): QuorumSet {
-  const standbys = initialStandbys(turn, draft, before);
+  const standbys = initialStandbys(context, draft, before);
   return { acknowledgements: Math.min(draft.dataStore.acknowledgements, standbys.length), standbys };
 }
 
@@ -29,9 +30,13 @@ export function initialQuorum(
  * have been promoted since. Corrupt standbys count only if too few are intact. `before` is the lease that the claim replaced;
  * its holder may have been promoted without a commit.
  */
-function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseRecord | null): CopyRef[] {
+function initialStandbys(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  before: LeaseRecord | null,
+): CopyRef[] {
   const { lease, member, dataStore, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!lease?.record.primary || isRestoring(lease.record)) return [];
   const { durable, primary } = lease.record;
   const basis = basisOf(lease.record, lease.revision);
@@ -45,8 +50,8 @@ function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseR
   ]) {
     const host = hostOfCopy(dataStore, name);
     const isListed = [...intact, ...damaged].some((copy) => copy.member === name);
-    if (name === member || !host || !isAlive(turn, host) || isListed) continue;
-    const report = reportOf(turn, host, name);
+    if (name === member || !host || !isAlive(context, host) || isListed) continue;
+    const report = reportOf(context, host, name);
     if (report?.incarnation !== incarnation || report.floor > primary.epoch) continue;
     const isFollower = durable.followers?.some((copy) => copy.member === name);
     if (isFollower && (report.floor < primary.epoch || report.position + caughtUpBytes < walEnd)) continue;
@@ -60,7 +65,7 @@ function initialStandbys(turn: Transition, draft: DataStoreDraft, before: LeaseR
   if (dataStore.replication === "asynchronous") return intact;
   // Prefer standbys outside the failure domain whose loss commits must survive (SURVIVE-1).
   const withRole = (role: string, copies: readonly CopyRef[]) =>
-    copies.filter((copy) => standbyRole(turn.state.topology, dataStore, member, copy.member) === role);
+    copies.filter((copy) => standbyRole(context.state.topology, dataStore, member, copy.member) === role);
   const counting = withRole("counts", intact);
   if (counting.length < dataStore.acknowledgements) counting.push(...withRole("counts", damaged));
   return counting.length > 0 ? counting : withRole("fallback", intact);

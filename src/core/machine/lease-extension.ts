@@ -13,44 +13,45 @@
 import { observedMs } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import { isPromiseQuorum, votersOf, votersOn } from "../model/voters.ts";
-import { confirmedAt, renewGuards } from "./guards.ts";
-import { isDelayingHeartbeat } from "./heartbeat.ts";
-import type { HolderState } from "./state.ts";
+import { holderStateOf } from "./accessors.ts";
 import {
   type DataStoreDraft,
   isGivingUp,
   nextId,
   patchHolderState,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import { confirmedAt, renewGuards } from "./guards.ts";
+import { isDelayingHeartbeat } from "./heartbeat.ts";
+import type { HolderState } from "./state.ts";
 
 /** Enough requests to cover one lease. Responses to older ones could not extend it. */
 const requestsMax = 32;
 
-export function requestExtensionIfDue(turn: Transition, draft: DataStoreDraft): void {
+export function requestExtensionIfDue(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, lease } = draft;
   if (!holderState || !lease || isGivingUp(holderState) || holderState.renewedAt === Number.NEGATIVE_INFINITY)
     return;
-  const { timing } = turn.state;
+  const { timing } = context.state;
   const requestAt = Math.max(
     holderState.renewedAt + timing.askAfterMs,
     (holderState.asks.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY) + timing.askEveryMs,
   );
-  if (turn.at < requestAt) return wakeBy(draft, requestAt);
+  if (context.at < requestAt) return wakeBy(draft, requestAt);
   // An active-active primary that is its lease's only voter needs no other agent's promise (VOTER-4).
-  if (draft.dataStore.shared && isMajority(turn, draft, holderState, [turn.state.self])) {
-    patchHolderState(draft, { extendedAt: turn.at });
-    renewGuards(turn, draft);
-    return wakeBy(draft, turn.at + timing.askEveryMs);
+  if (draft.dataStore.shared && isMajority(context, draft, holderState, [context.state.self])) {
+    patchHolderState(draft, { extendedAt: context.at });
+    renewGuards(context, draft);
+    return wakeBy(draft, context.at + timing.askEveryMs);
   }
-  const peers = votersOf(turn.state.topology).filter((name) => name !== turn.state.self);
+  const peers = votersOf(context.state.topology).filter((name) => name !== context.state.self);
   if (peers.length === 0) return;
-  const id = nextId(turn);
+  const id = nextId(context);
   patchHolderState(draft, {
-    asks: [...holderState.asks, { id, sentAt: turn.at, promised: [] }].slice(-requestsMax),
+    asks: [...holderState.asks, { id, sentAt: context.at, promised: [] }].slice(-requestsMax),
   });
-  turn.commands.push({
+  context.commands.push({
     kind: "ask-peers",
     id,
     regions: peers,
@@ -59,17 +60,17 @@ export function requestExtensionIfDue(turn: Transition, draft: DataStoreDraft): 
     revision: lease.revision,
     timeoutMs: timing.storeTimeoutMs,
   });
-  wakeBy(draft, turn.at + timing.askEveryMs);
+  wakeBy(draft, context.at + timing.askEveryMs);
 }
 
 export function handleExtensionResponse(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   id: number,
   from: HostName,
   promised: boolean,
 ): void {
-  const { tenure: holderState } = draft;
+  const holderState = holderStateOf(draft);
   const request = holderState?.asks.find((candidate) => candidate.id === id);
   if (!holderState || isGivingUp(holderState) || !request || !promised || request.promised.includes(from))
     return;
@@ -77,11 +78,11 @@ export function handleExtensionResponse(
   patchHolderState(draft, {
     asks: holderState.asks.map((candidate) => (candidate.id === id ? granted : candidate)),
   });
-  const promisingHosts = [turn.state.self, ...granted.promised];
-  if (!isMajority(turn, draft, holderState, promisingHosts) || granted.sentAt <= confirmedAt(holderState))
+  const promisingHosts = [context.state.self, ...granted.promised];
+  if (!isMajority(context, draft, holderState, promisingHosts) || granted.sentAt <= confirmedAt(holderState))
     return;
   patchHolderState(draft, { extendedAt: granted.sentAt });
-  renewGuards(turn, draft);
+  renewGuards(context, draft);
 }
 
 /**
@@ -89,7 +90,7 @@ export function handleExtensionResponse(
  * writes are unconfirmed it may hold any of them, so the promises must form a quorum of each one's voters.
  */
 function isMajority(
-  { state: { topology } }: Transition,
+  { state: { topology } }: TransitionContext,
   { lease, write }: DataStoreDraft,
   { unanswered: unconfirmedWrites }: HolderState,
   promised: readonly HostName[],
@@ -102,26 +103,26 @@ function isMajority(
 
 /** Grants or refuses a holder's extension request (PROMISE-1). */
 export function handleExtensionRequest(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: { readonly id: number; readonly epoch: number },
 ): void {
   const { lease } = draft;
-  const { profile } = turn.state.topology;
+  const { profile } = context.state.topology;
   const refuse = (because: string) =>
-    turn.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
-  if (!turn.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
-  const storeSilenceMs = turn.at - turn.state.storeSeenAt;
-  if (storeSilenceMs <= turn.state.timing.storeLostMs || isDelayingHeartbeat(turn))
+    context.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
+  if (!context.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
+  const storeSilenceMs = context.at - context.state.storeSeenAt;
+  if (storeSilenceMs <= context.state.timing.storeLostMs || isDelayingHeartbeat(context))
     return void refuse(`this agent saw the store ${Math.round(storeSilenceMs)} ms ago`);
   if (lease.record.epoch !== request.epoch || lease.record.phase === "vacant")
     return void refuse(`this agent knows epoch ${lease.record.epoch} (${lease.record.phase})`);
   // A vote from before a restart is still in the store, and counts until the agent replaces it.
-  const storedVote = turn.state.agents[turn.state.self]?.record.expired[draft.dataStore.name] ?? 0;
+  const storedVote = context.state.agents[context.state.self]?.record.expired[draft.dataStore.name] ?? 0;
   if (Math.max(draft.voted ?? 0, storedVote) >= lease.revision || draft.write)
     return void refuse(`this agent has called epoch ${lease.record.epoch} expired already`);
-  draft.promisedUntil = turn.at + observedMs(lease.record, profile);
-  turn.commands.push({
+  draft.promisedUntil = context.at + observedMs(lease.record, profile);
+  context.commands.push({
     kind: "answer-peer",
     id: request.id,
     promised: true,

@@ -12,70 +12,84 @@ import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { loneVoterOf, votersNext } from "../model/voters.ts";
+import { holderStateOf, setUnknownOutcomeRevision } from "./accessors.ts";
+import {
+  type DataStoreDraft,
+  isAlive,
+  nextId,
+  patchHolderState,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./guards.ts";
 import type { LeaseWrite } from "./state.ts";
-import { type DataStoreDraft, isAlive, nextId, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /**
  * Sends a compare-and-swap against the revision that this agent last saw. The caller must ensure that no other write is in
  * flight, except that a write which gives up the epoch may supersede a renewal.
  */
 export function writeLease(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   purpose: LeaseWrite["purpose"],
   unstamped: Omit<LeaseRecord, "stamp" | "voters" | "leaseMs">,
 ): void {
-  const id = nextId(turn);
+  const id = nextId(context);
   const loneVoter = loneVoterOf(draft.dataStore, unstamped);
-  const voters = loneVoter === null ? votersFor(turn, draft) : [loneVoter];
-  const leaseMs = leaseDurationFor(turn, draft, unstamped.phase);
-  const { boot, topology, startedAt } = turn.state;
-  const stamp = stampOf(boot, id, listsHosts(topology) ? turn.at - startedAt : null);
+  const voters = loneVoter === null ? votersFor(context, draft) : [loneVoter];
+  const leaseMs = leaseDurationFor(context, draft, unstamped.phase);
+  const { boot, topology, startedAt } = context.state;
+  const stamp = stampOf(boot, id, listsHosts(topology) ? context.at - startedAt : null);
   const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp };
   const superseded = draft.write?.record;
-  draft.write = { id, sentAt: turn.at, record, purpose };
-  turn.commands.push({
+  draft.write = { id, sentAt: context.at, record, purpose };
+  context.commands.push({
     kind: "write",
     id,
     key: recordKeys.lease(draft.dataStore.name),
     expect: draft.lease?.revision ?? 0,
     record,
     ...(superseded && { over: superseded }),
-    timeoutMs: turn.state.timing.storeTimeoutMs,
+    timeoutMs: context.state.timing.storeTimeoutMs,
   });
 }
 
 /** The lease duration that the next write states (LEASE-8, LEASE-9). */
 function leaseDurationFor(
-  turn: Transition,
+  context: TransitionContext,
   { lease, tenure: holderState }: DataStoreDraft,
   phase: LeaseRecord["phase"],
 ): SpanMs {
-  const { startedAt, topology, delays } = turn.state;
+  const { startedAt, topology, delays } = context.state;
   const before = lease?.record;
-  if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, turn.at - startedAt);
+  if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
   const since = Math.max(startedAt, holderState ? confirmedAt(holderState) : startedAt);
-  return fittedLeaseMsToWrite(before, phase, topology.profile, fit(delays, turn.at).leaseMs, turn.at - since);
+  return fittedLeaseMsToWrite(
+    before,
+    phase,
+    topology.profile,
+    fit(delays, context.at).leaseMs,
+    context.at - since,
+  );
 }
 
 /** The voters that the next write lists (VOTER-2, VOTER-3). */
-function votersFor(turn: Transition, { lease }: DataStoreDraft): readonly string[] {
-  const { agents, self, topology } = turn.state;
+function votersFor(context: TransitionContext, { lease }: DataStoreDraft): readonly string[] {
+  const { agents, self, topology } = context.state;
   const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
   // Version 0.1.0 ignores the lease's voters, and counts every region of its topology.
   const currentLease = everyAgentReads({ topology: { regions: others }, agents }, "open-records")
     ? lease?.record
     : undefined;
-  return votersNext(currentLease, topology, (host) => isConfirmedAlive(turn, host));
+  return votersNext(currentLease, topology, (host) => isConfirmedAlive(context, host));
 }
 
 /** The control store still has the last heartbeat of a removed host, so only a second heartbeat proves that an agent runs. */
-function isConfirmedAlive(turn: Transition, host: HostName): boolean {
-  const { agents, self } = turn.state;
+function isConfirmedAlive(context: TransitionContext, host: HostName): boolean {
+  const { agents, self } = context.state;
   const agent = agents[host];
-  return host === self || (agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, host));
+  return host === self || (agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, host));
 }
 
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */
@@ -94,7 +108,7 @@ function withoutOldest(writes: readonly LeaseWrite[]): readonly LeaseWrite[] {
 
 /** Handles the outcome of the lease write in flight. Returns that write if it succeeded. */
 export function handleLeaseOutcome(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   outcome: WriteOutcome,
 ): LeaseWrite | null {
@@ -105,16 +119,16 @@ export function handleLeaseOutcome(
     // The store may apply the write now, later or never. Only a later success proves that it never will (TRAP-8): the next
     // write expects the same revision, so at most one of the two succeeds. A write that superseded a renewal may succeed even
     // after that renewal, which is safe because it vacates the lease of a member that has already stopped.
-    draft.doubtful = draft.lease?.revision ?? 0;
-    const { tenure: holderState } = draft;
+    setUnknownOutcomeRevision(draft, draft.lease?.revision ?? 0);
+    const holderState = holderStateOf(draft);
     if (holderState)
       patchHolderState(draft, { unanswered: withoutOldest([...holderState.unanswered, write]) });
-    wakeBy(draft, turn.at);
+    wakeBy(draft, context.at);
     return null;
   }
   if (outcome.kind === "conflict") return null;
   if (outcome.revision > draft.leaseRevision) {
-    draft.lease = { record: write.record, revision: outcome.revision, seenAt: turn.at };
+    draft.lease = { record: write.record, revision: outcome.revision, seenAt: context.at };
     draft.leaseRevision = outcome.revision;
   }
   confirmRenewal(draft, write);
@@ -138,14 +152,14 @@ export function hasUnconfirmedWrite({
 
 /** Confirms a write that timed out, when the watch reports it after all. This is common with a distant store or a slow disk. */
 export function confirmTimedOutWrite(draft: DataStoreDraft, { stamp }: LeaseRecord): boolean {
-  const write = draft.tenure?.unanswered.find(({ record }) => record.stamp === stamp);
+  const write = holderStateOf(draft)?.unanswered.find(({ record }) => record.stamp === stamp);
   if (write) confirmRenewal(draft, write);
   return write !== undefined;
 }
 
 /** LEASE-1: the holder counts from before it sent the write. Any of its writes that is in the store is a renewal. */
 export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
-  const holderState = draft.tenure;
+  const holderState = holderStateOf(draft);
   if (!holderState || holderState.epoch !== write.record.epoch) return;
   // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
   patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt), unanswered: [] });
@@ -155,7 +169,10 @@ export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
  * When a lease that is renewed now is due again: after `renewMs`, or earlier together with another lease of this agent, but never later.
  * Renewals at the same instant share a wake-up, a commit of the embedded store and a request to the gates.
  */
-export function nextRenewalAt({ at, state }: Pick<Transition, "at" | "state">, renewMs: SpanMs): InstantMs {
+export function nextRenewalAt(
+  { at, state }: Pick<TransitionContext, "at" | "state">,
+  renewMs: SpanMs,
+): InstantMs {
   let dueAt = at + renewMs;
   if (!state.alignsRenewals) return dueAt;
   // Less than half, so that of any two schedules at least one joins the other.

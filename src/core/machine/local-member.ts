@@ -5,7 +5,19 @@ import { hostOf } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { copiesIn } from "../model/topology.ts";
 import { observeStorage } from "../observe/storage.ts";
+import { givingUp, holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
 import type { MemberOp } from "./command.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isAlive,
+  isGivingUp,
+  note,
+  patchHolderState,
+  patchLocal,
+  requestHeartbeat,
+  type TransitionContext,
+} from "./context.ts";
 import { logLowDiskSpace } from "./disk-space.ts";
 import type { MemberOutcome } from "./event.ts";
 import { isUrgentChange } from "./heartbeat.ts";
@@ -16,42 +28,31 @@ import { recordRestartOutcome } from "./restart.ts";
 import { failRestore } from "./restore.ts";
 import type { LocalMemberState } from "./state.ts";
 import { handlePrimaryRestart, handleStepOutcome, repeatPreparation } from "./switchover.ts";
-import {
-  type DataStoreDraft,
-  giveUpLease,
-  isAlive,
-  isGivingUp,
-  note,
-  patchHolderState,
-  patchLocal,
-  requestHeartbeat,
-  type Transition,
-} from "./turn.ts";
 
 export function handleInspection(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   latest: MemberInspection,
   startedAt: number,
 ): void {
   const { local } = draft;
-  const previous = local.sight;
-  if (startedAt < local.changedAt || startedAt < local.sightAt) return;
-  if (isUrgentChange(previous, latest)) requestHeartbeat(turn);
+  const previous = inspectionOf(local);
+  if (startedAt < local.changedAt || startedAt < inspectionStartedAt(local)) return;
+  if (isUrgentChange(previous, latest)) requestHeartbeat(context);
   if (latest.damaged && !previous?.damaged)
     note(
-      turn,
+      context,
       "alarm",
       draft.dataStore.name,
       `the copy of ${draft.member} is damaged: pages failed their checksum`,
     );
   const heldBy = latest.replay?.heldBy ?? "";
   if (heldBy !== "" && heldBy !== previous?.replay?.heldBy)
-    note(turn, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${heldBy}`);
-  if (latest.outdated && haveSamePasswords(turn, draft, latest.passwords) && draft.member)
-    turn.commands.push({ kind: "renew-passwords", member: draft.member });
-  logLowDiskSpace(turn, draft, latest);
-  const storage = observeStorage(local.storage, latest, startedAt, storagePolicyOf(turn.state.topology));
+    note(context, "warning", draft.dataStore.name, `replay of ${draft.member} is blocked by ${heldBy}`);
+  if (latest.outdated && haveSamePasswords(context, draft, latest.passwords) && draft.member)
+    context.commands.push({ kind: "renew-passwords", member: draft.member });
+  logLowDiskSpace(context, draft, latest);
+  const storage = observeStorage(local.storage, latest, startedAt, storagePolicyOf(context.state.topology));
   patchLocal(draft, {
     sight: latest,
     sightAt: startedAt,
@@ -74,22 +75,22 @@ function lastResponsiveOf(
  * must be able to stream and be promoted until it has the new one.
  */
 function haveSamePasswords(
-  turn: Transition,
+  context: TransitionContext,
   { dataStore, member, lease, tenure: holderState }: DataStoreDraft,
   passwords?: string,
 ): boolean {
   if (!holderState || isGivingUp(holderState) || lease?.record.phase !== "committed") return false;
   return copiesIn(dataStore).every(({ name, ...location }) => {
-    const reported = reportOf(turn, hostOf(location), name)?.passwords;
+    const reported = reportOf(context, hostOf(location), name)?.passwords;
     // A lost witness may be the reason for the change. A WAL copy that could not be opened has no report.
     const isExempt =
-      name === dataStore.walCopy?.name && (reported === undefined || !isAlive(turn, hostOf(location)));
+      name === dataStore.walCopy?.name && (reported === undefined || !isAlive(context, hostOf(location)));
     return name === member || reported === passwords || isExempt;
   });
 }
 
 export function handleMemberOutcome(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   id: number,
   outcome: MemberOutcome,
@@ -98,23 +99,23 @@ export function handleMemberOutcome(
   const slot = (["op", "guard"] as const).find((name) => local[name]?.id === id);
   if (!slot) return;
   const running = local[slot];
-  const { timing } = turn.state;
+  const { timing } = context.state;
   const ok = outcome.kind === "succeeded";
   if (slot === "guard")
     patchLocal(draft, {
       guard: null,
-      changedAt: turn.at,
+      changedAt: context.at,
       // A running operation may start the member again. The agent then kills it again, after a pause.
-      guardRetryAt: ok && !local.op ? turn.at : turn.at + timing.guardRetryMs,
+      guardRetryAt: ok && !local.op ? context.at : context.at + timing.guardRetryMs,
     });
   else {
     const failures = ok ? 0 : local.failures + 1;
     const pauseMs = ok ? 0 : Math.min(timing.retryMaxMs, timing.retryMs * 2 ** Math.min(failures - 1, 10));
-    patchLocal(draft, { op: null, changedAt: turn.at, failures, retryAt: turn.at + pauseMs });
+    patchLocal(draft, { op: null, changedAt: context.at, failures, retryAt: context.at + pauseMs });
   }
   if (!running) return;
   const because = outcome.kind === "succeeded" ? (outcome.detail ?? "") : outcome.because;
-  markStep(turn, draft, running.op.kind, outcome.kind, because);
+  markStep(context, draft, running.op.kind, outcome.kind, because);
   // A failed `follow` is the normal way for a standby to detect divergence, for example after an in-place restore.
   const problem =
     running.op.kind === "follow" && outcome.kind === "failed" && outcome.mustRejoin
@@ -122,18 +123,18 @@ export function handleMemberOutcome(
       : `${running.op.kind} of ${draft.member} failed: ${because}`;
   patchLocal(draft, { problem: ok ? "" : problem });
   if (!ok) {
-    turn.commands.push({
+    context.commands.push({
       kind: "note",
       level: "warning",
       subject: draft.dataStore.name,
       text: `${running.op.kind} of ${draft.member} ${outcome.kind === "unknown" ? "has an unknown outcome" : "failed"}: ${because}`,
     });
   }
-  applyOperation(turn, draft, running.op, outcome, because);
+  applyOperation(context, draft, running.op, outcome, because);
 }
 
 function applyOperation(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   op: MemberOp,
   outcome: MemberOutcome,
@@ -141,9 +142,10 @@ function applyOperation(
 ): void {
   const ok = outcome.kind === "succeeded";
   const patchInspection = (patch: Partial<MemberInspection>) => {
-    if (!draft.local.sight) return;
-    const inspection = { ...draft.local.sight, ...patch };
-    if (isUrgentChange(draft.local.sight, inspection)) requestHeartbeat(turn);
+    const previous = inspectionOf(draft.local);
+    if (!previous) return;
+    const inspection = { ...previous, ...patch };
+    if (isUrgentChange(previous, inspection)) requestHeartbeat(context);
     patchLocal(draft, { sight: inspection });
   };
   switch (op.kind) {
@@ -151,7 +153,7 @@ function applyOperation(
       if (!ok) return;
       patchInspection({ state: "stopped", streaming: false, replicas: [], waitsFor: null });
       // LEASE-4. A kill that was ordered under an earlier lease does not prove that the member is stopped now.
-      if (isGivingUp(draft.tenure)) patchHolderState(draft, { ended: true, nextRenewAt: turn.at });
+      if (isGivingUp(holderStateOf(draft))) patchHolderState(draft, { ended: true, nextRenewAt: context.at });
       return;
     case "switch-data":
       // After a failure, only an inspection can determine which data the member has.
@@ -182,12 +184,12 @@ function applyOperation(
           streaming: false,
           epoch: 0,
         });
-      if (ok) notifyPeers(turn, draft);
+      if (ok) notifyPeers(context, draft);
       return;
     case "follow":
       if (ok) return patchInspection({ epoch: op.upstream.epoch, sealedBasis: 0, sealedPosition: 0 });
       if (outcome.kind === "failed" && outcome.mustRejoin)
-        patchLocal(draft, { mustRejoin: true, retryAt: turn.at });
+        patchLocal(draft, { mustRejoin: true, retryAt: context.at });
       return;
     case "rejoin":
       if (ok)
@@ -199,13 +201,13 @@ function applyOperation(
           streaming: true,
           ...(outcome.incarnation ? { incarnation: outcome.incarnation } : {}),
         });
-      if (op.reseed !== undefined) completeReseed(turn, draft, op.reseed, outcome);
+      if (op.reseed !== undefined) completeReseed(context, draft, op.reseed, outcome);
       return;
     case "initialize":
     case "promote":
       // If the restored data does not start, the holder abandons its claim (RESTORE-4).
       if (!ok && op.kind === "initialize" && op.restores) {
-        if (outcome.kind === "failed") failRestore(turn, draft, because);
+        if (outcome.kind === "failed") failRestore(context, draft, because);
         giveUpLease(draft, because);
       }
       if (ok && outcome.position !== undefined && outcome.incarnation !== undefined) {
@@ -235,11 +237,11 @@ function applyOperation(
       }
       return;
     case "set-quorum":
-      if (ok) return patchHolderState(draft, { configuredAt: turn.at });
+      if (ok) return patchHolderState(draft, { configuredAt: context.at });
       // Either the old or the new set is in force. The published set is weaker than both (QUORUM-2), so assume only that one.
       return patchHolderState(draft, {
         configured: draft.lease?.record.durable ?? { acknowledgements: 0, standbys: [] },
-        configuredAt: turn.at,
+        configuredAt: context.at,
       });
     case "freeze":
       patchInspection({ frozen: ok });
@@ -248,29 +250,29 @@ function applyOperation(
     case "thaw":
       return patchInspection({ frozen: !ok });
     case "prepare-stop":
-      if (ok && outcome.isPartial) return repeatPreparation(turn, draft);
-      return handleStepOutcome(turn, draft, "prepare", outcome.kind, because);
+      if (ok && outcome.isPartial) return repeatPreparation(context, draft);
+      return handleStepOutcome(context, draft, "prepare", outcome.kind, because);
     case "drain":
-      return handleStepOutcome(turn, draft, "drain", outcome.kind, because);
+      return handleStepOutcome(context, draft, "drain", outcome.kind, because);
     case "restart":
       if (op.as === "standby") {
         // The next inspection shows whether it streams again.
         if (ok) patchInspection({ state: "standby", streaming: false });
-        return recordRestartOutcome(turn, draft, op.request, outcome);
+        return recordRestartOutcome(context, draft, op.request, outcome);
       }
       if (ok) patchInspection({ state: "primary", replicas: [] });
-      return handlePrimaryRestart(turn, draft, op.request, outcome);
+      return handlePrimaryRestart(context, draft, op.request, outcome);
     case "stop-in-order":
       if (ok && outcome.position !== undefined) {
         patchInspection({ state: "stopped", position: outcome.position, streaming: false, replicas: [] });
-        handleStepOutcome(turn, draft, "stop", "succeeded", "");
+        handleStepOutcome(context, draft, "stop", "succeeded", "");
         // The member starts again only after its successor is up, since a start costs CPU and disk at the worst moment.
-        patchLocal(draft, { retryAt: turn.at + turn.state.topology.profile.leaseMs });
+        patchLocal(draft, { retryAt: context.at + context.state.topology.profile.leaseMs });
         return patchHolderState(draft, {
-          over: describeHandover(draft.tenure?.change ?? null, turn.at),
+          ...givingUp(describeHandover(holderStateOf(draft)?.change ?? null, context.at)),
           ended: true,
           finalPosition: outcome.position,
-          nextRenewAt: turn.at,
+          nextRenewAt: context.at,
         });
       }
       return giveUpLease(draft, `${draft.member} did not stop in order: ${because}`);

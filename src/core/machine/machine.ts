@@ -20,7 +20,16 @@ import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
+import { clearLeaseEnded, heartbeatOf, setHeartbeat, setHolderState } from "./accessors.ts";
 import type { Command } from "./command.ts";
+import {
+  type DataStoreDraft,
+  type Hasher,
+  patchHolderState,
+  patchLocal,
+  resetWake,
+  type TransitionContext,
+} from "./context.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
 import { adaptTiming, measureLateness } from "./fitting.ts";
 import { advanceFollower } from "./follower.ts";
@@ -57,68 +66,66 @@ import {
 } from "./routing.ts";
 import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
-import {
-  type DataStoreDraft,
-  patchHolderState,
-  patchLocal,
-  resetWake,
-  type Tools,
-  type Transition,
-} from "./turn.ts";
 
 export interface Step {
   readonly state: AgentState;
   readonly commands: readonly Command[];
 }
 
-export function transition(state: AgentState, event: AgentEvent, tools: Tools): Step {
-  const turn: Transition = { at: event.at, wall: event.wall, state: { ...state }, commands: [], tools };
-  measureLateness(turn);
-  handleEvent(turn, event);
-  adaptTiming(turn, state);
-  advanceRouting(turn);
-  advanceHeartbeat(turn);
-  retryRequestUpdates(turn);
-  turn.state.wakeAt = nextWakeAt(turn);
-  return { state: turn.state, commands: turn.commands };
+export function transition(state: AgentState, event: AgentEvent, hasher: Hasher): Step {
+  const context: TransitionContext = {
+    at: event.at,
+    wall: event.wall,
+    state: { ...state },
+    commands: [],
+    hasher,
+  };
+  measureLateness(context);
+  handleEvent(context, event);
+  adaptTiming(context, state);
+  advanceRouting(context);
+  advanceHeartbeat(context);
+  retryRequestUpdates(context);
+  context.state.wakeAt = nextWakeAt(context);
+  return { state: context.state, commands: context.commands };
 }
 
-function handleEvent(turn: Transition, event: AgentEvent): void {
+function handleEvent(context: TransitionContext, event: AgentEvent): void {
   switch (event.kind) {
     case "woken":
-      return forAll(turn, () => {});
+      return forAll(context, () => {});
     case "store-loaded":
-      turn.state.storeLoaded = true;
-      markStoreAvailable(turn);
-      return forAll(turn, () => {});
+      context.state.storeLoaded = true;
+      markStoreAvailable(context);
+      return forAll(context, () => {});
     case "store-heard": {
-      const wasStoreLost = turn.at - turn.state.storeHeardAt > turn.state.timing.storeLostMs;
-      turn.state.storeHeardAt = turn.at;
-      return wasStoreLost ? forAll(turn, () => {}) : undefined;
+      const wasStoreLost = context.at - context.state.storeHeardAt > context.state.timing.storeLostMs;
+      context.state.storeHeardAt = context.at;
+      return wasStoreLost ? forAll(context, () => {}) : undefined;
     }
     case "record-changed":
-      markStoreAvailable(turn);
-      return handleRecord(turn, event.key, event.revision, event.record);
+      markStoreAvailable(context);
+      return handleRecord(context, event.key, event.revision, event.record);
     case "write-replied":
-      if (event.outcome.kind !== "unknown") markStoreAvailable(turn);
-      turn.state.storeRefusal = refusalIn(event.outcome);
-      return handleWriteOutcome(turn, event.id, event.outcome);
+      if (event.outcome.kind !== "unknown") markStoreAvailable(context);
+      context.state.storeRefusal = refusalIn(event.outcome);
+      return handleWriteOutcome(context, event.id, event.outcome);
     case "member-inspected":
-      return forMember(turn, event.member, (draft) =>
-        handleInspection(turn, draft, event.seen, event.startedAt),
+      return forMember(context, event.member, (draft) =>
+        handleInspection(context, draft, event.seen, event.startedAt),
       );
     case "member-replied":
-      return forMember(turn, event.member, (draft) =>
-        handleMemberOutcome(turn, draft, event.id, event.outcome),
+      return forMember(context, event.member, (draft) =>
+        handleMemberOutcome(context, draft, event.id, event.outcome),
       );
     case "fencer-fired":
-      return forMember(turn, event.member, (draft) =>
+      return forMember(context, event.member, (draft) =>
         patchLocal(draft, { firedEpoch: Math.max(event.epoch, draft.local.firedEpoch) }),
       );
     case "peer-asked": {
-      const current = turn.state.dataStores[event.dataStore];
-      if (current) return forOne(turn, current, (draft) => handleExtensionRequest(turn, draft, event));
-      turn.commands.push({
+      const current = context.state.dataStores[event.dataStore];
+      if (current) return forOne(context, current, (draft) => handleExtensionRequest(context, draft, event));
+      context.commands.push({
         kind: "answer-peer",
         id: event.id,
         promised: false,
@@ -127,41 +134,42 @@ function handleEvent(turn: Transition, event: AgentEvent): void {
       return;
     }
     case "peer-answered":
-      return forAll(turn, (draft) =>
-        handleExtensionResponse(turn, draft, event.id, event.from, event.promised),
+      return forAll(context, (draft) =>
+        handleExtensionResponse(context, draft, event.id, event.from, event.promised),
       );
     case "seal-told":
-      handleDirectReport(turn, event.member, event.told);
-      return forAll(turn, (draft) => handleStopReport(draft, event.member, event.told));
+      handleDirectReport(context, event.member, event.told);
+      return forAll(context, (draft) => handleStopReport(draft, event.member, event.told));
     case "sighted":
-      return recordObservations(turn, event.sees, event.unlisted) ? touchHealth(turn) : undefined;
+      return recordObservations(context, event.sees, event.unlisted) ? touchHealth(context) : undefined;
     case "probed": {
       const target = `${event.service}/${event.region}`;
-      const window = observe(turn.state.windows[target] ?? emptyWindow, event.ok);
-      turn.state.windows = { ...turn.state.windows, [target]: window };
-      return recordObservations(turn, { [target]: window.sight }) ? touchHealth(turn) : undefined;
+      const window = observe(context.state.windows[target] ?? emptyWindow, event.ok);
+      context.state.windows = { ...context.state.windows, [target]: window };
+      return recordObservations(context, { [target]: window.sight }) ? touchHealth(context) : undefined;
     }
     case "table-applied":
-      handleTableApplied(turn, event.generation);
-      return forAll(turn, () => {});
+      handleTableApplied(context, event.generation);
+      return forAll(context, () => {});
     case "cutover-ordered":
-      touchRouting(turn);
-      return forAll(turn, (draft) => {
+      touchRouting(context);
+      return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.cutover = event.order;
       });
     case "neighbours-heard":
-      turn.state.neighbours = event.neighbours;
-      turn.state.silentPlanes = event.silent;
-      if (event.roundTripMs) turn.state.roundTripMs = event.roundTripMs;
+      context.state.neighbours = event.neighbours;
+      context.state.silentPlanes = event.silent;
+      if (event.roundTripMs) context.state.roundTripMs = event.roundTripMs;
       return;
     case "links-judged":
-      turn.state.lossyLinks = event.lossy ?? undefined;
+      context.state.lossyLinks = event.lossy ?? undefined;
       return;
     case "validated": {
-      const current = Object.values(turn.state.dataStores).find(
+      const current = Object.values(context.state.dataStores).find(
         (candidate) => candidate.incident?.validating === event.id,
       );
-      if (current) forOne(turn, current, (draft) => handleValidation(turn, draft, event.ok, event.because));
+      if (current)
+        forOne(context, current, (draft) => handleValidation(context, draft, event.ok, event.because));
       return;
     }
     default:
@@ -169,107 +177,110 @@ function handleEvent(turn: Transition, event: AgentEvent): void {
   }
 }
 
-function markStoreAvailable(turn: Transition): void {
-  turn.state.storeSeenAt = turn.at;
-  turn.state.storeHeardAt = turn.at;
+function markStoreAvailable(context: TransitionContext): void {
+  context.state.storeSeenAt = context.at;
+  context.state.storeHeardAt = context.at;
 }
 
 function refusalIn(outcome: WriteOutcome): string | undefined {
   return outcome.kind === "unknown" && outcome.lasting ? outcome.because : undefined;
 }
 
-function handleRecord(turn: Transition, key: string, revision: number, record: unknown): void {
+function handleRecord(context: TransitionContext, key: string, revision: number, record: unknown): void {
   const [prefix, name] = splitKey(key);
   switch (prefix) {
     case "lease": {
-      const current = turn.state.dataStores[name];
+      const current = context.state.dataStores[name];
       if (!current || revision <= current.leaseRevision) return;
-      return forOne(turn, current, (draft) =>
-        handleLeaseRecord(turn, draft, revision, record as LeaseRecord | null),
+      return forOne(context, current, (draft) =>
+        handleLeaseRecord(context, draft, revision, record as LeaseRecord | null),
       );
     }
     case "agent": {
-      if (name === turn.state.self && revision > turn.state.own.revision)
-        turn.state.own = { ...turn.state.own, revision };
-      const before = turn.state.agents[name];
+      if (name === context.state.self && revision > heartbeatOf(context.state).revision)
+        setHeartbeat(context.state, { ...heartbeatOf(context.state), revision });
+      const before = context.state.agents[name];
       if (!record || (before && revision <= before.revision)) return;
       const agent = record as AgentRecord;
       const aliveSince =
-        before && turn.at - before.seenAt <= turn.state.timing.silentMs ? before.aliveSince : turn.at;
-      turn.state.agents = {
-        ...turn.state.agents,
-        [name]: { record: agent, revision, seenAt: turn.at, aliveSince },
+        before && context.at - before.seenAt <= context.state.timing.silentMs
+          ? before.aliveSince
+          : context.at;
+      context.state.agents = {
+        ...context.state.agents,
+        [name]: { record: agent, revision, seenAt: context.at, aliveSince },
       };
       const isSecondHeartbeat = before?.aliveSince === before?.seenAt;
-      if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent)) touchHealth(turn);
-      touchDistances(turn, before?.record, agent);
-      if (isBehind(turn, agent.applied)) touchRouting(turn);
-      return forAll(turn, () => {});
+      if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent)) touchHealth(context);
+      touchDistances(context, before?.record, agent);
+      if (isBehind(context, agent.applied)) touchRouting(context);
+      return forAll(context, () => {});
     }
     case "request": {
-      const before = turn.state.requests[name];
+      const before = context.state.requests[name];
       if (before && revision <= before.revision) return;
-      const { [name]: _, ...others } = turn.state.requests;
-      turn.state.requests = record
+      const { [name]: _, ...others } = context.state.requests;
+      context.state.requests = record
         ? {
             ...others,
-            [name]: { record: record as RequestRecord, revision, seenAt: before?.seenAt ?? turn.at },
+            [name]: { record: record as RequestRecord, revision, seenAt: before?.seenAt ?? context.at },
           }
         : others;
-      return forAll(turn, () => {});
+      return forAll(context, () => {});
     }
     case "level":
-      return handleLevel(turn, name, revision, record as LevelRecord | null);
+      return handleLevel(context, name, revision, record as LevelRecord | null);
     case "drain":
-      handleDrain(turn, name, revision, record as DrainRecord | null);
-      return forAll(turn, () => {});
+      handleDrain(context, name, revision, record as DrainRecord | null);
+      return forAll(context, () => {});
     case recordKeys.featureLevel:
-      if (revision <= (turn.state.featureLevel?.revision ?? 0)) return;
-      turn.state.featureLevel = record ? { record: record as FeatureLevel, revision } : undefined;
+      if (revision <= (context.state.featureLevel?.revision ?? 0)) return;
+      context.state.featureLevel = record ? { record: record as FeatureLevel, revision } : undefined;
       return;
     case recordKeys.routing:
-      handleTable(turn, revision, record as SignedTable | null);
-      return forAll(turn, () => {});
+      handleTable(context, revision, record as SignedTable | null);
+      return forAll(context, () => {});
     default:
       return;
   }
 }
 
 function handleLeaseRecord(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   revision: number,
   record: LeaseRecord | null,
 ): void {
   const before = draft.lease?.record;
-  if (draft.dataStore.shared && draft.voted === draft.lease?.revision) touchRouting(turn);
+  if (draft.dataStore.shared && draft.voted === draft.lease?.revision) touchRouting(context);
   draft.leaseRevision = revision;
   // LEASE-2: a missing record does not count as an expired lease. The lease is unknown, and no agent claims.
   draft.lease =
-    record && withSendTime({ record, revision, seenAt: turn.at }, draft.lease, turn.state.topology.profile);
+    record &&
+    withSendTime({ record, revision, seenAt: context.at }, draft.lease, context.state.topology.profile);
   const write = draft.write;
   // Compare stamps, not content: the store may hold an earlier attempt of the same renewal (LEASE-1).
   const isOwnWrite = write !== null && record?.stamp === write.record.stamp;
-  if (!isOwnWrite) draft.overSince = null;
-  if (record?.phase === "committed") draft.heardAt = turn.at;
+  if (!isOwnWrite) clearLeaseEnded(draft);
+  if (record?.phase === "committed") draft.heardAt = context.at;
   if (record?.phase === "claimed" && draft.claim?.epoch !== record.epoch)
-    draft.claim = summarizeClaim(turn, draft, record);
+    draft.claim = summarizeClaim(context, draft, record);
   // A standby at the final position may claim immediately, so inspect the member now.
   if (record?.phase === "vacant" && record.durable.final && draft.member)
-    turn.commands.push({ kind: "look", member: draft.member });
+    context.commands.push({ kind: "look", member: draft.member });
   if (
     before?.epoch !== record?.epoch ||
     before?.phase !== record?.phase ||
     before?.handover !== record?.handover
   )
-    touchRouting(turn);
-  if (isOwnWrite) confirmFromWatch(turn, draft, revision, before ?? null);
-  else if (record && confirmTimedOutWrite(draft, record)) renewGuards(turn, draft);
+    touchRouting(context);
+  if (isOwnWrite) confirmFromWatch(context, draft, revision, before ?? null);
+  else if (record && confirmTimedOutWrite(draft, record)) renewGuards(context, draft);
 }
 
-function summarizeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
+function summarizeClaim(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): SeenClaim {
   const host = hostOfCopy(draft.dataStore, record.holder) ?? "";
-  const report = reportOf(turn, host, record.holder);
+  const report = reportOf(context, host, record.holder);
   const { final } = record.durable;
   // If an operator accepted data loss, the claimant may never have been published.
   const reports = new Map(report && [[record.holder, report]]);
@@ -286,32 +297,32 @@ function summarizeClaim(turn: Transition, draft: DataStoreDraft, record: LeaseRe
 
 /** Confirms a write of this agent that the watch reports before its response. It is in the store, whatever the response says. */
 function confirmFromWatch(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   revision: number,
   before: LeaseRecord | null,
 ): void {
-  const write = handleLeaseOutcome(turn, draft, { kind: "succeeded", revision });
-  if (write) applyConfirmedWrite(turn, draft, write, before);
+  const write = handleLeaseOutcome(context, draft, { kind: "succeeded", revision });
+  if (write) applyConfirmedWrite(context, draft, write, before);
 }
 
-function handleWriteOutcome(turn: Transition, id: number, outcome: WriteOutcome): void {
-  if (turn.state.own.pending?.id === id) {
-    handleHeartbeatOutcome(turn, outcome);
-    return forAll(turn, () => {});
+function handleWriteOutcome(context: TransitionContext, id: number, outcome: WriteOutcome): void {
+  if (heartbeatOf(context.state).pending?.id === id) {
+    handleHeartbeatOutcome(context, outcome);
+    return forAll(context, () => {});
   }
-  if (turn.state.routing.pending === id) return handleTableOutcome(turn, outcome);
-  if (handleRequestOutcome(turn, id, outcome)) return;
-  for (const current of Object.values(turn.state.dataStores)) {
+  if (context.state.routing.pending === id) return handleTableOutcome(context, outcome);
+  if (handleRequestOutcome(context, id, outcome)) return;
+  for (const current of Object.values(context.state.dataStores)) {
     if (current.write?.id === id)
-      return forOne(turn, current, (draft) => {
+      return forOne(context, current, (draft) => {
         const before = draft.lease?.record ?? null;
         const purpose = draft.write?.purpose;
-        const write = handleLeaseOutcome(turn, draft, outcome);
-        if (write) applyConfirmedWrite(turn, draft, write, before);
+        const write = handleLeaseOutcome(context, draft, outcome);
+        if (write) applyConfirmedWrite(context, draft, write, before);
         else if (purpose === "announce")
           handleStepOutcome(
-            turn,
+            context,
             draft,
             "announce",
             outcome.kind === "conflict" ? "failed" : "unknown",
@@ -319,13 +330,13 @@ function handleWriteOutcome(turn: Transition, id: number, outcome: WriteOutcome)
           );
       });
     if (current.incident?.pending === id)
-      return forOne(turn, current, (draft) => handleIncidentOutcome(turn, draft, outcome));
+      return forOne(context, current, (draft) => handleIncidentOutcome(context, draft, outcome));
   }
 }
 
 /** Applies the effects of a confirmed lease write of this agent. */
 function applyConfirmedWrite(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   write: LeaseWrite,
   before: LeaseRecord | null,
@@ -334,80 +345,88 @@ function applyConfirmedWrite(
   switch (purpose) {
     case "bootstrap":
     case "claim": {
-      openIncident(turn, draft, before, write);
-      initHolderState(draft, record, turn.at, write.sentAt, initialQuorum(turn, draft, before));
+      openIncident(context, draft, before, write);
+      initHolderState(draft, record, context.at, write.sentAt, initialQuorum(context, draft, before));
       // The claim counts as a renewal (LEASE-1). Another one so soon would only delay the commit.
       return patchHolderState(draft, {
-        nextRenewAt: write.sentAt + turn.state.topology.profile.freezeMs / 2,
+        nextRenewAt: write.sentAt + context.state.topology.profile.freezeMs / 2,
       });
     }
     case "commit":
-      markStep(turn, draft, "commit", "succeeded");
-      touchRouting(turn);
+      markStep(context, draft, "commit", "succeeded");
+      touchRouting(context);
       break;
     case "announce":
-      touchRouting(turn);
-      handleStepOutcome(turn, draft, "announce", "succeeded", "");
+      touchRouting(context);
+      handleStepOutcome(context, draft, "announce", "succeeded", "");
       break;
     case "vacate":
-      draft.tenure = null;
-      return touchRouting(turn);
+      setHolderState(draft, null);
+      return touchRouting(context);
     case "renew":
     case "publish":
       break;
     default:
       return purpose satisfies never;
   }
-  draft.heardAt = turn.at;
-  renewGuards(turn, draft);
+  draft.heardAt = context.at;
+  renewGuards(context, draft);
 }
 
-function advance(turn: Transition, draft: DataStoreDraft): void {
+function advance(context: TransitionContext, draft: DataStoreDraft): void {
   resetWake(draft);
-  if (!turn.state.storeLoaded) return;
+  if (!context.state.storeLoaded) return;
   const lease = draft.lease;
-  savePublication(turn, draft);
+  savePublication(context, draft);
   const phase = lease?.record.phase;
   const isHolder = draft.member !== null && lease?.record.holder === draft.member;
-  if (isHolder && (phase === "claimed" || phase === "committed")) advanceHolder(turn, draft);
-  else advanceFollower(turn, draft);
-  advanceIncident(turn, draft);
+  if (isHolder && (phase === "claimed" || phase === "committed")) advanceHolder(context, draft);
+  else advanceFollower(context, draft);
+  advanceIncident(context, draft);
 }
 
-function forOne(turn: Transition, current: DataStoreState, update: (draft: DataStoreDraft) => void): void {
-  forEach(turn, [current], update);
+function forOne(
+  context: TransitionContext,
+  current: DataStoreState,
+  update: (draft: DataStoreDraft) => void,
+): void {
+  forEach(context, [current], update);
 }
 
-function forAll(turn: Transition, update: (draft: DataStoreDraft) => void): void {
-  forEach(turn, Object.values(turn.state.dataStores), update);
+function forAll(context: TransitionContext, update: (draft: DataStoreDraft) => void): void {
+  forEach(context, Object.values(context.state.dataStores), update);
 }
 
 /** Runs the data stores one after the other, so that each sees the results of those before it. */
 function forEach(
-  turn: Transition,
+  context: TransitionContext,
   dataStores: readonly DataStoreState[],
   update: (draft: DataStoreDraft) => void,
 ): void {
-  const next = { ...turn.state.dataStores };
-  turn.state.dataStores = next;
+  const next = { ...context.state.dataStores };
+  context.state.dataStores = next;
   for (const current of dataStores) {
     const draft: DataStoreDraft = { ...current };
     update(draft);
-    advance(turn, draft);
+    advance(context, draft);
     next[current.dataStore.name] = draft;
   }
 }
 
-function forMember(turn: Transition, member: string, update: (draft: DataStoreDraft) => void): void {
-  const current = Object.values(turn.state.dataStores).find((candidate) => candidate.member === member);
-  if (current) forOne(turn, current, update);
+function forMember(
+  context: TransitionContext,
+  member: string,
+  update: (draft: DataStoreDraft) => void,
+): void {
+  const current = Object.values(context.state.dataStores).find((candidate) => candidate.member === member);
+  if (current) forOne(context, current, update);
 }
 
-function nextWakeAt(turn: Transition): number {
-  const { own: heartbeat, routing, storeLoaded, dataStores } = turn.state;
+function nextWakeAt(context: TransitionContext): number {
+  const { own: heartbeat, routing, storeLoaded, dataStores } = context.state;
   let at = storeLoaded && !heartbeat.pending ? heartbeat.nextBeatAt : NEVER;
-  at = Math.min(at, routing.applyAt, nextRequestRetryAt(turn.state));
+  at = Math.min(at, routing.applyAt, nextRequestRetryAt(context.state));
   if (storeLoaded && routing.stale && routing.pending === null) at = Math.min(at, nextTableAt(routing));
   for (const current of Object.values(dataStores)) at = Math.min(at, current.wakeAt);
-  return Math.max(at, turn.at);
+  return Math.max(at, context.at);
 }

@@ -12,8 +12,9 @@ import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
 import { countTargets, outgrowsFirstVersion } from "../traffic/size.ts";
+import { heartbeatOf, setHeartbeat } from "./accessors.ts";
+import { isAlive, type TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
-import { isAlive, type Transition } from "./turn.ts";
 
 interface Observations {
   readonly sees: AgentRecord["sees"];
@@ -22,11 +23,11 @@ interface Observations {
 
 /** Stores new observations. Returns whether any target's health changed. */
 export function recordObservations(
-  turn: Transition,
+  context: TransitionContext,
   updates: Readonly<Record<string, Observation>>,
   unlisted?: "up",
 ): boolean {
-  const { state } = turn;
+  const { state } = context;
   const before = state.sees;
   const defaultHealth = unlisted ?? state.unlisted;
   const hasChanged = Object.entries(updates).some(
@@ -39,7 +40,8 @@ export function recordObservations(
   );
   if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
-  if (hasChanged && !outgrowsFirstVersion(state.topology)) state.own = { ...state.own, dirty: true };
+  if (hasChanged && !outgrowsFirstVersion(state.topology))
+    setHeartbeat(state, { ...heartbeatOf(state), dirty: true });
   return hasChanged;
 }
 
@@ -47,18 +49,18 @@ export function recordObservations(
  * The observations for this agent's record. It lists every target as long as some agent runs 0.1.0 or another topology,
  * because such an agent treats an unlisted target as unobserved.
  */
-export function reportedObservations(turn: Transition): Observations {
-  const { topology, agents } = turn.state;
-  const local = localObservations(turn);
+export function reportedObservations(context: TransitionContext): Observations {
+  const { topology, agents } = context.state;
+  const local = localObservations(context);
   const omitsHealthy =
     outgrowsFirstVersion(topology) ||
-    (everyAgentReads(turn.state, "unlisted-sights") &&
+    (everyAgentReads(context.state, "unlisted-sights") &&
       votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest));
   return omitsHealthy ? local : { sees: allObservations(topology, local) };
 }
 
 /** VERDICT-2 needs to know whether a vantage point sees everything down. It then lists every target, and omits `unlisted`. */
-function localObservations({ state }: Transition): Observations {
+function localObservations({ state }: TransitionContext): Observations {
   const { topology, sees, unlisted } = state;
   const hasUnlisted = unlisted !== undefined && Object.keys(sees).length < countTargets(topology);
   return hasUnlisted ? { sees, unlisted } : { sees };
@@ -100,11 +102,11 @@ export function observationsDiffer(before: AgentRecord, now: AgentRecord): boole
  * Another agent's observations count only after two consecutive heartbeats, because the first record may be from an agent
  * that died long ago. This agent's own observations are always fresh.
  */
-export function vantageOf(turn: Transition, region: RegionName): Vantage {
-  const { self, topology, agents } = turn.state;
-  if (region === self) return { region, fresh: true, ...localObservations(turn) };
+export function vantageOf(context: TransitionContext, region: RegionName): Vantage {
+  const { self, topology, agents } = context.state;
+  if (region === self) return { region, fresh: true, ...localObservations(context) };
   const agent = agents[region];
-  const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(turn, region);
+  const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);
   const { sees = {}, unlisted, topology: digest } = agent?.record ?? {};
   // `unlisted` has a meaning only if that agent has the same topology.
   return { region, fresh, sees, ...(unlisted && digest === topology.digest && { unlisted }) };

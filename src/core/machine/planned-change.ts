@@ -5,11 +5,12 @@ import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
+import { holderStateOf, inspectionOf, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, isAlive, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
 import { drainedRegions, regionsInMaintenance } from "./drains.ts";
 import { writeRequest } from "./requests.ts";
 import { confirmedReports, reachableReports } from "./restart-reports.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, isAlive, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */
 const lagMaxBytes = 16 * 1024 * 1024;
@@ -19,22 +20,22 @@ const readyWithinMs: SpanMs = 60_000;
 const reportEveryMs: SpanMs = 1000;
 
 export function evaluateSwitchover(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   lease: LeaseRecord,
   request: RequestRecord,
 ): SwitchoverDecision {
-  const { sight: inspection } = draft.local;
+  const inspection = inspectionOf(draft.local);
   return decideSwitchover({
     request: { ...request, toRegion: wantedRegion(draft, request) },
     lease,
     dataStore: draft.dataStore,
-    regions: turn.state.topology.regions,
-    drained: drainedRegions(turn.state),
-    inMaintenance: regionsInMaintenance(turn.state),
+    regions: context.state.topology.regions,
+    drained: drainedRegions(context.state),
+    inMaintenance: regionsInMaintenance(context.state),
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
-    reports: inspection?.waitsFor ? confirmedReports(turn, draft) : reachableReports(turn, draft),
-    silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(turn, host))),
+    reports: inspection?.waitsFor ? confirmedReports(context, draft) : reachableReports(context, draft),
+    silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host))),
     position: inspection?.position ?? 0,
     lagMaxBytes,
   });
@@ -51,25 +52,25 @@ export function wantedRegion(
 
 /** Keeps a request pending, and writes the reason into it. Returns false once the wait has timed out. */
 export function awaitReadiness(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
-  { record: request, revision, seenAt = turn.at }: SeenRequest,
+  { record: request, revision, seenAt = context.at }: SeenRequest,
   { epoch }: LeaseRecord,
   because: string,
 ): boolean {
-  const { since = seenAt, saidAt: reportedAt = Number.NEGATIVE_INFINITY } = draft.tenure ?? {};
+  const { since = seenAt, saidAt: reportedAt = Number.NEGATIVE_INFINITY } = holderStateOf(draft) ?? {};
   const until = Math.max(seenAt, since) + readyWithinMs;
-  if (until <= turn.at) return false;
-  draft.holding = `the ${request.kind} waits: ${because}`;
+  if (until <= context.at) return false;
+  setWaitReason(draft, `the ${request.kind} waits: ${because}`);
   wakeBy(draft, until);
   const detail = `waits: ${because}`;
   if (request.detail === detail) return true;
-  if (turn.at < reportedAt + reportEveryMs) {
+  if (context.at < reportedAt + reportEveryMs) {
     wakeBy(draft, reportedAt + reportEveryMs);
     return true;
   }
-  patchHolderState(draft, { saidAt: turn.at });
+  patchHolderState(draft, { saidAt: context.at });
   // Pin the request to this epoch: after another change of primary, operators no longer expect it to run.
-  writeRequest(turn, { ...request, ifEpoch: epoch }, revision, "pending", detail);
+  writeRequest(context, { ...request, ifEpoch: epoch }, revision, "pending", detail);
   return true;
 }

@@ -11,30 +11,35 @@
  */
 import { highestSavedPublication } from "../decide/claim.ts";
 import type { LeaseRecord } from "../model/record.ts";
+import { inspectionOf } from "./accessors.ts";
+import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { reportsOf } from "./reports.ts";
-import { type DataStoreDraft, patchLocal, type Transition } from "./turn.ts";
 
-export function savePublication(turn: Transition, draft: DataStoreDraft): void {
+export function savePublication(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease, member, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const { primary, durable } = lease?.record ?? {};
   if (!member || !primary || !durable || inspection?.floor !== primary.epoch) return;
   const publication = durable.publication ?? 0;
-  if (publication <= (inspection.publication ?? 0) || turn.at < local.rememberAt) return;
+  if (publication <= (inspection.publication ?? 0) || context.at < local.rememberAt) return;
   // An inspection shows whether the number is on disk. If not, the agent tries again.
-  patchLocal(draft, { rememberAt: turn.at + turn.state.timing.retryMs });
-  turn.commands.push({ kind: "remember", member, epoch: primary.epoch, publication });
+  patchLocal(draft, { rememberAt: context.at + context.state.timing.retryMs });
+  context.commands.push({ kind: "remember", member, epoch: primary.epoch, publication });
 }
 
 /** PUBLISH-2: whether a member remembers a higher number than this primary has published. */
-export function isOutdated(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  return (record.durable.publication ?? 0) < highestSaved(turn, draft, record);
+export function isOutdated(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): boolean {
+  return (record.durable.publication ?? 0) < highestSaved(context, draft, record);
 }
 
-export function nextPublication(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): number {
-  return Math.max(record.durable.publication ?? 0, highestSaved(turn, draft, record)) + 1;
+export function nextPublication(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): number {
+  return Math.max(record.durable.publication ?? 0, highestSaved(context, draft, record)) + 1;
 }
 
-function highestSaved(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): number {
-  return highestSavedPublication(reportsOf(turn, draft), record.epoch);
+function highestSaved(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): number {
+  return highestSavedPublication(reportsOf(context, draft), record.epoch);
 }

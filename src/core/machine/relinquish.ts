@@ -8,58 +8,62 @@
  */
 import { observedMs, type SeenLease } from "../lease/lease.ts";
 import type { Revision } from "../model/id.ts";
-import { orderGate } from "./guards.ts";
-import { writeLease } from "./lease-write.ts";
-import { notifyPeers } from "./reports.ts";
-import { claimRestored, isRestoring } from "./restore.ts";
-import type { HolderState } from "./state.ts";
+import { giveUpReasonOf, runningFencingOp, setWaitReason } from "./accessors.ts";
 import {
   type DataStoreDraft,
   note,
   patchHolderState,
   patchLocal,
   runOp,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import { orderGate } from "./guards.ts";
+import { writeLease } from "./lease-write.ts";
+import { notifyPeers } from "./reports.ts";
+import { claimRestored, isRestoring } from "./restore.ts";
+import type { HolderState } from "./state.ts";
 
 /** Performs the next step of giving up the lease (HOLDER-2). */
-export function relinquish(turn: Transition, draft: DataStoreDraft): void {
+export function relinquish(context: TransitionContext, draft: DataStoreDraft): void {
   const { tenure: holderState, lease, member, local } = draft;
   if (!holderState || !lease || !member) return;
-  if (holderState.gateOpen) orderGate(turn, draft, "closed");
+  if (holderState.gateOpen) orderGate(context, draft, "closed");
   if (!holderState.ended) {
-    if (local.guard?.op.kind === "end") return;
-    if (turn.at < local.guardRetryAt) return wakeBy(draft, local.guardRetryAt);
+    if (runningFencingOp(local)?.op.kind === "end") return;
+    if (context.at < local.guardRetryAt) return wakeBy(draft, local.guardRetryAt);
     note(
-      turn,
+      context,
       "alarm",
       draft.dataStore.name,
-      `${draft.member} stops being primary of epoch ${holderState.epoch}: ${holderState.over}`,
+      `${draft.member} stops being primary of epoch ${holderState.epoch}: ${giveUpReasonOf(holderState)}`,
     );
-    return runOp(turn, draft, { kind: "end" }, turn.state.timing.endWithinMs);
+    return runOp(context, draft, { kind: "end" }, context.state.timing.endWithinMs);
   }
   if (draft.write && draft.write.purpose !== "renew") return;
-  if (mayBePrimaryElsewhere(turn, draft, holderState, lease)) return;
+  if (mayBePrimaryElsewhere(context, draft, holderState, lease)) return;
   // Retry immediately against a new revision, and after a pause against the same one.
-  if (turn.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
+  if (context.at < holderState.nextRenewAt && holderState.vacatedOn === lease.revision)
     return wakeBy(draft, holderState.nextRenewAt);
-  patchHolderState(draft, { nextRenewAt: turn.at + turn.state.timing.askEveryMs, vacatedOn: lease.revision });
+  patchHolderState(draft, {
+    nextRenewAt: context.at + context.state.timing.askEveryMs,
+    vacatedOn: lease.revision,
+  });
   // Supersede a renewal in flight. Waiting for it would double the delay with a distant store.
   const record = draft.write?.record ?? lease.record;
   const final = holderState.finalPosition;
   const isCrash = final === null && lease.record.phase === "committed";
   const durable = final === null ? record.durable : { ...record.durable, position: final, final: true };
   if (final !== null && holderState.change?.inPlace === "restore")
-    return claimRestored(turn, draft, lease, { ...record, durable }, holderState.change.request);
-  writeLease(turn, draft, "vacate", {
+    return claimRestored(context, draft, lease, { ...record, durable }, holderState.change.request);
+  writeLease(context, draft, "vacate", {
     ...record,
     ...(isRestoring(record) && { restored: undefined }),
     phase: "vacant",
-    basis: isCrash ? announceStop(turn, draft, holderState, lease.revision) : record.basis,
+    basis: isCrash ? announceStop(context, draft, holderState, lease.revision) : record.basis,
     renewal: record.renewal + 1,
     durable,
-    because: holderState.over,
+    because: giveUpReasonOf(holderState),
   });
   if (final === null) patchLocal(draft, { failures: 0 });
 }
@@ -69,19 +73,23 @@ export function relinquish(turn: Transition, draft: DataStoreDraft): void {
  * epoch.
  */
 function mayBePrimaryElsewhere(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { unseenSince: watchingSince, epoch }: HolderState,
   { record, seenAt }: SeenLease,
 ): boolean {
   if (watchingSince === undefined || epoch <= draft.local.firedEpoch) return false;
-  const { storeHeardAt: storeRespondedAt, timing, topology } = turn.state;
+  const { storeHeardAt: storeRespondedAt, timing, topology } = context.state;
   // Without the store, a holder can continue on its peers' promises (LEASE-6), so the wait restarts.
-  const since = storeRespondedAt + timing.storeLostMs < turn.at ? turn.at : Math.max(watchingSince, seenAt);
+  const since =
+    storeRespondedAt + timing.storeLostMs < context.at ? context.at : Math.max(watchingSince, seenAt);
   if (since !== watchingSince) patchHolderState(draft, { unseenSince: since });
   const until = since + observedMs(record, topology.profile);
-  if (until <= turn.at) return false;
-  draft.holding = `${draft.member} is not primary here: waiting for a full lease in which no other host renews it`;
+  if (until <= context.at) return false;
+  setWaitReason(
+    draft,
+    `${draft.member} is not primary here: waiting for a full lease in which no other host renews it`,
+  );
   wakeBy(draft, until);
   return true;
 }
@@ -91,13 +99,13 @@ function mayBePrimaryElsewhere(
  * its member can acknowledge anything, and then knows a later revision.
  */
 function announceStop(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { epoch, endBasis }: HolderState,
   revision: Revision,
 ): Revision {
   const basis = endBasis ?? -revision;
   patchHolderState(draft, { endBasis: basis });
-  notifyPeers(turn, draft, { epoch, basis });
+  notifyPeers(context, draft, { epoch, basis });
   return basis;
 }

@@ -17,13 +17,7 @@ import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import { copiesIn, type Member, regionOf, whyNotPermitted } from "../model/topology.ts";
-import { regionsExcludedFromQuorum, regionsInMaintenance } from "./drains.ts";
-import { advanceRemoteRpo, withFollowers } from "./followers.ts";
-import { suspendsQuorum } from "./guards.ts";
-import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
-import { isOutdated, nextPublication } from "./publication.ts";
-import { isReseedRequested } from "./reseed.ts";
-import { enforceRpo } from "./rpo.ts";
+import { holderStateOf, inspectionOf, inspectionStartedAt, runningFencingOp } from "./accessors.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -31,30 +25,38 @@ import {
   note,
   patchHolderState,
   runOp,
-  type Transition,
+  type TransitionContext,
   wakeBy,
-} from "./turn.ts";
+} from "./context.ts";
+import { regionsExcludedFromQuorum, regionsInMaintenance } from "./drains.ts";
+import { advanceRemoteRpo, withFollowers } from "./followers.ts";
+import { suspendsQuorum } from "./guards.ts";
+import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
+import { isOutdated, nextPublication } from "./publication.ts";
+import { isReseedRequested } from "./reseed.ts";
+import { enforceRpo } from "./rpo.ts";
 
-export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
+export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const { tenure: holderState, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
-  if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(turn, draft, record);
-  advanceRemoteRpo(turn, draft, record);
-  if (suspendsQuorum(holderState) || holderState.frozen || draft.local.guard || inspection.frozen) return;
+  if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(context, draft, record);
+  advanceRemoteRpo(context, draft, record);
+  if (suspendsQuorum(holderState) || holderState.frozen || runningFencingOp(draft.local) || inspection.frozen)
+    return;
   const actual = inspection.waitsFor;
   // If PostgreSQL refuses the agent's connection, its standbys are unknown. They may all stream, so leave them published.
   if (actual === null) return;
   // A stalled primary may stop sending, and could not apply a new set. A failover needs the standbys that are published now.
   if (local.storage?.report.waitingMs !== undefined) return;
 
-  const wanted = wantedSet(turn, draft, record);
+  const wanted = wantedSet(context, draft, record);
   const published: QuorumSet = record.durable;
   const next = nextQuorumStep(published, holderState.configured, wanted);
   if (next.kind === "done") {
     // After a restart of this agent, or a manual change, PostgreSQL may wait for other standbys than the state says.
     const expected = holderState.configured.standbys.map((copy) => copy.member);
-    const isInForce = local.sightAt > holderState.configuredAt;
+    const isInForce = inspectionStartedAt(local) > holderState.configuredAt;
     const hasOthers = !actual.standbys.every((name) => expected.includes(name));
     const differs =
       isInForce &&
@@ -65,7 +67,7 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
     if (differs && (hasOthers || actual.acknowledgements < holderState.configured.acknowledgements)) {
       if (holderState.looseTo !== Number.POSITIVE_INFINITY)
         note(
-          turn,
+          context,
           "warning",
           draft.dataStore.name,
           `synchronous_standby_names was changed outside Holdfast: commits waited for ${actual.acknowledgements} standby(s)${hasOthers ? ` (${actual.standbys.join(", ")})` : ""}, and wait for ${holderState.configured.acknowledgements} again`,
@@ -74,16 +76,17 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
     } else if (isInForce && holderState.looseTo === Number.POSITIVE_INFINITY)
       patchHolderState(draft, { looseTo: inspection.inserted });
     // An unconfirmed lease write may publish a stronger set, so wait for its outcome (TRAP-8).
-    if (differs && !local.op && !hasUnconfirmedWrite(draft) && turn.at >= local.retryAt)
-      configure(turn, draft, holderState.configured);
+    if (differs && !local.op && !hasUnconfirmedWrite(draft) && context.at >= local.retryAt)
+      configure(context, draft, holderState.configured);
     // Publish a later position, so that a standby without the under-replicated writes is not trusted (PROOF-3).
-    const hasUnderReplicatedWrites = isInForce && record.durable.position < (draft.tenure?.looseTo ?? 0);
-    if (differs || !(hasUnderReplicatedWrites || isOutdated(turn, draft, record))) return;
+    const hasUnderReplicatedWrites =
+      isInForce && record.durable.position < (holderStateOf(draft)?.looseTo ?? 0);
+    if (differs || !(hasUnderReplicatedWrites || isOutdated(context, draft, record))) return;
   } else if (next.kind === "configure") {
     // TRAP-8: an unconfirmed publication may promise more than the lease that this agent has seen.
     if (local.op || hasUnconfirmedWrite(draft)) return;
-    if (turn.at < local.retryAt) return wakeBy(draft, local.retryAt);
-    return configure(turn, draft, next.set);
+    if (context.at < local.retryAt) return wakeBy(draft, local.retryAt);
+    return configure(context, draft, next.set);
   }
   if (draft.write) return;
   // The set is unchanged, but a member remembers a higher publication number than the store has: publish the same set again (PUBLISH-2).
@@ -91,44 +94,45 @@ export function advanceQuorum(turn: Transition, draft: DataStoreDraft, record: L
   // Writes from before the new set took effect may be only on other standbys. So the published position must be measured
   // after that moment, and a standby below it is not trusted (PROOF-3).
   const strengthened = sameSet(set, holderState.configured);
-  if (strengthened && local.sightAt <= holderState.configuredAt) return;
+  if (strengthened && inspectionStartedAt(local) <= holderState.configuredAt) return;
   const position = strengthened
     ? Math.max(record.durable.position, set.acknowledgements > 0 ? inspection.inserted : inspection.position)
     : record.durable.position;
   const isBelowRequired = set.acknowledgements < draft.dataStore.acknowledgements;
   if (isBelowRequired && set.acknowledgements < record.durable.acknowledgements)
     note(
-      turn,
+      context,
       "alarm",
       draft.dataStore.name,
       `less redundancy: commits now wait for ${set.acknowledgements} standby(s) instead of ${draft.dataStore.acknowledgements}`,
     );
-  writeLease(turn, draft, "publish", {
+  writeLease(context, draft, "publish", {
     ...record,
     renewal: record.renewal + 1,
-    durable: withFollowers(turn, draft, {
+    durable: withFollowers(context, draft, {
       ...record.durable,
       acknowledgements: set.acknowledgements,
       standbys: withFlushed(draft, set.standbys),
       position,
       final: false,
-      publication: nextPublication(turn, draft, record),
+      publication: nextPublication(context, draft, record),
     }),
   });
 }
 
-function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): void {
-  if (!draft.tenure) return;
+function configure(context: TransitionContext, draft: DataStoreDraft, set: QuorumSet): void {
+  const holderState = holderStateOf(draft);
+  if (!holderState) return;
   runOp(
-    turn,
+    context,
     draft,
     {
       kind: "set-quorum",
-      epoch: draft.tenure.epoch,
+      epoch: holderState.epoch,
       acknowledgements: set.acknowledgements,
       standbys: set.standbys.map((copy) => copy.member),
     },
-    turn.state.timing.endWithinMs,
+    context.state.timing.endWithinMs,
   );
   // The new set is in force only after its confirmation. A position from before says nothing about it.
   patchHolderState(draft, { configured: set, configuredAt: NEVER });
@@ -148,44 +152,44 @@ function configure(turn: Transition, draft: DataStoreDraft, set: QuorumSet): voi
  * QUORUM-3. The WAL copy counts only while the loss of one more member would block commits. Otherwise a failover would have
  *   to wait for its seal too.
  */
-function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
+function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): QuorumSet {
   const { dataStore, local, tenure: holderState } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const detachedSince: Record<string, number> = {};
   const intact = { standbys: [] as CopyRef[], attached: 0 };
   const spare = { standbys: [] as CopyRef[], attached: 0 };
   const wal = { standbys: [] as CopyRef[], attached: 0 };
   const fallback = { standbys: [] as CopyRef[], attached: 0 };
-  const inMaintenance = regionsInMaintenance(turn.state);
-  const excluded = regionsExcludedFromQuorum(turn.state);
-  const policy = storagePolicyOf(turn.state.topology);
+  const inMaintenance = regionsInMaintenance(context.state);
+  const excluded = regionsExcludedFromQuorum(context.state);
+  const policy = storagePolicyOf(context.state.topology);
   // Heartbeats pass through the control store, so their absence means nothing while it is down.
-  const isStoreAvailable = turn.at - turn.state.storeSeenAt <= turn.state.timing.silentMs;
-  const lost = onLostHosts(turn, draft, record);
+  const isStoreAvailable = context.at - context.state.storeSeenAt <= context.state.timing.silentMs;
+  const lost = onLostHosts(context, draft, record);
   for (const member of copiesIn(dataStore)) {
     if (member.name === draft.member || lost.includes(member.name)) continue;
-    const role = standbyRole(turn.state.topology, dataStore, draft.member, member.name);
+    const role = standbyRole(context.state.topology, dataStore, draft.member, member.name);
     if (role === "follows") continue;
     const isWalCopy = member === dataStore.walCopy;
-    if (isWalCopy && !everyAgentReads(turn.state, "wal-copies")) continue;
+    if (isWalCopy && !everyAgentReads(context.state, "wal-copies")) continue;
     const streaming =
       inspection?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
-    const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
-    if (report?.damaged && isReseedRequested(turn, draft, member)) continue;
+    const report = context.state.agents[hostOf(member)]?.record.members[member.name];
+    if (report?.damaged && isReseedRequested(context, draft, member)) continue;
     if (isInAnyScope(excluded, member) && !dataStore.strict) continue;
     const hasBadStorage =
-      isAlive(turn, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
+      isAlive(context, hostOf(member)) && delaysCommits(report?.storage, local.storage?.report, policy);
     if (hasBadStorage && !dataStore.strict) continue;
     const isAttached =
       streaming && report !== undefined && report.epoch === holderState?.epoch && report.seal === null;
-    const isManaged = isAttached && (isAlive(turn, hostOf(member)) || !isStoreAvailable);
+    const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
-    const since = holderState?.detachedSince[member.name] ?? turn.at;
-    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : turn.state.timing.redundancyWaitMs);
+    const since = holderState?.detachedSince[member.name] ?? context.at;
+    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : context.state.timing.redundancyWaitMs);
     if (!isManaged) detachedSince[member.name] = since;
-    const isPastGrace = !isManaged && until <= turn.at;
+    const isPastGrace = !isManaged && until <= context.at;
     const usualTier = isWalCopy ? wal : intact;
-    const healthTier = isPastGrace || hasBadStorage || isSpare(turn, draft, member) ? spare : usualTier;
+    const healthTier = isPastGrace || hasBadStorage || isSpare(context, draft, member) ? spare : usualTier;
     if (role === "fallback" && healthTier === spare) continue;
     const tier = role === "fallback" ? fallback : healthTier;
     const published = record.durable.standbys.find((copy) => copy.member === member.name);
@@ -216,7 +220,11 @@ function wantedSet(turn: Transition, draft: DataStoreDraft, record: LeaseRecord)
  * SURVIVE-5. Where commits survive a zone, a standby is removed once its agent is silent and it has flushed none of the WAL that it lacks,
  *     both for one lease. PostgreSQL takes longer to notice a lost host. A strict data store keeps waiting.
  */
-function onLostHosts(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): readonly MemberName[] {
+function onLostHosts(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+): readonly MemberName[] {
   const {
     dataStore,
     tenure: holderState,
@@ -227,19 +235,19 @@ function onLostHosts(turn: Transition, draft: DataStoreDraft, record: LeaseRecor
     .filter(({ flushed }) => flushed < inspection.position)
     .map(({ member, flushed }) => {
       const before = holderState?.behind?.[member];
-      return [member, before?.flushed === flushed ? before : { flushed, since: turn.at }] as const;
+      return [member, before?.flushed === flushed ? before : { flushed, since: context.at }] as const;
     });
   patchHolderState(draft, { behind: Object.fromEntries(behind) });
-  const { leaseMs } = inForce(record, turn.state.topology.profile);
+  const { leaseMs } = inForce(record, context.state.topology.profile);
   return behind.flatMap(([member, { since }]) => {
-    const heartbeatAt = turn.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
-    return Math.max(since, heartbeatAt) + leaseMs < draft.local.sightAt ? [member] : [];
+    const heartbeatAt = context.state.agents[hostOfCopy(dataStore, member) ?? ""]?.seenAt ?? since;
+    return Math.max(since, heartbeatAt) + leaseMs < inspectionStartedAt(draft.local) ? [member] : [];
   });
 }
 
 /** Whether commits wait for this standby only if too few others stream. */
 export function isSpare(
-  { state }: Transition,
+  { state }: TransitionContext,
   { dataStore }: DataStoreDraft,
   member: Pick<Member, "name" | "region" | "hostName">,
 ): boolean {
@@ -254,7 +262,7 @@ export function isSpare(
 /** Position up to which enough published standbys have every write. It never goes down (TRAP-5). */
 export function publishedPosition(draft: DataStoreDraft): Lsn {
   const durable = draft.lease?.record.durable;
-  const inspection = draft.local.sight;
+  const inspection = inspectionOf(draft.local);
   if (!durable || inspection?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
   if (count === 0) return inspection.position;
@@ -272,7 +280,7 @@ export function withFlushed(
   { lease, local }: DataStoreDraft,
   standbys: readonly CopyRef[],
 ): readonly CopyRef[] {
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   return standbys.map((copy) => {
     const { member, incarnation } = copy;
     const published = lease?.record.durable.standbys.find(
@@ -286,18 +294,18 @@ export function withFlushed(
 
 /** The asynchronous standbys that stream or are already published. A corrupt one counts only if no intact one streams. */
 function asynchronousStandbys(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): readonly CopyRef[] {
   const { dataStore, local, tenure: holderState } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const intact: CopyRef[] = [];
   const damaged: CopyRef[] = [];
   let intactStreams = false;
   for (const member of dataStore.members) {
     if (member.name === draft.member) continue;
-    const report = turn.state.agents[hostOf(member)]?.record.members[member.name];
+    const report = context.state.agents[hostOf(member)]?.record.members[member.name];
     const standbys = report?.damaged ? damaged : intact;
     const streaming = inspection?.replicas.some(
       (replica) => replica.member === member.name && replica.streaming,
@@ -312,29 +320,29 @@ function asynchronousStandbys(
 }
 
 /** An asynchronous primary that has never had a standby enforces no RPO. */
-export function tracksRpo(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): boolean {
+export function tracksRpo(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): boolean {
   return (
-    draft.dataStore.replication === "synchronous" || asynchronousStandbys(turn, draft, record).length > 0
+    draft.dataStore.replication === "synchronous" || asynchronousStandbys(context, draft, record).length > 0
   );
 }
 
 /** Publishes the standbys, and enforces the RPO. */
-function advanceAsynchronous(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure: holderState } = draft;
+function advanceAsynchronous(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const holderState = holderStateOf(draft);
   if (!holderState) return;
-  const standbys = asynchronousStandbys(turn, draft, record);
+  const standbys = asynchronousStandbys(context, draft, record);
   const wanted: QuorumSet = { acknowledgements: 0, standbys };
-  const isNew = !sameSet(record.durable, wanted) || isOutdated(turn, draft, record);
+  const isNew = !sameSet(record.durable, wanted) || isOutdated(context, draft, record);
   if (isNew && !draft.write && !suspendsQuorum(holderState))
-    writeLease(turn, draft, "publish", {
+    writeLease(context, draft, "publish", {
       ...record,
       renewal: record.renewal + 1,
-      durable: withFollowers(turn, draft, {
+      durable: withFollowers(context, draft, {
         ...record.durable,
         acknowledgements: 0,
         standbys: withFlushed(draft, standbys),
-        publication: nextPublication(turn, draft, record),
+        publication: nextPublication(context, draft, record),
       }),
     });
-  if (standbys.length > 0) enforceRpo(turn, draft, publishedPosition(draft));
+  if (standbys.length > 0) enforceRpo(context, draft, publishedPosition(draft));
 }

@@ -16,25 +16,34 @@ import type { MemberInspection } from "../model/inspection.ts";
 import type { DirectReport, MemberReport } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { copiesIn } from "../model/topology.ts";
-import type { DataStoreDraft, Transition } from "./turn.ts";
+import type { DataStoreDraft, TransitionContext } from "./context.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
-export function notifyPeers(turn: Transition, draft: DataStoreDraft, ended?: DirectReport["ended"]): void {
+export function notifyPeers(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  ended?: DirectReport["ended"],
+): void {
   const report = localReport(draft);
   if (!draft.member || !report) return;
   const others = copiesIn(draft.dataStore).filter(({ name }) => name !== draft.member);
-  const { boot, own: heartbeat } = turn.state;
-  turn.commands.push({
+  const { boot, own: heartbeat } = context.state;
+  context.commands.push({
     kind: "tell-seal",
     regions: [...new Set(others.map(hostOf))],
     member: draft.member,
     told: { boot, beat: heartbeat.beat, report, ...(ended && { ended }) },
-    timeoutMs: turn.state.timing.storeTimeoutMs,
+    timeoutMs: context.state.timing.storeTimeoutMs,
   });
 }
 
-export function handleDirectReport(turn: Transition, member: string, directReport: DirectReport): void {
-  if (directReport.report.seal !== null) turn.state.told = { ...turn.state.told, [member]: directReport };
+export function handleDirectReport(
+  context: TransitionContext,
+  member: string,
+  directReport: DirectReport,
+): void {
+  if (directReport.report.seal !== null)
+    context.state.told = { ...context.state.told, [member]: directReport };
 }
 
 export function handleStopReport(draft: DataStoreDraft, member: string, { boot, ended }: DirectReport): void {
@@ -43,20 +52,24 @@ export function handleStopReport(draft: DataStoreDraft, member: string, { boot, 
 }
 
 /** The latest report about the member of another host. */
-export function reportOf(turn: Transition, host: HostName, member: string): MemberReport | undefined {
-  const record = turn.state.agents[host]?.record;
-  const directReport = turn.state.told[member];
+export function reportOf(
+  context: TransitionContext,
+  host: HostName,
+  member: string,
+): MemberReport | undefined {
+  const record = context.state.agents[host]?.record;
+  const directReport = context.state.told[member];
   const isNewer =
     directReport !== undefined && directReport.boot === record?.boot && record.beat <= directReport.beat;
   return isNewer ? directReport.report : record?.members[member];
 }
 
 /** The latest reports of all members and the WAL copy. */
-export function reportsOf(turn: Transition, draft: DataStoreDraft): Map<string, MemberReport> {
+export function reportsOf(context: TransitionContext, draft: DataStoreDraft): Map<string, MemberReport> {
   const reports = new Map<string, MemberReport>();
   for (const member of copiesIn(draft.dataStore)) {
     const report =
-      member.name === draft.member ? localReport(draft) : reportOf(turn, hostOf(member), member.name);
+      member.name === draft.member ? localReport(draft) : reportOf(context, hostOf(member), member.name);
     if (report) reports.set(member.name, report);
   }
   return reports;

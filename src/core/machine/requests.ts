@@ -10,81 +10,82 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { NEVER } from "../model/time.ts";
+import { type DataStoreDraft, nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, nextId, type Transition } from "./turn.ts";
 
 export function writeRequest(
-  turn: Transition,
+  context: TransitionContext,
   request: RequestRecord,
   revision: number,
   status: RequestRecord["status"],
   detail: string,
 ): void {
   // Apply the update locally at once, so that the request runs only once. A later record from the store overrides it.
-  send(turn, { record: { ...request, status, detail }, revision });
+  send(context, { record: { ...request, status, detail }, revision });
 }
 
 /** Creates a request on the agent's own behalf, as a step of another request. */
-export function createRequest(turn: Transition, record: RequestRecord): void {
-  send(turn, { record, revision: 0 });
+export function createRequest(context: TransitionContext, record: RequestRecord): void {
+  send(context, { record, revision: 0 });
 }
 
-function send(turn: Transition, { record, revision }: SeenRequest): void {
-  const id = nextId(turn);
-  turn.commands.push({
+function send(context: TransitionContext, { record, revision }: SeenRequest): void {
+  const id = nextId(context);
+  context.commands.push({
     kind: "write",
     id,
     key: recordKeys.request(record.id),
     expect: revision,
     record,
-    timeoutMs: turn.state.timing.storeTimeoutMs,
+    timeoutMs: context.state.timing.storeTimeoutMs,
   });
-  cacheRequest(turn, { record, revision, answer: { id, retryAt: NEVER } });
+  cacheRequest(context, { record, revision, answer: { id, retryAt: NEVER } });
 }
 
 /** Handles the outcome of a request update. Returns false if `id` belongs to another write. */
-export function handleRequestOutcome(turn: Transition, id: number, outcome: WriteOutcome): boolean {
-  const seen = Object.values(turn.state.requests).find(
+export function handleRequestOutcome(context: TransitionContext, id: number, outcome: WriteOutcome): boolean {
+  const seen = Object.values(context.state.requests).find(
     ({ answer: pendingUpdate }) => pendingUpdate?.id === id,
   );
   if (!seen) return false;
   const { record, revision } = seen;
   // REQUEST-1. After a conflict the watch reports the current record.
   if (outcome.kind === "unknown")
-    cacheRequest(turn, { ...seen, answer: { id, retryAt: turn.at + turn.state.timing.retryMs } });
-  else cacheRequest(turn, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
+    cacheRequest(context, { ...seen, answer: { id, retryAt: context.at + context.state.timing.retryMs } });
+  else
+    cacheRequest(context, { record, revision: outcome.kind === "succeeded" ? outcome.revision : revision });
   return true;
 }
 
 /** Resends the updates whose outcome is unknown (REQUEST-1). */
-export function retryRequestUpdates(turn: Transition): void {
-  for (const seen of Object.values(turn.state.requests))
-    if (seen.answer && seen.answer.retryAt <= turn.at) send(turn, seen);
+export function retryRequestUpdates(context: TransitionContext): void {
+  for (const seen of Object.values(context.state.requests))
+    if (seen.answer && seen.answer.retryAt <= context.at) send(context, seen);
 }
 
-export function nextRequestRetryAt({ requests }: Transition["state"]): InstantMs {
+export function nextRequestRetryAt({ requests }: TransitionContext["state"]): InstantMs {
   return Math.min(
     NEVER,
     ...Object.values(requests).map(({ answer: pendingUpdate }) => pendingUpdate?.retryAt ?? NEVER),
   );
 }
 
-function cacheRequest(turn: Transition, seen: SeenRequest): void {
+function cacheRequest(context: TransitionContext, seen: SeenRequest): void {
   const { id } = seen.record;
-  const seenAt = turn.state.requests[id]?.seenAt ?? turn.at;
-  turn.state.requests = { ...turn.state.requests, [id]: { ...seen, seenAt } };
+  const seenAt = context.state.requests[id]?.seenAt ?? context.at;
+  context.state.requests = { ...context.state.requests, [id]: { ...seen, seenAt } };
 }
 
 const isApproval = ({ kind }: RequestRecord) => kind === "approve" || kind === "allow-data-loss";
 
 /** An operator's pending approval of this failover, or null. Accepting data loss implies approval. */
 export function approvalFor(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   lease: LeaseRecord,
 ): RequestRecord | null {
-  const approvals = Object.values(turn.state.requests)
+  const approvals = Object.values(context.state.requests)
     .map(({ record }) => record)
     .filter(
       (record) =>
@@ -99,11 +100,11 @@ export function approvalFor(
 
 /** Refuses leftover approvals (REQUEST-2). The one that allowed this primary's claim is completed with its incident. */
 export function refuseStaleApprovals(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { holder, epoch }: LeaseRecord,
 ): void {
-  for (const { record, revision } of Object.values(turn.state.requests))
+  for (const { record, revision } of Object.values(context.state.requests))
     if (
       isApproval(record) &&
       record.dataStore === draft.dataStore.name &&
@@ -111,7 +112,7 @@ export function refuseStaleApprovals(
       record.id !== draft.incident?.request
     )
       writeRequest(
-        turn,
+        context,
         record,
         revision,
         "refused",

@@ -7,40 +7,44 @@ import { decideReseed } from "../decide/reseed.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { isTargetOf } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
+import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { awaitReadiness } from "./planned-change.ts";
 import { reportsOf } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
-import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /**
  * Returns the ID of the reseed request that the local member must run now, or null, and refuses invalid requests. The
  * primary's agent refuses those that match no member.
  */
-export function acceptReseed(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
+export function acceptReseed(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: LeaseRecord,
+): string | null {
   const { dataStore } = draft;
-  for (const seen of Object.values(turn.state.requests)) {
+  for (const seen of Object.values(context.state.requests)) {
     const { record: request, revision } = seen;
     if (request.kind !== "reseed" || request.status !== "pending" || request.dataStore !== dataStore.name)
       continue;
     const responsibleMember = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
     if (responsibleMember !== draft.member) continue;
-    const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(turn, draft) });
+    const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(context, draft) });
     if (decision.kind === "reseed") return request.id;
     if (decision.kind === "wait" && (decision.because === "" || seen.answer)) continue;
-    if (decision.kind === "wait" && awaitReadiness(turn, draft, seen, lease, decision.because)) continue;
-    writeRequest(turn, request, revision, "refused", decision.because);
+    if (decision.kind === "wait" && awaitReadiness(context, draft, seen, lease, decision.because)) continue;
+    writeRequest(context, request, revision, "refused", decision.because);
   }
   return null;
 }
 
 /** Whether a reseed of this member is pending. Commits must then stop relying on it (PROOF-1). */
 export function isReseedRequested(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   member: Pick<Member, "name" | "region">,
 ): boolean {
-  return Object.values(turn.state.requests).some(
+  return Object.values(context.state.requests).some(
     ({ record }) =>
       record.kind === "reseed" &&
       record.status === "pending" &&
@@ -50,13 +54,13 @@ export function isReseedRequested(
 }
 
 export function completeReseed(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   id: string,
   outcome: MemberOutcome,
 ): void {
-  const request = turn.state.requests[id];
+  const request = context.state.requests[id];
   if (!request) return;
   const detail = outcome.kind === "succeeded" ? `the copy of ${draft.member} was replaced` : outcome.because;
-  writeRequest(turn, request.record, request.revision, outcome.kind, detail);
+  writeRequest(context, request.record, request.revision, outcome.kind, detail);
 }

@@ -4,33 +4,35 @@ import { hostOfCopy } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { MemberReport } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
+import { inspectionOf } from "./accessors.ts";
+import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { reportsOf } from "./reports.ts";
-import type { DataStoreDraft, Transition } from "./turn.ts";
 
 /** A member counts as unreachable after this long without a heartbeat. An agent's restart or upgrade takes less. */
 const unreachableAfterMs: SpanMs = 30_000;
 
 /** The latest reports of reachable members. The primary is always included, because its lease shows that it runs. */
 export function reachableReports(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
 ): ReadonlyMap<MemberName, MemberReport> {
   const isReachable = (name: MemberName) =>
-    name === draft.lease?.record.holder || turn.at <= lastHeartbeatAt(turn, draft, name) + unreachableAfterMs;
-  return new Map([...reportsOf(turn, draft)].filter(([name]) => isReachable(name)));
+    name === draft.lease?.record.holder ||
+    context.at <= lastHeartbeatAt(context, draft, name) + unreachableAfterMs;
+  return new Map([...reportsOf(context, draft)].filter(([name]) => isReachable(name)));
 }
 
 /** Like `reachableReports`, with streaming confirmed by the local primary. A standby's last report may predate its restart. */
 export function confirmedReports(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
 ): ReadonlyMap<MemberName, MemberReport> {
-  const inspection = draft.local.sight;
+  const inspection = inspectionOf(draft.local);
   const replicas = inspection?.replicas ?? [];
   const isStreaming = (name: MemberName) =>
     replicas.some(({ member, streaming }) => member === name && streaming);
   return new Map(
-    [...reachableReports(turn, draft)].map(([name, report]) => [
+    [...reachableReports(context, draft)].map(([name, report]) => [
       name,
       name === draft.member ? report : { ...report, streaming: report.streaming && isStreaming(name) },
     ]),
@@ -39,10 +41,10 @@ export function confirmedReports(
 
 /** When the last heartbeat of a member's agent arrived. */
 export function lastHeartbeatAt(
-  turn: Transition,
+  context: TransitionContext,
   { dataStore, member }: DataStoreDraft,
   name: MemberName,
 ): InstantMs {
-  if (name === member) return turn.at;
-  return turn.state.agents[hostOfCopy(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
+  if (name === member) return context.at;
+  return context.state.agents[hostOfCopy(dataStore, name) ?? ""]?.seenAt ?? Number.NEGATIVE_INFINITY;
 }

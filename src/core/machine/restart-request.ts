@@ -3,21 +3,22 @@ import { withMemberRestart } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
+import { holderStateOf, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
 import { writeRequest } from "./requests.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 /** Shorter waits are normal, and appear only in the status of the primary's agent. */
 const reportAfterMs: SpanMs = 10_000;
 
 /** The running restart request, or else the next pending one. All agents must choose the same. */
-export function restartOf(turn: Transition, draft: DataStoreDraft): SeenRequest | undefined {
-  const open = openRestarts(turn, draft);
+export function restartOf(context: TransitionContext, draft: DataStoreDraft): SeenRequest | undefined {
+  const open = openRestarts(context, draft);
   return open.find(({ record }) => record.status === "running") ?? open[0];
 }
 
-function openRestarts(turn: Transition, { dataStore }: DataStoreDraft): readonly SeenRequest[] {
-  return Object.values(turn.state.requests)
+function openRestarts(context: TransitionContext, { dataStore }: DataStoreDraft): readonly SeenRequest[] {
+  return Object.values(context.state.requests)
     .filter(
       ({ record }) =>
         record.kind === "restart" &&
@@ -28,11 +29,11 @@ function openRestarts(turn: Transition, { dataStore }: DataStoreDraft): readonly
 }
 
 /** Refuses concurrent requests, which could restart two members at once. */
-export function refuseOthers(turn: Transition, draft: DataStoreDraft, runningId: string): void {
-  for (const { record, revision, answer: pendingUpdate } of openRestarts(turn, draft))
+export function refuseOthers(context: TransitionContext, draft: DataStoreDraft, runningId: string): void {
+  for (const { record, revision, answer: pendingUpdate } of openRestarts(context, draft))
     if (record.id !== runningId && record.status === "pending" && !pendingUpdate)
       writeRequest(
-        turn,
+        context,
         record,
         revision,
         "refused",
@@ -42,43 +43,43 @@ export function refuseOthers(turn: Transition, draft: DataStoreDraft, runningId:
 
 /** Records which member restarts next. For the primary, `ifEpoch` stores its epoch: a later epoch shows that it has restarted. */
 export function assignMemberRestart(
-  turn: Transition,
+  context: TransitionContext,
   { record, revision }: SeenRequest,
   progress: RestartProgress,
   current: MemberRestart,
   { epoch }: LeaseRecord,
 ): void {
   const ifEpoch = current.how === "start" ? record.ifEpoch : epoch;
-  write(turn, { record: { ...record, ifEpoch }, revision }, withMemberRestart(progress, current));
+  write(context, { record: { ...record, ifEpoch }, revision }, withMemberRestart(progress, current));
 }
 
 export function finishMemberRestart(
-  turn: Transition,
+  context: TransitionContext,
   seen: SeenRequest,
   progress: RestartProgress,
   member: MemberName,
 ): void {
   const done = [...progress.done.filter((name) => name !== member), member];
-  write(turn, seen, { ...progress, done, turn: null });
+  write(context, seen, { ...progress, done, turn: null });
 }
 
 /** Cancels the current member's restart, so that the next member is chosen again. */
 export function cancelMemberRestart(
-  turn: Transition,
+  context: TransitionContext,
   seen: SeenRequest,
   progress: RestartProgress,
   why: string,
 ): void {
-  write(turn, seen, { ...progress, turn: null }, why);
+  write(context, seen, { ...progress, turn: null }, why);
 }
 
 function write(
-  turn: Transition,
+  context: TransitionContext,
   { record, revision }: SeenRequest,
   restart: RestartProgress,
   why = "",
 ): void {
-  writeRequest(turn, { ...record, restart }, revision, "running", describeProgress(restart, why));
+  writeRequest(context, { ...record, restart }, revision, "running", describeProgress(restart, why));
 }
 
 function describeProgress({ members, done, turn: current }: RestartProgress, why: string): string {
@@ -87,13 +88,17 @@ function describeProgress({ members, done, turn: current }: RestartProgress, why
 }
 
 /** Since when the restart has been at this step, as this agent has seen it. */
-export function stepSince(turn: Transition, draft: DataStoreDraft, { record }: SeenRequest): InstantMs {
+export function stepSince(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  { record }: SeenRequest,
+): InstantMs {
   // The key omits `detail`, because a new reason for waiting is not a new step.
   const step = `${record.id} ${JSON.stringify(record.restart ?? null)}`;
-  const restart = draft.tenure?.restart;
+  const restart = holderStateOf(draft)?.restart;
   if (restart?.step === step) return restart.since;
-  patchHolderState(draft, { restart: { step, since: turn.at } });
-  return turn.at;
+  patchHolderState(draft, { restart: { step, since: context.at } });
+  return context.at;
 }
 
 /**
@@ -102,34 +107,34 @@ export function stepSince(turn: Transition, draft: DataStoreDraft, { record }: S
  * conflict.
  */
 export function waitFor(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   seen: SeenRequest,
   because: string,
   withinMs: SpanMs,
 ): boolean {
-  const since = stepSince(turn, draft, seen);
+  const since = stepSince(context, draft, seen);
   const until = since + withinMs;
-  if (until <= turn.at) return false;
+  if (until <= context.at) return false;
   wakeBy(draft, until);
-  draft.holding = `the rolling restart waits: ${because}`;
+  setWaitReason(draft, `the rolling restart waits: ${because}`);
   const { record, revision } = seen;
   const { restart = null } = record;
   if (restart?.turn?.how === "start") return true;
   const why = `waits: ${because}`;
   const detail = restart === null ? why : describeProgress(restart, why);
-  if (turn.at < since + reportAfterMs) wakeBy(draft, since + reportAfterMs);
-  else if (record.detail !== detail) writeRequest(turn, record, revision, record.status, detail);
+  if (context.at < since + reportAfterMs) wakeBy(draft, since + reportAfterMs);
+  else if (record.detail !== detail) writeRequest(context, record, revision, record.status, detail);
   return true;
 }
 
 /** Fails the request. Members that have not restarted get their new settings at their next start. */
-export function fail(turn: Transition, { record, revision }: SeenRequest, because: string): void {
+export function fail(context: TransitionContext, { record, revision }: SeenRequest, because: string): void {
   const { members = [], done = [] } = record.restart ?? {};
   const remaining = [...new Set(members)].filter((name) => !done.includes(name));
   const remainingText =
     remaining.length === 0
       ? ""
       : `; not restarted: ${remaining.join(", ")}, which will take new settings at the next start`;
-  writeRequest(turn, record, revision, "failed", `${because}${remainingText}`);
+  writeRequest(context, record, revision, "failed", `${because}${remainingText}`);
 }

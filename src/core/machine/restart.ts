@@ -10,6 +10,8 @@ import { decideRestart, describeMember, describeSkipped, membersToRestart } from
 import { isUpdateRestart } from "../model/package-update.ts";
 import type { LeaseRecord, MemberRestart, RequestRecord, RestartProgress } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
+import { holderStateOf, leaseEndedAt, setWaitReason } from "./accessors.ts";
+import { type DataStoreDraft, note, type TransitionContext, wakeBy } from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
 import { isSpare } from "./replication-quorum.ts";
@@ -26,7 +28,6 @@ import {
   waitFor,
 } from "./restart-request.ts";
 import type { SeenRequest } from "./state.ts";
-import { type DataStoreDraft, note, type Transition, wakeBy } from "./turn.ts";
 
 /**
  * Enough for a standby to raise its settings or follow a new primary. A request does not wait for a reseed, because the
@@ -35,8 +36,12 @@ import { type DataStoreDraft, note, type Transition, wakeBy } from "./turn.ts";
 const beginWithinMs: SpanMs = 60_000;
 
 /** Advances a restart as the holder. If the primary must restart in place, returns the id of the request, and the caller begins. */
-export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): string | null {
-  const seen = restartOf(turn, draft);
+export function advanceRestart(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: LeaseRecord,
+): string | null {
+  const seen = restartOf(context, draft);
   if (!seen) return null;
   // The last primary failed during its in-place restart. Closing that incident must not complete the request (RESTART-3).
   if (draft.incident?.request === seen.record.id) draft.incident = { ...draft.incident, request: "" };
@@ -45,30 +50,33 @@ export function advanceRestart(turn: Transition, draft: DataStoreDraft, lease: L
   const { record: request } = seen;
   const progress = request.restart ?? null;
   if (request.status === "pending" || progress === null) {
-    begin(turn, draft, seen, lease);
+    begin(context, draft, seen, lease);
     return null;
   }
-  refuseOthers(turn, draft, request.id);
+  refuseOthers(context, draft, request.id);
   const { turn: current } = progress;
-  if (current === null) continueRestart(turn, draft, seen, lease, progress);
+  if (current === null) continueRestart(context, draft, seen, lease, progress);
   // An update would overwrite a value that only a newer version understands (FORMAT-2).
   else if (current.how === "unknown")
-    draft.holding = `the rolling restart waits: only a newer version knows how ${current.member} restarts now; upgrade this agent`;
-  else if (current.member !== lease.holder) awaitReturn(turn, draft, seen, lease, progress, current);
+    setWaitReason(
+      draft,
+      `the rolling restart waits: only a newer version knows how ${current.member} restarts now; upgrade this agent`,
+    );
+  else if (current.member !== lease.holder) awaitReturn(context, draft, seen, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
   else if (current.how === "start")
-    cancelMemberRestart(turn, seen, progress, `${current.member} is the primary now`);
+    cancelMemberRestart(context, seen, progress, `${current.member} is the primary now`);
   // The member was killed during its restart and is primary again, so another restart would only pause writes.
   else if (request.ifEpoch !== 0 && request.ifEpoch < lease.epoch)
-    finishMemberRestart(turn, seen, progress, current.member);
+    finishMemberRestart(context, seen, progress, current.member);
   else if (current.how === "in-place") return request.id;
-  else handOver(turn, draft, seen, lease, progress);
+  else handOver(context, draft, seen, lease, progress);
   return null;
 }
 
 /** Returns the ID of the request if the local standby must restart now, or null. */
-export function dueStandbyRestart(turn: Transition, draft: DataStoreDraft): string | null {
-  const seen = restartOf(turn, draft);
+export function dueStandbyRestart(context: TransitionContext, draft: DataStoreDraft): string | null {
+  const seen = restartOf(context, draft);
   const current = seen?.record.restart?.turn;
   const isLocalMember = seen?.record.status === "running" && current?.member === draft.member;
   return isLocalMember && !seen.answer && current?.how === "start" ? seen.record.id : null;
@@ -76,33 +84,41 @@ export function dueStandbyRestart(turn: Transition, draft: DataStoreDraft): stri
 
 /** Records the outcome of the local member's restart. */
 export function recordRestartOutcome(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   id: string,
   outcome: MemberOutcome,
 ): void {
-  const seen = turn.state.requests[id];
+  const seen = context.state.requests[id];
   const progress = seen?.record.restart;
   // Meanwhile the request may have finished, or moved on to another member.
   if (!draft.member || seen?.record.status !== "running" || progress?.turn?.member !== draft.member) return;
-  if (outcome.kind === "succeeded") return finishMemberRestart(turn, seen, progress, draft.member);
+  if (outcome.kind === "succeeded") return finishMemberRestart(context, seen, progress, draft.member);
   // The primary was lost meanwhile. The next holder continues the request (RESTART-3).
-  if (draft.tenure === null && (draft.overSince !== null || draft.lease?.record.phase !== "committed"))
+  if (
+    holderStateOf(draft) === null &&
+    (leaseEndedAt(draft) !== null || draft.lease?.record.phase !== "committed")
+  )
     return;
   fail(
-    turn,
+    context,
     seen,
     `the restart of ${draft.member} ${outcome.kind === "failed" ? "failed" : "has an unknown outcome"}: ${outcome.because}`,
   );
 }
 
-function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease: LeaseRecord): void {
+function begin(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  seen: SeenRequest,
+  lease: LeaseRecord,
+): void {
   const { record: request, revision } = seen;
   const { dataStore } = draft;
-  const refuse = (because: string) => writeRequest(turn, request, revision, "refused", because);
+  const refuse = (because: string) => writeRequest(context, request, revision, "refused", because);
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
     return refuse(`requested for epoch ${request.ifEpoch}, but ${dataStore.name} is at epoch ${lease.epoch}`);
-  const reports = confirmedReports(turn, draft);
+  const reports = confirmedReports(context, draft);
   const isAfterUpdate = isUpdateRestart(request);
   const decision = decideRestart({
     isAfterUpdate,
@@ -110,19 +126,19 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
     lease,
     reports,
     progress: null,
-    canHandOver: canHandOver(turn, draft, request, lease),
+    canHandOver: canHandOver(context, draft, request, lease),
   });
   if (decision.kind === "refuse") return refuse(`${decision.because}; bring it back first`);
   if (decision.kind === "wait") {
-    if (waitFor(turn, draft, seen, decision.because, beginWithinMs)) return;
+    if (waitFor(context, draft, seen, decision.because, beginWithinMs)) return;
     return refuse(`${decision.because}; ask again when "holdfast status" no longer shows that`);
   }
   if (decision.kind === "finished")
     return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");
   const members = membersToRestart({ dataStore, reports, isAfterUpdate });
-  assignMemberRestart(turn, seen, { members, done: [], turn: null }, decision.turn, lease);
+  assignMemberRestart(context, seen, { members, done: [], turn: null }, decision.turn, lease);
   note(
-    turn,
+    context,
     "info",
     dataStore.name,
     `${members.join(", ")} ${members.length === 1 ? "restarts" : "restart one after the other"}, requested by ${request.by}: ${request.why || "no reason given"}`,
@@ -130,7 +146,7 @@ function begin(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, lease
 }
 
 function continueRestart(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   seen: SeenRequest,
   lease: LeaseRecord,
@@ -139,60 +155,60 @@ function continueRestart(
   const facts = {
     dataStore: draft.dataStore,
     lease,
-    reports: confirmedReports(turn, draft),
+    reports: confirmedReports(context, draft),
     progress,
-    spares: draft.dataStore.members.filter((one) => isSpare(turn, draft, one)).map(({ name }) => name),
-    canHandOver: canHandOver(turn, draft, seen.record, lease),
+    spares: draft.dataStore.members.filter((one) => isSpare(context, draft, one)).map(({ name }) => name),
+    canHandOver: canHandOver(context, draft, seen.record, lease),
     isAfterUpdate: isUpdateRestart(seen.record),
-    isSettled: isSettled(turn, draft, seen),
+    isSettled: isSettled(context, draft, seen),
   };
   const decision = decideRestart(facts);
   if (decision.kind === "turn") {
     if (decision.turn.how === "hand-over" && !facts.isSettled) return;
-    return assignMemberRestart(turn, seen, progress, decision.turn, lease);
+    return assignMemberRestart(context, seen, progress, decision.turn, lease);
   }
   if (decision.kind === "wait" || decision.kind === "refuse")
-    return waitOrFail(turn, draft, seen, decision.because);
+    return waitOrFail(context, draft, seen, decision.because);
   const { done } = progress;
   const skipped = facts.isAfterUpdate ? "" : describeSkipped(facts, done);
   const restarted = `${done.join(", ")} ${done.length === 1 ? "has" : "have"} restarted`;
   const detail = `${restarted}; ${lease.holder} is the primary of epoch ${lease.epoch}${skipped && `; ${skipped}`}`;
-  writeRequest(turn, seen.record, seen.revision, "succeeded", detail);
-  note(turn, skipped === "" ? "info" : "warning", draft.dataStore.name, detail);
+  writeRequest(context, seen.record, seen.revision, "succeeded", detail);
+  note(context, skipped === "" ? "info" : "warning", draft.dataStore.name, detail);
 }
 
 /**
  * Whether the last restarted standby has warmed up. With cold caches a switchover takes up to 2.3 times as long; after 5 s it
  * takes the usual time.
  */
-function isSettled(turn: Transition, draft: DataStoreDraft, seen: SeenRequest): boolean {
-  const at = stepSince(turn, draft, seen) + turn.state.timing.settledAfterMs;
-  if (turn.at < at) wakeBy(draft, at);
-  return at <= turn.at;
+function isSettled(context: TransitionContext, draft: DataStoreDraft, seen: SeenRequest): boolean {
+  const at = stepSince(context, draft, seen) + context.state.timing.settledAfterMs;
+  if (context.at < at) wakeBy(draft, at);
+  return at <= context.at;
 }
 
 /** Waits for the standby that restarts now, or for the old primary, which comes back as a standby. */
 function awaitReturn(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   seen: SeenRequest,
   lease: LeaseRecord,
   progress: RestartProgress,
   { member, how }: MemberRestart,
 ): void {
-  const report = confirmedReports(turn, draft).get(member);
+  const report = confirmedReports(context, draft).get(member);
   const isStreaming = report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
-  if (isStreaming && how !== "start") return finishMemberRestart(turn, seen, progress, member);
+  if (isStreaming && how !== "start") return finishMemberRestart(context, seen, progress, member);
   // RESTART-4: the member was unreachable before its restart began.
-  if (report === undefined && lastHeartbeatAt(turn, draft, member) <= stepSince(turn, draft, seen))
-    return cancelMemberRestart(turn, seen, progress, `${member} is ${describeMember(report)}`);
+  if (report === undefined && lastHeartbeatAt(context, draft, member) <= stepSince(context, draft, seen))
+    return cancelMemberRestart(context, seen, progress, `${member} is ${describeMember(report)}`);
   const because = `${member} has not come back from its restart: it is ${describeMember(report)}`;
-  waitOrFail(turn, draft, seen, because);
+  waitOrFail(context, draft, seen, because);
 }
 
 /** Creates a separate request for the handover, so that it is carried out and recorded like any planned change. */
 function handOver(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   seen: SeenRequest,
   lease: LeaseRecord,
@@ -201,9 +217,9 @@ function handOver(
   const { record: request } = seen;
   // A handover of an earlier epoch says nothing about this one.
   const id = `${request.id}-hand-over-${lease.epoch}`;
-  const change = turn.state.requests[id]?.record;
+  const change = context.state.requests[id]?.record;
   if (change === undefined)
-    return createRequest(turn, {
+    return createRequest(context, {
       schema: 1,
       id,
       kind: "switchover",
@@ -212,15 +228,15 @@ function handOver(
       ifEpoch: lease.epoch,
       by: request.by,
       why: `so that ${lease.holder} can restart`,
-      at: turn.wall,
+      at: context.wall,
       status: "pending",
       detail: "",
     });
   if (change.status === "pending" || change.status === "running") return;
-  if (change.status === "succeeded") return finishMemberRestart(turn, seen, progress, lease.holder);
-  fail(turn, seen, `${lease.holder} could not hand over: ${change.detail}`);
+  if (change.status === "succeeded") return finishMemberRestart(context, seen, progress, lease.holder);
+  fail(context, seen, `${lease.holder} could not hand over: ${change.detail}`);
   note(
-    turn,
+    context,
     "warning",
     draft.dataStore.name,
     `${lease.holder} has not restarted, and keeps its old settings`,
@@ -228,17 +244,23 @@ function handOver(
 }
 
 function canHandOver(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: RequestRecord,
   lease: LeaseRecord,
 ): boolean {
   return (
-    evaluateSwitchover(turn, draft, lease, { ...request, toRegion: null, ifEpoch: 0 }).kind === "hand-over"
+    evaluateSwitchover(context, draft, lease, { ...request, toRegion: null, ifEpoch: 0 }).kind === "hand-over"
   );
 }
 
 /** Waits for a member to return, and fails the request on timeout. */
-function waitOrFail(turn: Transition, draft: DataStoreDraft, seen: SeenRequest, because: string): void {
-  if (!waitFor(turn, draft, seen, because, turn.state.timing.restartWithinMs)) fail(turn, seen, because);
+function waitOrFail(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  seen: SeenRequest,
+  because: string,
+): void {
+  if (!waitFor(context, draft, seen, because, context.state.timing.restartWithinMs))
+    fail(context, seen, because);
 }

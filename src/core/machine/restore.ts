@@ -11,16 +11,17 @@
  */
 import { basisOf, type SeenLease } from "../lease/lease.ts";
 import type { LeaseRecord } from "../model/record.ts";
+import { inspectionOf } from "./accessors.ts";
+import { type DataStoreDraft, patchLocal, type TransitionContext } from "./context.ts";
 import { writeLease } from "./lease-write.ts";
 import { reportsOf } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
-import { type DataStoreDraft, patchLocal, type Transition } from "./turn.ts";
 
 /** The ID of the request whose restored data is staged on this host, or null. */
-export function readyRestore(turn: Transition, { local }: DataStoreDraft): string | null {
-  const inspection = local.sight;
+export function readyRestore(context: TransitionContext, { local }: DataStoreDraft): string | null {
+  const inspection = inspectionOf(local);
   const { restored } = inspection ?? {};
-  const request = restored?.isReady ? turn.state.requests[restored.request]?.record : undefined;
+  const request = restored?.isReady ? context.state.requests[restored.request]?.record : undefined;
   return request?.kind === "restore" && request.status === "running" ? request.id : null;
 }
 
@@ -39,46 +40,46 @@ export function isRestored({ phase, restored }: LeaseRecord, request: string): b
  * its final position.
  */
 export function claimRestored(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   lease: SeenLease,
   record: LeaseRecord,
   request: string,
 ): void {
-  const floors = [...reportsOf(turn, draft).values()].map(({ floor }) => floor);
+  const floors = [...reportsOf(context, draft).values()].map(({ floor }) => floor);
   const epoch = Math.max(record.epoch, ...floors) + 1;
   // Skip the usual restart delay after a switchover, because no other member takes over.
-  patchLocal(draft, { retryAt: turn.at });
-  writeLease(turn, draft, "claim", {
+  patchLocal(draft, { retryAt: context.at });
+  writeLease(context, draft, "claim", {
     ...record,
     epoch,
     phase: "claimed",
     renewal: 0,
     basis: basisOf(lease.record, lease.revision),
     restored: { at: epoch, request },
-    because: `${draft.dataStore.name} begins again with ${draft.local.sight?.restored?.what ?? "restored data"}`,
+    because: `${draft.dataStore.name} begins again with ${inspectionOf(draft.local)?.restored?.what ?? "restored data"}`,
   });
 }
 
 /** Fails the request if the restored data did not start. The next member would fail too, and each attempt pauses writes. */
 export function failRestore(
-  turn: Transition,
+  context: TransitionContext,
   { lease, member }: Pick<DataStoreDraft, "lease" | "member">,
   because: string,
 ): void {
-  const request = turn.state.requests[lease?.record.restored?.request ?? ""];
+  const request = context.state.requests[lease?.record.restored?.request ?? ""];
   const detail = `${member} did not begin with the restored data: ${because}`;
-  if (request) writeRequest(turn, request.record, request.revision, "failed", detail);
+  if (request) writeRequest(context, request.record, request.revision, "failed", detail);
 }
 
 /** Completes a request whose restore is committed, if the agent crashed before recording that. */
-export function settleRestores(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  for (const { record: request, revision } of Object.values(turn.state.requests))
+export function settleRestores(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  for (const { record: request, revision } of Object.values(context.state.requests))
     if (
       request.kind === "restore" &&
       request.status === "running" &&
       isRestored(record, request.id) &&
       draft.incident?.request !== request.id
     )
-      writeRequest(turn, request, revision, "succeeded", record.because);
+      writeRequest(context, request, revision, "succeeded", record.because);
 }

@@ -16,27 +16,28 @@ import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
 import { outgrowsFirstVersion } from "../traffic/size.ts";
+import { holderStateOf, setHeartbeat } from "./accessors.ts";
+import { isAlive, isGivingUp, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { drainsOf, trialsOf } from "./drains.ts";
 import type { WriteOutcome } from "./event.ts";
 import { vantageOf } from "./observations.ts";
 import type { DataStoreState, Routing } from "./state.ts";
-import { isAlive, isGivingUp, nextId, type Transition } from "./turn.ts";
 
-export function handleTable(turn: Transition, revision: number, signed: SignedTable | null): void {
-  const { routing } = turn.state;
+export function handleTable(context: TransitionContext, revision: number, signed: SignedTable | null): void {
+  const { routing } = context.state;
   // TABLE-1: if the record is missing or older than before, the agent ignores it and writes the table again.
   if (revision <= routing.revision) return;
   const newer =
     signed !== null &&
     (signed.table.generation > (routing.signed?.table.generation ?? 0) ||
       hasNewSignature(routing.signed, signed));
-  turn.state.routing = {
+  context.state.routing = {
     ...routing,
     revision,
     stale: true,
     signed: newer ? signed : routing.signed,
-    applyAt: newer ? turn.at : routing.applyAt,
+    applyAt: newer ? context.at : routing.applyAt,
   };
 }
 
@@ -47,91 +48,91 @@ function hasNewSignature(before: SignedTable | null, now: SignedTable): boolean 
 
 /** A level affects only the routing table, never a lease, a claim or a fence. */
 export function handleLevel(
-  turn: Transition,
+  context: TransitionContext,
   service: ServiceName,
   revision: number,
   record: LevelRecord | null,
 ): void {
-  const { [service]: before, ...others } = turn.state.levels;
+  const { [service]: before, ...others } = context.state.levels;
   if (before && revision <= before.revision) return;
-  turn.state.levels = record ? { ...others, [service]: { record, revision } } : others;
-  touchRouting(turn);
+  context.state.levels = record ? { ...others, [service]: { record, revision } } : others;
+  touchRouting(context);
 }
 
 /** A drain affects the routing table and the ranking of failover candidates. It never revokes a lease or fences a member. */
 export function handleDrain(
-  turn: Transition,
+  context: TransitionContext,
   name: string,
   revision: number,
   record: DrainRecord | null,
 ): void {
-  const { [name]: before, ...others } = turn.state.drains ?? {};
+  const { [name]: before, ...others } = context.state.drains ?? {};
   if (before && revision <= before.revision) return;
-  turn.state.drains = record ? { ...others, [name]: { record, revision } } : others;
-  touchRouting(turn);
+  context.state.drains = record ? { ...others, [name]: { record, revision } } : others;
+  touchRouting(context);
 }
 
-export function handleTableApplied(turn: Transition, generation: number): void {
-  const { routing, own: heartbeat, timing } = turn.state;
+export function handleTableApplied(context: TransitionContext, generation: number): void {
+  const { routing, own: heartbeat, timing } = context.state;
   if (generation <= routing.applied) return;
   const applyAt = generation >= (routing.signed?.table.generation ?? 0) ? NEVER : routing.applyAt;
-  turn.state.routing = { ...routing, applied: generation, applyAt };
+  context.state.routing = { ...routing, applied: generation, applyAt };
   // A planned change waits until edges hold, so this is reported at once. Otherwise the report can wait for the next heartbeat: a write
   // to the store would disturb the clients that return just now.
-  if (isBehind(turn, generation)) touchRouting(turn);
+  if (isBehind(context, generation)) touchRouting(context);
   const isAwaited = Object.values(routing.signed?.table.stores ?? {}).some(({ changing }) => changing);
-  const nextBeatAt = Math.min(heartbeat.nextBeatAt, turn.at + timing.tellAppliedWithinMs);
-  turn.state.own = isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextBeatAt };
+  const nextBeatAt = Math.min(heartbeat.nextBeatAt, context.at + timing.tellAppliedWithinMs);
+  setHeartbeat(context.state, isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextBeatAt });
 }
 
 /**
  * Whether data planes have a later table than the control store, as after restoring the store from a backup. They accept only
  * a generation above their own (TABLE-1).
  */
-export function isBehind({ state: { routing } }: Transition, applied: Generation): boolean {
+export function isBehind({ state: { routing } }: TransitionContext, applied: Generation): boolean {
   return (routing.signed?.table.generation ?? 0) < applied;
 }
 
-export function handleTableOutcome(turn: Transition, outcome: WriteOutcome): void {
-  const { timing } = turn.state;
-  const { problem: _, restUntil: throttledUntil, ...routing } = turn.state.routing;
+export function handleTableOutcome(context: TransitionContext, outcome: WriteOutcome): void {
+  const { timing } = context.state;
+  const { problem: _, restUntil: throttledUntil, ...routing } = context.state.routing;
   const isUnknown = outcome.kind === "unknown";
   const pauseMs = isUnknown && outcome.lasting ? timing.retryMaxMs : timing.retryMs;
   // The record may have been deleted.
   const { revision = routing.revision } = outcome.kind === "conflict" ? outcome : routing;
-  turn.state.routing = {
+  context.state.routing = {
     ...routing,
     revision,
     pending: null,
     stale: outcome.kind !== "succeeded",
-    retryAt: isUnknown ? turn.at + pauseMs : routing.retryAt,
+    retryAt: isUnknown ? context.at + pauseMs : routing.retryAt,
     ...(isUnknown && { problem: outcome.because }),
     ...(outcome.kind === "succeeded" && throttledUntil !== undefined && { restUntil: throttledUntil }),
   };
 }
 
-export function advanceRouting(turn: Transition): void {
-  watchTrials(turn);
-  deliverTable(turn);
-  publishIfDue(turn);
+export function advanceRouting(context: TransitionContext): void {
+  watchTrials(context);
+  deliverTable(context);
+  publishIfDue(context);
 }
 
 /**
  * Tracks whether every serving region has a live agent, which a canary requires (TRIAL-1). This runs in every transition,
  * because no event signals that heartbeats have stopped.
  */
-function watchTrials(turn: Transition): void {
-  const { topology, routing } = turn.state;
-  if (trialsOf(turn.state).length === 0) return;
+function watchTrials(context: TransitionContext): void {
+  const { topology, routing } = context.state;
+  if (trialsOf(context.state).length === 0) return;
   const areAllRegionsAlive = topology.regions.every(
     ({ name, role, agent }) =>
       role === "witness" ||
       agent === undefined ||
-      hostsIn(topology, name).some((host) => isAlive(turn, host.name)),
+      hostsIn(topology, name).some((host) => isAlive(context, host.name)),
   );
   if (areAllRegionsAlive === routing.isWhole) return;
-  turn.state.routing = { ...routing, isWhole: areAllRegionsAlive };
-  touchRouting(turn);
+  context.state.routing = { ...routing, isWhole: areAllRegionsAlive };
+  touchRouting(context);
 }
 
 /** Pause between tables that change only the health of services: with thousands of services, each takes every agent and edge some 50 ms. */
@@ -141,44 +142,52 @@ const healthEveryMs = 2000;
 const largePauseMs = 2500;
 
 /** Resends the table until all local data planes confirm it. */
-function deliverTable(turn: Transition): void {
-  const { routing, topology } = turn.state;
-  if (turn.at < routing.applyAt || routing.signed === null) return;
+function deliverTable(context: TransitionContext): void {
+  const { routing, topology } = context.state;
+  if (context.at < routing.applyAt || routing.signed === null) return;
   const pauseMs = outgrowsFirstVersion(topology) ? largePauseMs : 0;
-  turn.state.routing = { ...routing, applyAt: turn.at + Math.max(topology.profile.renewMs, pauseMs) };
-  turn.commands.push({ kind: "apply-table", table: routing.signed });
+  context.state.routing = { ...routing, applyAt: context.at + Math.max(topology.profile.renewMs, pauseMs) };
+  context.commands.push({ kind: "apply-table", table: routing.signed });
 }
 
-function publishIfDue(turn: Transition): void {
-  const { routing, timing } = turn.state;
-  if (!routing.stale || routing.pending !== null || !turn.state.storeLoaded || turn.at < routing.retryAt)
+function publishIfDue(context: TransitionContext): void {
+  const { routing, timing } = context.state;
+  if (
+    !routing.stale ||
+    routing.pending !== null ||
+    !context.state.storeLoaded ||
+    context.at < routing.retryAt
+  )
     return;
-  if (turn.at < (routing.restUntil ?? turn.at)) return;
-  const isLarge = outgrowsFirstVersion(turn.state.topology);
+  if (context.at < (routing.restUntil ?? context.at)) return;
+  const isLarge = outgrowsFirstVersion(context.state.topology);
   // Commands for the lease or a member go first. The table follows at once, with the next event.
-  if (isLarge && turn.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
-  if (!isPublisher(turn)) {
-    turn.state.routing = { ...routing, stale: false };
+  if (isLarge && context.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
+  if (!isPublisher(context)) {
+    context.state.routing = { ...routing, stale: false };
     return;
   }
   const previous = routing.signed?.table ?? null;
   const table = compileTable({
-    topology: turn.state.topology,
-    facts: factsOf(turn),
+    topology: context.state.topology,
+    facts: factsOf(context),
     previous,
-    inUse: Math.max(routing.applied, ...Object.values(turn.state.agents).map(({ record }) => record.applied)),
-    issuedAt: turn.wall,
-    issuedBy: turn.state.self,
-    digest: turn.tools.digest,
+    inUse: Math.max(
+      routing.applied,
+      ...Object.values(context.state.agents).map(({ record }) => record.applied),
+    ),
+    issuedAt: context.wall,
+    issuedBy: context.state.self,
+    digest: context.hasher.digest,
   });
-  const throttle = isLarge ? { restUntil: turn.at + healthEveryMs } : {};
+  const throttle = isLarge ? { restUntil: context.at + healthEveryMs } : {};
   if (table === previous) {
-    turn.state.routing = { ...routing, stale: false, ...throttle };
+    context.state.routing = { ...routing, stale: false, ...throttle };
     return;
   }
-  const id = nextId(turn);
-  turn.state.routing = { ...routing, stale: false, pending: id, ...throttle };
-  turn.commands.push({
+  const id = nextId(context);
+  context.state.routing = { ...routing, stale: false, pending: id, ...throttle };
+  context.commands.push({
     kind: "publish",
     id,
     expect: routing.revision,
@@ -191,24 +200,28 @@ function publishIfDue(turn: Transition): void {
  * One agent publishes at a time: the holder of the first data store that has a primary, or, without data stores, the agent of the first
  * living region. A data store with an expired lease is skipped, so that clients of the others do not wait for its next primary.
  */
-function isPublisher(turn: Transition): boolean {
-  const { topology, self, dataStores } = turn.state;
+function isPublisher(context: TransitionContext): boolean {
+  const { topology, self, dataStores } = context.state;
   for (const dataStore of topology.dataStores) {
     const current = dataStores[dataStore.name];
     const record = current && leaseOf(current);
     if (record?.phase !== "committed" || current?.voted === current?.lease?.revision) continue;
-    return record.holder === current?.member && current.tenure !== null && !isGivingUp(current.tenure);
+    return (
+      record.holder === current?.member &&
+      holderStateOf(current) !== null &&
+      !isGivingUp(holderStateOf(current))
+    );
   }
   if (topology.dataStores.length > 0) return false;
-  return votersOf(topology).find((region) => isAlive(turn, region)) === self;
+  return votersOf(topology).find((region) => isAlive(context, region)) === self;
 }
 
 /** Whether the data planes of every live agent use the table of `generation`, or a later one. */
-export function isAppliedByAll(turn: Transition, generation: Generation): boolean {
-  const { agents, routing, self, topology } = turn.state;
+export function isAppliedByAll(context: TransitionContext, generation: Generation): boolean {
+  const { agents, routing, self, topology } = context.state;
   const appliedIn = (region: RegionName) =>
     region === self ? routing.applied : (agents[region]?.record.applied ?? 0);
-  return votersOf(topology).every((region) => !isAlive(turn, region) || generation <= appliedIn(region));
+  return votersOf(topology).every((region) => !isAlive(context, region) || generation <= appliedIn(region));
 }
 
 /**
@@ -219,8 +232,8 @@ function leaseOf({ lease, write }: DataStoreState): LeaseRecord | undefined {
   return write?.purpose === "commit" ? write.record : lease?.record;
 }
 
-function factsOf(turn: Transition): RoutingFacts {
-  const { topology, dataStores, routing } = turn.state;
+function factsOf(context: TransitionContext): RoutingFacts {
+  const { topology, dataStores, routing } = context.state;
   const stores: Record<string, StoreFact> = {};
   for (const current of Object.values(dataStores)) {
     const record = leaseOf(current);
@@ -255,7 +268,7 @@ function factsOf(turn: Transition): RoutingFacts {
   }
   const vantages = electorateOf(topology).flatMap((hosts) => {
     // One host reports for each region, so that a large region cannot outvote the others (VOTER-5).
-    const all = hosts.map((name) => vantageOf(turn, name));
+    const all = hosts.map((name) => vantageOf(context, name));
     return credibleVantages(all)[0] ?? all.slice(0, 1);
   });
   const trusted = credibleVantages(vantages);
@@ -275,10 +288,10 @@ function factsOf(turn: Transition): RoutingFacts {
     }
   }
   // A table includes canaries only if every agent reads that format (FORMAT-3).
-  const supportedTrials = everyAgentReads(turn.state, "versions") ? trialsOf(turn.state) : [];
+  const supportedTrials = everyAgentReads(context.state, "versions") ? trialsOf(context.state) : [];
   const trials = supportedTrials.filter(({ percent }) => routing.isWhole === true || percent === 100);
   const levels = Object.fromEntries(
-    Object.entries(turn.state.levels).map(([service, { record }]) => [service, orderedLevel(record)]),
+    Object.entries(context.state.levels).map(([service, { record }]) => [service, orderedLevel(record)]),
   );
   return {
     stores,
@@ -286,26 +299,30 @@ function factsOf(turn: Transition): RoutingFacts {
     health,
     modes: {},
     levels,
-    drains: drainsOf(turn.state),
+    drains: drainsOf(context.state),
     trials,
-    roundTripOf: roundTripsIn(topology, turn.state.agents),
+    roundTripOf: roundTripsIn(topology, context.state.agents),
   };
 }
 
 /** Marks the table for recompilation. Call this after every change that the table depends on. */
-export function touchRouting(turn: Transition): void {
-  const { restUntil: throttledUntil, ...routing } = turn.state.routing;
-  if (!routing.stale || throttledUntil !== undefined) turn.state.routing = { ...routing, stale: true };
+export function touchRouting(context: TransitionContext): void {
+  const { restUntil: throttledUntil, ...routing } = context.state.routing;
+  if (!routing.stale || throttledUntil !== undefined) context.state.routing = { ...routing, stale: true };
 }
 
 /** Like `touchRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
-export function touchHealth(turn: Transition): void {
-  if (!turn.state.routing.stale) turn.state.routing = { ...turn.state.routing, stale: true };
+export function touchHealth(context: TransitionContext): void {
+  if (!context.state.routing.stale) context.state.routing = { ...context.state.routing, stale: true };
 }
 
 /** The distances in an agent's record decide where services are served. */
-export function touchDistances(turn: Transition, before: AgentRecord | undefined, now: AgentRecord): void {
-  if (!isSameJson(before?.roundTripMs, now.roundTripMs)) touchHealth(turn);
+export function touchDistances(
+  context: TransitionContext,
+  before: AgentRecord | undefined,
+  now: AgentRecord,
+): void {
+  if (!isSameJson(before?.roundTripMs, now.roundTripMs)) touchHealth(context);
 }
 
 /** The earliest time of the next compilation. */

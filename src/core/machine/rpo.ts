@@ -2,16 +2,24 @@
 
 import type { Lsn } from "../model/database/lsn.ts";
 import type { InstantMs } from "../model/time.ts";
+import { holderStateOf, inspectionOf, inspectionStartedAt } from "./accessors.ts";
+import {
+  type DataStoreDraft,
+  isGivingUp,
+  patchHolderState,
+  runOp,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import { freeze, gateModeOf, orderGate, rpoBoundOf, suspendsQuorum } from "./guards.ts";
 import type { HolderState } from "./state.ts";
-import { type DataStoreDraft, isGivingUp, patchHolderState, runOp, type Transition, wakeBy } from "./turn.ts";
 
 const samplesMax = 600;
 
 /** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
-export function trackUnreplicatedWrites(turn: Transition, draft: DataStoreDraft): void {
+export function trackUnreplicatedWrites(context: TransitionContext, draft: DataStoreDraft): void {
   const { local, tenure: holderState } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (!holderState || isGivingUp(holderState) || inspection?.state !== "primary") return;
   const bound = rpoBoundOf(draft);
   if (!bound) return;
@@ -22,10 +30,11 @@ export function trackUnreplicatedWrites(turn: Transition, draft: DataStoreDraft)
     inspection.position,
     bound.maxMs / samplesMax,
   ).filter(([, lsn]) => lsn > bound.position);
-  const isNewInspection = holderState.trackedAt < local.sightAt;
-  patchHolderState(draft, { track: samples, trackedAt: local.sightAt });
+  const isNewInspection = holderState.trackedAt < inspectionStartedAt(local);
+  patchHolderState(draft, { track: samples, trackedAt: inspectionStartedAt(local) });
   // The gate uses the latest measurement.
-  if (isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open") orderGate(turn, draft);
+  if (isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open")
+    orderGate(context, draft);
 }
 
 /** The oldest entry decides when writes are held, so none is dropped. Instead, new writes join the last entry and count as that old. */
@@ -45,31 +54,32 @@ function withSample(
 /** When writes must be held. Half of the RPO is reserved for publishing and freezing. */
 export function rpoDueAt(draft: DataStoreDraft): InstantMs {
   const bound = rpoBoundOf(draft);
-  const oldestUnreplicated = bound && draft.tenure?.track.find(([, lsn]) => lsn > bound.position);
+  const oldestUnreplicated = bound && holderStateOf(draft)?.track.find(([, lsn]) => lsn > bound.position);
   return bound && oldestUnreplicated ? oldestUnreplicated[0] + bound.maxMs / 2 : Number.POSITIVE_INFINITY;
 }
 
 /** Holds or releases writes. `replicated` is the position that the next renewal would publish. */
-export function enforceRpo(turn: Transition, draft: DataStoreDraft, replicated: Lsn): void {
-  const { tenure: holderState } = draft;
+export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, replicated: Lsn): void {
+  const holderState = holderStateOf(draft);
   if (!holderState) return;
   const bound = rpoBoundOf(draft);
   // Compare the instant and not the age: with another rounding the timer would fire too early again and again.
   const holdAt = rpoDueAt(draft);
   // Publish new positions well before the limit. Otherwise each renewal would begin with a freeze.
-  const shouldPublish = bound !== null && holdAt - bound.maxMs / 4 <= turn.at && replicated > bound.position;
-  if (shouldPublish && turn.at < holderState.nextRenewAt && !draft.write) {
-    patchHolderState(draft, { nextRenewAt: turn.at });
-    wakeBy(draft, turn.at);
+  const shouldPublish =
+    bound !== null && holdAt - bound.maxMs / 4 <= context.at && replicated > bound.position;
+  if (shouldPublish && context.at < holderState.nextRenewAt && !draft.write) {
+    patchHolderState(draft, { nextRenewAt: context.at });
+    wakeBy(draft, context.at);
   }
   // A planned change holds writes itself. Until it does, only the gate enforces the RPO.
   if (suspendsQuorum(holderState)) return;
-  if (holdAt <= turn.at) freeze(turn, draft, "rpo");
+  if (holdAt <= context.at) freeze(context, draft, "rpo");
   else wakeBy(draft, holdAt);
-  const { guard, guardRetryAt } = draft.local;
-  if (turn.at < holdAt && holderState.frozen === "rpo" && !guard) {
-    if (turn.at < guardRetryAt) return wakeBy(draft, guardRetryAt);
+  const { guard: fencingOp, guardRetryAt: fencingRetryAt } = draft.local;
+  if (context.at < holdAt && holderState.frozen === "rpo" && !fencingOp) {
+    if (context.at < fencingRetryAt) return wakeBy(draft, fencingRetryAt);
     patchHolderState(draft, { frozen: "" });
-    runOp(turn, draft, { kind: "thaw" }, turn.state.timing.endWithinMs);
+    runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The state of an agent's machine. It is immutable plain data, so that any moment can be saved, compared and replayed. Field
- * names appear in recordings, and must not change.
+ * names appear in recordings, and must not change; `accessors.ts` gives the terse ones descriptive names.
  */
 
 import type { QuorumSet } from "../act/quorum.ts";
@@ -46,6 +46,8 @@ import type { Observation, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
 import { type Timing, timing } from "./timing.ts";
+
+export type Draft<T> = { -readonly [K in keyof T]: T[K] };
 
 export interface AgentState {
   /** The host of this agent. */

@@ -16,49 +16,57 @@ import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { isVoteQuorum, votersOn } from "../model/voters.ts";
+import { holderStateOf, inspectionOf, setWaitReason } from "./accessors.ts";
+import {
+  type DataStoreDraft,
+  isGivingUp,
+  note,
+  patchHolderState,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { automaticRequester } from "./failback.ts";
 import { reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
-import { type DataStoreDraft, isGivingUp, note, patchHolderState, type Transition, wakeBy } from "./turn.ts";
 
 const dayMs: SpanMs = 24 * 3_600_000;
 /** Shorter than an inspection's timeout, so that a sync which starts after one timeout can explain the next. */
 const blockingMs: SpanMs = 200;
 
 /** Reacts to the committed primary's storage condition. Slow storage causes a switchover instead: see `dueStorageSwitchover`. */
-export function watchStorage(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure: holderState } = draft;
+export function watchStorage(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState)) return;
-  const decision = decide(turn, draft, record);
+  const decision = decide(context, draft, record);
   const code = decision?.kind === "hold" ? decision.code : decision?.kind;
   const isNew = code !== holderState.storageDecision;
   if (isNew) patchHolderState(draft, { storageDecision: code });
   if (decision?.kind === "fail-over" && isNew) {
-    patchHolderState(draft, { nextRenewAt: turn.at });
-    wakeBy(draft, turn.at);
+    patchHolderState(draft, { nextRenewAt: context.at });
+    wakeBy(draft, context.at);
   }
   if (decision?.kind !== "hold") return;
   const { because } = decision;
-  draft.holding = because;
+  setWaitReason(draft, because);
   const isStalled = draft.local.storage?.report.condition === "stalled";
-  if (isStalled && code === "mode" && turn.state.topology.mode === "approve")
+  if (isStalled && code === "mode" && context.state.topology.mode === "approve")
     draft.asked = { because, ask: { kind: "approval", awaits: [] } };
-  if (isNew) note(turn, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
+  if (isNew) note(context, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
 }
 
 /** Whether an outstanding sync explains why the primary does not respond, so that it does not count as hung (STORAGE-7). */
 export function isBlockedByStorage(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): boolean {
-  const inspection = draft.local.sight;
+  const inspection = inspectionOf(draft.local);
   const { state, storage } = inspection ?? {};
   if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
   // HOLDER-8: this agent has not seen its member as primary yet.
-  if (draft.tenure?.unseenSince !== undefined) return false;
-  const reports = reportsOf(turn, draft);
+  if (holderStateOf(draft)?.unseenSince !== undefined) return false;
+  const reports = reportsOf(context, draft);
   return durable.standbys.every(
     ({ member }) => member === draft.dataStore.walCopy?.name || reports.get(member)?.storage !== undefined,
   );
@@ -71,11 +79,11 @@ export function stallIn({ storageMoves, epoch }: LeaseRecord): StorageMove | und
 
 /** The request for a switchover away from slow storage, or null if none is due. */
 export function dueStorageSwitchover(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): Omit<RequestRecord, "id"> | null {
-  const decision = decide(turn, draft, record);
+  const decision = decide(context, draft, record);
   if (decision?.kind !== "switch-over") return null;
   return {
     schema: 1,
@@ -86,20 +94,20 @@ export function dueStorageSwitchover(
     ifEpoch: record.epoch,
     by: automaticRequester,
     why: decision.because,
-    at: turn.wall,
+    at: context.wall,
     status: "pending",
     detail: "",
   };
 }
 
 /** Counts a switchover when it begins, so that the hold-down also spaces out attempts that are cancelled. */
-export function countSwitchover(turn: Transition, draft: DataStoreDraft, because: string): void {
-  const { tenure: holderState } = draft;
+export function countSwitchover(context: TransitionContext, draft: DataStoreDraft, because: string): void {
+  const holderState = holderStateOf(draft);
   if (!holderState) return;
   const move = {
     epoch: holderState.epoch,
     cause: "slow",
-    ageMs: holderState.since - turn.at,
+    ageMs: holderState.since - context.at,
     stalledMs: 0,
     because,
   } as const;
@@ -108,13 +116,13 @@ export function countSwitchover(turn: Transition, draft: DataStoreDraft, because
 
 /** What the next write of the lease lists: the moves of the last 24 hours, and a failover that is due now (STORAGE-6). */
 export function movesToRecord(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
 ): Pick<LeaseRecord, "storageMoves"> {
-  const moves = [...recentMoves(draft, turn.at)];
-  const decision = decide(turn, draft, record);
-  if (decision?.kind === "fail-over" && !isGivingUp(draft.tenure)) {
+  const moves = [...recentMoves(draft, context.at)];
+  const decision = decide(context, draft, record);
+  if (decision?.kind === "fail-over" && !isGivingUp(holderStateOf(draft))) {
     const stalledMs = draft.local.storage?.report.waitingMs ?? 0;
     moves.push({ epoch: record.epoch, cause: "stalled", ageMs: 0, stalledMs, because: decision.because });
   }
@@ -129,11 +137,15 @@ function recentMoves({ tenure: holderState }: DataStoreDraft, at: InstantMs): re
     .filter(({ ageMs }) => ageMs < dayMs);
 }
 
-function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): StorageDecision | null {
+function decide(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: LeaseRecord,
+): StorageDecision | null {
   const { dataStore, local } = draft;
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   const primaryStorage = local.storage?.report;
-  const { lossyLinks } = turn.state;
+  const { lossyLinks } = context.state;
   if (
     !primaryStorage ||
     (primaryStorage.condition === "ok" && !lossyLinks) ||
@@ -141,11 +153,12 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
     lease.phase !== "committed"
   )
     return null;
-  if (inspection.state !== "primary" && !isBlockedByStorage(turn, draft, lease)) return null;
-  const { topology, agents, self, timing } = turn.state;
+  if (inspection.state !== "primary" && !isBlockedByStorage(context, draft, lease)) return null;
+  const { topology, agents, self, timing } = context.state;
   // An older report may be from before a fault that all regions share.
   const hasRecentHeartbeat = (host: HostName) =>
-    host !== self && turn.at - (agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
+    host !== self &&
+    context.at - (agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY) <= 2 * timing.beatMs + 500;
   const voters = votersOn(lease, topology);
   return decideStorage({
     policy: storagePolicyOf(topology),
@@ -157,11 +170,13 @@ function decide(turn: Transition, draft: DataStoreDraft, lease: LeaseRecord): St
     lossyLinks,
     position: inspection.position,
     reports: new Map(
-      [...reportsOf(turn, draft)].filter(([name]) => hasRecentHeartbeat(hostOfCopy(dataStore, name) ?? self)),
+      [...reportsOf(context, draft)].filter(([name]) =>
+        hasRecentHeartbeat(hostOfCopy(dataStore, name) ?? self),
+      ),
     ),
     hasVotes: isVoteQuorum(voters, hasRecentHeartbeat),
-    drained: drainedRegions(turn.state),
-    moveAgesMs: recentMoves(draft, turn.at).map(({ ageMs }) => ageMs),
-    isApproved: approvalFor(turn, draft, lease) !== null,
+    drained: drainedRegions(context.state),
+    moveAgesMs: recentMoves(draft, context.at).map(({ ageMs }) => ageMs),
+    isApproved: approvalFor(context, draft, lease) !== null,
   });
 }

@@ -9,6 +9,19 @@ import { hostOfCopy } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { NextPrimary } from "../model/session.ts";
 import { regionOf } from "../model/topology.ts";
+import { holderStateOf, inspectionOf, runningFencingOp, setWaitReason } from "./accessors.ts";
+import {
+  type DataStoreDraft,
+  giveUpLease,
+  isAlive,
+  isGivingUp,
+  nextId,
+  note,
+  patchHolderState,
+  runOp,
+  type TransitionContext,
+  wakeBy,
+} from "./context.ts";
 import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
 import { awaitsCheckpoint, isPreparing, orderGate } from "./guards.ts";
@@ -20,18 +33,6 @@ import { isRestored, readyRestore, settleRestores } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { PlannedChange } from "./state.ts";
 import { countSwitchover, dueStorageSwitchover, movesToRecord } from "./storage.ts";
-import {
-  type DataStoreDraft,
-  giveUpLease,
-  isAlive,
-  isGivingUp,
-  nextId,
-  note,
-  patchHolderState,
-  runOp,
-  type Transition,
-  wakeBy,
-} from "./turn.ts";
 
 const steps: readonly SagaStep[] = [
   { name: "prepare", undoable: false },
@@ -41,39 +42,42 @@ const steps: readonly SagaStep[] = [
   { name: "stop", undoable: false, pointOfNoReturn: true },
 ];
 
-export function advanceChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { tenure: holderState } = draft;
+export function advanceChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState) || holderState.frozen === "lease") return;
-  if (!holderState.change) return startNextChange(turn, draft, record);
+  if (!holderState.change) return startNextChange(context, draft, record);
 
   if (awaitsCheckpoint(holderState.change))
-    draft.holding = `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
+    setWaitReason(
+      draft,
+      `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`,
+    );
   const next = nextSagaStep(steps, holderState.change.log);
   switch (next.kind) {
     case "run":
-      return runStep(turn, draft, record, next.step);
+      return runStep(context, draft, record, next.step);
     case "undo":
-      return undoStep(turn, draft, record, next.step);
+      return undoStep(context, draft, record, next.step);
     case "wait":
-      return pollStep(turn, draft, record, next.step, next.undoing);
+      return pollStep(context, draft, record, next.step, next.undoing);
     case "finished": {
       if (next.outcome === "succeeded") return;
       const isUndone = next.outcome === "undone";
       const { request: id, inPlace } = holderState.change;
-      const request = turn.state.requests[id];
+      const request = context.state.requests[id];
       if (inPlace === "restart") {
         const kind = isUndone ? "failed" : "unknown";
-        recordRestartOutcome(turn, draft, id, { kind, op: "restart", because: next.because });
+        recordRestartOutcome(context, draft, id, { kind, op: "restart", because: next.because });
       } else if (request)
         writeRequest(
-          turn,
+          context,
           request.record,
           request.revision,
           isUndone ? "failed" : "unknown",
           isUndone ? `${next.because}; nothing was changed` : next.because,
         );
       const what = inPlace ? `the ${inPlace} of ${draft.member}` : "the planned change of primary";
-      note(turn, "warning", draft.dataStore.name, `${what} was cancelled: ${next.because}`);
+      note(context, "warning", draft.dataStore.name, `${what} was cancelled: ${next.because}`);
       patchHolderState(draft, { change: null });
       return;
     }
@@ -82,72 +86,72 @@ export function advanceChange(turn: Transition, draft: DataStoreDraft, record: L
   }
 }
 
-function startNextChange(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  const inspection = draft.local.sight;
+function startNextChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  const inspection = inspectionOf(draft.local);
   if (inspection?.state !== "primary" || draft.write || draft.local.op) return;
   // STORAGE-5: an approval may be meant for this stall.
-  if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(turn, draft, record);
-  for (const seen of Object.values(turn.state.requests)) {
+  if (draft.local.storage?.report.condition !== "stalled") refuseStaleApprovals(context, draft, record);
+  for (const seen of Object.values(context.state.requests)) {
     const { record: request, revision } = seen;
     // A request that this agent has just created cannot be updated before it is in the store.
     if (request.dataStore !== draft.dataStore.name || revision === 0) continue;
     if (request.kind !== "switchover" && request.kind !== "failback") continue;
     if (request.status === "running" && record.handover?.request === request.id)
       // The agent was killed during the change. It undoes nothing, since steps may have taken effect, and starts the change again.
-      return beginChange(turn, draft, { request: request.id, to: record.handover.to });
+      return beginChange(context, draft, { request: request.id, to: record.handover.to });
     if (request.status === "running") {
-      completeInheritedRequest(turn, draft, request, revision, record);
+      completeInheritedRequest(context, draft, request, revision, record);
       continue;
     }
     // This agent's last update of the request must be confirmed first.
     if (request.status !== "pending" || seen.answer) continue;
-    const decision = evaluateSwitchover(turn, draft, record, request);
-    if (decision.kind === "hand-over") return handOver(turn, draft, request, revision, decision);
-    if (decision.kind === "wait" && awaitReadiness(turn, draft, seen, record, decision.because)) continue;
-    writeRequest(turn, request, revision, "refused", decision.because);
+    const decision = evaluateSwitchover(context, draft, record, request);
+    if (decision.kind === "hand-over") return handOver(context, draft, request, revision, decision);
+    if (decision.kind === "wait" && awaitReadiness(context, draft, seen, record, decision.because)) continue;
+    writeRequest(context, request, revision, "refused", decision.because);
   }
-  settleRestores(turn, draft, record);
-  const restore = readyRestore(turn, draft);
+  settleRestores(context, draft, record);
+  const restore = readyRestore(context, draft);
   if (restore !== null)
-    return beginChange(turn, draft, { request: restore, to: record.holder, inPlace: "restore" });
+    return beginChange(context, draft, { request: restore, to: record.holder, inPlace: "restore" });
   if (draft.cutover?.stopEpoch === record.epoch)
-    return beginChange(turn, draft, { request: draft.cutover.id, to: record.holder, inPlace: "cutover" });
-  const restart = advanceRestart(turn, draft, record);
+    return beginChange(context, draft, { request: draft.cutover.id, to: record.holder, inPlace: "cutover" });
+  const restart = advanceRestart(context, draft, record);
   if (restart !== null)
-    return beginChange(turn, draft, { request: restart, to: record.holder, inPlace: "restart" });
+    return beginChange(context, draft, { request: restart, to: record.holder, inPlace: "restart" });
   // The agent was killed during a change that was cancelled since. Edges would hold writes for ever.
-  if (record.handover !== null) return withdrawHandover(turn, draft, record);
-  const due = dueStorageSwitchover(turn, draft, record) ?? dueFailback(turn, draft, record);
+  if (record.handover !== null) return withdrawHandover(context, draft, record);
+  const due = dueStorageSwitchover(context, draft, record) ?? dueFailback(context, draft, record);
   if (due === null) return;
-  const request: RequestRecord = { ...due, id: `${turn.state.boot}-${nextId(turn)}` };
-  const decision = evaluateSwitchover(turn, draft, record, request);
+  const request: RequestRecord = { ...due, id: `${context.state.boot}-${nextId(context)}` };
+  const decision = evaluateSwitchover(context, draft, record, request);
   if (decision.kind !== "hand-over") {
-    draft.holding = decision.because;
+    setWaitReason(draft, decision.because);
     return;
   }
-  if (request.kind === "switchover") countSwitchover(turn, draft, request.why);
-  handOver(turn, draft, request, 0, decision);
+  if (request.kind === "switchover") countSwitchover(context, draft, request.why);
+  handOver(context, draft, request, 0, decision);
 }
 
 function handOver(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: RequestRecord,
   revision: number,
   { to, because }: Extract<SwitchoverDecision, { kind: "hand-over" }>,
 ): void {
-  writeRequest(turn, request, revision, "running", because);
-  note(turn, "info", draft.dataStore.name, `handing over to ${to}: ${because}`);
-  beginChange(turn, draft, { request: request.id, to });
+  writeRequest(context, request, revision, "running", because);
+  note(context, "info", draft.dataStore.name, `handing over to ${to}: ${because}`);
+  beginChange(context, draft, { request: request.id, to });
 }
 
-function withdrawHandover(turn: Transition, draft: DataStoreDraft, record: LeaseRecord): void {
-  writeLease(turn, draft, "announce", { ...record, renewal: record.renewal + 1, handover: null });
+function withdrawHandover(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
+  writeLease(context, draft, "announce", { ...record, renewal: record.renewal + 1, handover: null });
 }
 
 /** Completes a request that another agent started, so that its client does not wait forever. */
 function completeInheritedRequest(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: RequestRecord,
   revision: number,
@@ -155,7 +159,7 @@ function completeInheritedRequest(
 ): void {
   // This agent made the change itself, and completes the request when it declares the incident.
   if (draft.incident?.request === request.id) return;
-  completeRequest(turn, draft, request, revision, record, false);
+  completeRequest(context, draft, request, revision, record, false);
 }
 
 /**
@@ -163,7 +167,7 @@ function completeInheritedRequest(
  * whether the primary has changed, which is enough for a request without a target.
  */
 export function completeRequest(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: RequestRecord,
   revision: number,
@@ -173,7 +177,7 @@ export function completeRequest(
   if (request.kind === "restore") {
     // RESTORE-4: another member may have taken over on the way.
     if (draft.lease && isRestored(draft.lease.record, request.id))
-      writeRequest(turn, request, revision, "succeeded", because);
+      writeRequest(context, request, revision, "succeeded", because);
     return;
   }
   const wanted = wantedRegion(draft, request);
@@ -185,75 +189,75 @@ export function completeRequest(
   const detail = reached
     ? primaryText
     : `${primaryText}, and not ${request.toMember ?? wanted ?? "another"}: ${because}`;
-  writeRequest(turn, request, revision, reached ? "succeeded" : "failed", detail);
+  writeRequest(context, request, revision, reached ? "succeeded" : "failed", detail);
 }
 
 function beginChange(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   change: Pick<PlannedChange, "request" | "to" | "inPlace">,
 ): void {
   patchHolderState(draft, { change: { ...change, log: [] } });
-  wakeBy(draft, turn.at);
+  wakeBy(draft, context.at);
 }
 
-function runStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, step: string): void {
-  const change = draft.tenure?.change;
-  if (!change || draft.local.guard) return;
+function runStep(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord, step: string): void {
+  const change = holderStateOf(draft)?.change;
+  if (!change || runningFencingOp(draft.local)) return;
   // SAGA-2: a step whose outcome is unknown may have taken effect.
   const isFirst = step !== "prepare" && change.log.every((entry) => entry.step !== step);
-  const unavailableReason = isFirst ? whyTargetUnavailable(turn, draft, change) : "";
+  const unavailableReason = isFirst ? whyTargetUnavailable(context, draft, change) : "";
   if (unavailableReason !== "") {
-    logStep(turn, draft, step, "failed", unavailableReason);
-    return wakeBy(draft, turn.at);
+    logStep(context, draft, step, "failed", unavailableReason);
+    return wakeBy(draft, context.at);
   }
-  const { timing } = turn.state;
+  const { timing } = context.state;
   switch (step) {
     case "prepare":
       if (draft.local.op) return;
-      logStep(turn, draft, step, "started");
+      logStep(context, draft, step, "started");
       // A change that resumes after an agent crash is already announced. Edges hold writes, and early logins would prolong
       // that.
       return runOp(
-        turn,
+        context,
         draft,
         { kind: "prepare-stop", ...(record.handover === null && nextPrimaryOf(draft, change)) },
         30_000,
       );
     case "announce":
       if (draft.write) return;
-      logStep(turn, draft, step, "started");
-      return writeLease(turn, draft, "announce", {
+      logStep(context, draft, step, "started");
+      return writeLease(context, draft, "announce", {
         ...record,
-        ...movesToRecord(turn, draft, record),
+        ...movesToRecord(context, draft, record),
         renewal: record.renewal + 1,
         handover: { to: change.to, request: change.request },
       });
     case "hold":
-      logStep(turn, draft, step, "started");
-      return wakeBy(draft, turn.at);
+      logStep(context, draft, step, "started");
+      return wakeBy(draft, context.at);
     case "drain":
       if (draft.local.op) return;
-      logStep(turn, draft, step, "started");
-      return runOp(turn, draft, { kind: "drain" }, timing.drainWithinMs);
+      logStep(context, draft, step, "started");
+      return runOp(context, draft, { kind: "drain" }, timing.drainWithinMs);
     case "stop":
       if (draft.local.op) return;
-      logStep(turn, draft, step, "started");
-      orderGate(turn, draft, "closed");
+      logStep(context, draft, step, "started");
+      orderGate(context, draft, "closed");
       if (change.inPlace === "restart")
         return runOp(
-          turn,
+          context,
           draft,
           { kind: "restart", as: "primary", request: change.request },
           timing.promoteWithinMs,
         );
-      return runOp(turn, draft, { kind: "stop-in-order" }, timing.shutdownStallMs);
+      return runOp(context, draft, { kind: "stop-in-order" }, timing.shutdownStallMs);
   }
 }
 
 /** Returns why the target can no longer take over, or an empty string. Other candidates and clients would wait for it in vain. */
 function whyTargetUnavailable(
-  turn: Transition,
+  context: TransitionContext,
   { dataStore, cutover, local: { sight: inspection } }: DataStoreDraft,
   { to, inPlace, request }: PlannedChange,
 ): string {
@@ -261,7 +265,7 @@ function whyTargetUnavailable(
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   if (inPlace || !inspection?.waitsFor) return "";
   const host = hostOfCopy(dataStore, to);
-  if (host !== undefined && !isAlive(turn, host)) return `the agent of ${host} is silent`;
+  if (host !== undefined && !isAlive(context, host)) return `the agent of ${host} is silent`;
   const streams = inspection.replicas.some(({ member, streaming }) => member === to && streaming);
   return streams ? "" : `${to} does not stream any more`;
 }
@@ -277,100 +281,105 @@ function nextPrimaryOf(
 
 /** Completes the `hold` step, which has no reply, once all edges hold requests or its time is up. */
 function pollStep(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   record: LeaseRecord,
   step: string,
   undoing: boolean,
 ): void {
-  const change = draft.tenure?.change;
+  const change = holderStateOf(draft)?.change;
   if (!change || undoing || step !== "hold") return;
-  const startedAt = change.log.findLast((entry) => entry.step === step)?.at ?? turn.at;
-  const table = turn.state.routing.signed?.table;
+  const startedAt = change.log.findLast((entry) => entry.step === step)?.at ?? context.at;
+  const table = context.state.routing.signed?.table;
   const announced = table?.stores[draft.dataStore.name];
   const areEdgesHolding =
     announced?.changing === true &&
     announced.epoch === record.epoch &&
-    isAppliedByAll(turn, table?.generation ?? 0);
-  const until = startedAt + turn.state.timing.holdWithinMs;
+    isAppliedByAll(context, table?.generation ?? 0);
+  const until = startedAt + context.state.timing.holdWithinMs;
   // An unresponsive edge does not block the change. At worst it fails a request that is not idempotent.
-  if (!areEdgesHolding && turn.at < until) return wakeBy(draft, until);
+  if (!areEdgesHolding && context.at < until) return wakeBy(draft, until);
   logStep(
-    turn,
+    context,
     draft,
     "hold",
     "succeeded",
     areEdgesHolding ? "all edges hold" : "not all edges answered in time",
   );
-  wakeBy(draft, turn.at);
+  wakeBy(draft, context.at);
 }
 
-function undoStep(turn: Transition, draft: DataStoreDraft, record: LeaseRecord, step: string): void {
+function undoStep(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  step: string,
+): void {
   switch (step) {
     case "drain":
-      logStep(turn, draft, step, "undo-started");
-      orderGate(turn, draft, "open");
-      logStep(turn, draft, step, "undo-succeeded");
-      return wakeBy(draft, turn.at);
+      logStep(context, draft, step, "undo-started");
+      orderGate(context, draft, "open");
+      logStep(context, draft, step, "undo-succeeded");
+      return wakeBy(draft, context.at);
     case "announce":
       if (draft.write) return;
-      logStep(turn, draft, step, "undo-started");
-      return withdrawHandover(turn, draft, record);
+      logStep(context, draft, step, "undo-started");
+      return withdrawHandover(context, draft, record);
   }
 }
 
 /** A long checkpoint is awaited in short operations, so that the commit quorum can change in between. */
-export function repeatPreparation(turn: Transition, draft: DataStoreDraft): void {
-  const change = draft.tenure?.change;
+export function repeatPreparation(context: TransitionContext, draft: DataStoreDraft): void {
+  const change = holderStateOf(draft)?.change;
   if (!change || !isPreparing(change)) return;
   patchHolderState(draft, { change: { ...change, log: [] } });
-  logStep(turn, draft, "prepare", "unknown");
-  wakeBy(draft, turn.at);
+  logStep(context, draft, "prepare", "unknown");
+  wakeBy(draft, context.at);
 }
 
 /** Records the reply of an operation or a write as the result of its step. */
 export function handleStepOutcome(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   step: "prepare" | "announce" | "drain" | "stop",
   event: "succeeded" | "failed" | "unknown",
   because: string,
 ): void {
-  const last = draft.tenure?.change?.log.findLast((entry) => entry.step === step);
+  const last = holderStateOf(draft)?.change?.log.findLast((entry) => entry.step === step);
   if (last?.event === "started") {
     // If a session does not finish in time, the change continues. The stop cuts that session, and its client does not know the outcome.
-    logStep(turn, draft, step, step === "drain" && event !== "succeeded" ? "succeeded" : event, because);
-    if (step === "stop" && event === "succeeded") logStepDurations(turn, draft);
+    logStep(context, draft, step, step === "drain" && event !== "succeeded" ? "succeeded" : event, because);
+    if (step === "stop" && event === "succeeded") logStepDurations(context, draft);
   } else if (last?.event === "undo-started")
-    logStep(turn, draft, step, event === "succeeded" ? "undo-succeeded" : "undo-failed", because);
-  wakeBy(draft, turn.at);
+    logStep(context, draft, step, event === "succeeded" ? "undo-succeeded" : "undo-failed", because);
+  wakeBy(draft, context.at);
 }
 
 /** Handles the result of an in-place restart. If the member may have stopped, the agent gives up the lease. */
 export function handlePrimaryRestart(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   request: string,
   outcome: MemberOutcome,
 ): void {
-  if (outcome.kind === "failed") return handleStepOutcome(turn, draft, "stop", "failed", outcome.because);
+  if (outcome.kind === "failed") return handleStepOutcome(context, draft, "stop", "failed", outcome.because);
   if (outcome.kind === "unknown")
     return giveUpLease(draft, `${draft.member} did not come back from its restart: ${outcome.because}`);
-  handleStepOutcome(turn, draft, "stop", "succeeded", "");
+  handleStepOutcome(context, draft, "stop", "succeeded", "");
   patchHolderState(draft, { change: null });
-  recordRestartOutcome(turn, draft, request, outcome);
+  recordRestartOutcome(context, draft, request, outcome);
 }
 
 /** Logs how long each step took, which explains the pause in writes. */
-function logStepDurations(turn: Transition, draft: DataStoreDraft): void {
-  const log = draft.tenure?.change?.log ?? [];
+function logStepDurations(context: TransitionContext, draft: DataStoreDraft): void {
+  const log = holderStateOf(draft)?.change?.log ?? [];
   const durations = log.flatMap(({ step, event, at, because }) => {
     const begun = log.findLast((entry) => entry.step === step && entry.event === "started");
     if (event !== "succeeded" || !begun) return [];
     return [`${step} ${Math.round(at - begun.at)} ms${because && ` (${because})`}`];
   });
   note(
-    turn,
+    context,
     "info",
     draft.dataStore.name,
     `${draft.member} stopped for the handover: ${durations.join(", ")}`,
@@ -378,15 +387,15 @@ function logStepDurations(turn: Transition, draft: DataStoreDraft): void {
 }
 
 function logStep(
-  turn: Transition,
+  context: TransitionContext,
   draft: DataStoreDraft,
   step: string,
   event: SagaEntry["event"],
   because = "",
 ): void {
-  const change = draft.tenure?.change;
+  const change = holderStateOf(draft)?.change;
   if (!change) return;
   patchHolderState(draft, {
-    change: { ...change, log: [...change.log, { step, at: turn.at, event, because }] },
+    change: { ...change, log: [...change.log, { step, at: context.at, event, because }] },
   });
 }

@@ -410,7 +410,7 @@ export class Workers implements Frontend, WorkerOwner {
     worker.kill();
   }
 
-  /** Requests a report (`tell`) or a reload from every worker. */
+  /** Requests a report or a reload from every worker. */
   async #requestAll(kind: "get-report" | "reload", timeoutMs: number): Promise<void> {
     await Promise.all([...this.#running.values()].map((worker) => worker.request(kind, timeoutMs)));
   }

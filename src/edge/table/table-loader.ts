@@ -36,7 +36,7 @@ export interface ThreadOptions {
 
 export type ToThread =
   | { readonly kind: "read"; readonly bytes: Uint8Array }
-  /** Asks for the changed services from index `from` on. */
+  /** Asks for the changed services from index `from` on. The name is fixed: after a package upgrade, a new thread runs newer code. */
   | { readonly kind: "tell"; readonly from: number }
   | { readonly kind: "adopt" };
 

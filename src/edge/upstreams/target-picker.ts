@@ -100,7 +100,7 @@ export class TargetPicker {
     return this.#currentArrangement().ordered;
   }
 
-  /** The healthy targets where a session may stay, each with its upstream (`upstream`). */
+  /** The healthy targets where a session may stay, each with its upstream. */
   get healthy(): Arrangement<Upstream>["keyed"] {
     return this.#currentArrangement().sticky;
   }

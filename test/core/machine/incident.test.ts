@@ -27,8 +27,8 @@ function detectedBy(startedAt: number) {
   const before = { phase: "committed", holder: "pg-west", primary, because: "" };
   const claimed = { ...before, phase: "claimed", epoch: 2, handover: null };
   const given = [{ at: 23_000, wall: 0, state }, draft, before, { record: claimed }] as unknown;
-  const [turn, opened, ...leases] = given as Parameters<typeof openIncident>;
-  openIncident(turn, opened, ...leases);
+  const [context, opened, ...leases] = given as Parameters<typeof openIncident>;
+  openIncident(context, opened, ...leases);
   return opened.incident?.record.chronicle.t1Detected;
 }
 
@@ -41,8 +41,8 @@ test("a new primary does not count as writable while its only standby has confir
       lease: { record: { phase: "committed" } },
       local: { sight: { state: "primary", replicas: [{ member: "pg-east", streaming: true, ...more }] } },
     };
-    const turn = { at: 2000, state: { routing: {} } };
-    advanceIncident(...([turn, draft] as unknown as Parameters<typeof advanceIncident>));
+    const context = { at: 2000, state: { routing: {} } };
+    advanceIncident(...([context, draft] as unknown as Parameters<typeof advanceIncident>));
     return draft.incident.record.chronicle.t5Writable;
   };
   assert.deepEqual([writableWith({}), writableWith({ isMute: true })], [2000, null]);

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
+import type { TransitionContext } from "../../../src/core/machine/context.ts";
 import { reachableReports } from "../../../src/core/machine/restart-reports.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
-import type { Transition } from "../../../src/core/machine/turn.ts";
 import { type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
@@ -27,17 +27,17 @@ test("an unreachable member's last report does not keep a coupled setting high (
         return [region, { record, revision: 5, seenAt, aliveSince: 0 }];
       }),
     );
-    const turn: Transition = {
+    const context: TransitionContext = {
       at,
       wall: 0,
       state: { ...before, agents },
       commands: [],
-      tools: { digest: () => "" },
+      hasher: { digest: () => "" },
     };
     const store = before.dataStores[storeName];
     assert.ok(store);
     const lease = { record: { ...committedLease, holder }, revision: 5, seenAt: at };
-    return minimumSettingsFor("pg-central", reachableReports(turn, { ...store, lease }))?.max_connections;
+    return minimumSettingsFor("pg-central", reachableReports(context, { ...store, lease }))?.max_connections;
   };
   assert.equal(neededAfter(60_000, "north", "pg-west"), 100);
   // An agent that is upgraded, and the primary, whose PostgreSQL runs without its agent.

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, MemberOp } from "../../../src/core/machine/command.ts";
+import type { DataStoreDraft, TransitionContext } from "../../../src/core/machine/context.ts";
 import type { AgentEventBody, MemberOutcome } from "../../../src/core/machine/event.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import { completeRequest } from "../../../src/core/machine/switchover.ts";
-import type { DataStoreDraft, Transition } from "../../../src/core/machine/turn.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
@@ -105,9 +105,9 @@ test("a member that takes over during a restore does not report the restore as d
     const state = initialState({ self: "central", boot: "b", topology: topologyOf(plainShape), at: 1000 });
     const record = { ...committedLease, restored: { at: committedLease.epoch, request } };
     const draft = { ...state.dataStores[storeName], lease: { record, revision: 12, seenAt: 1000 } };
-    const turn = { at: 1000, wall: 0, commands: [] as Command[], state, tools: { digest: () => "" } };
-    completeRequest(turn as Transition, draft as DataStoreDraft, asked, 10, record, true);
-    return turn.commands.flatMap((command) =>
+    const context = { at: 1000, wall: 0, commands: [] as Command[], state, hasher: { digest: () => "" } };
+    completeRequest(context as TransitionContext, draft as DataStoreDraft, asked, 10, record, true);
+    return context.commands.flatMap((command) =>
       command.kind === "write" ? [(command.record as RequestRecord).status] : [],
     );
   };

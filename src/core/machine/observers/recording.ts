@@ -19,10 +19,10 @@
 import { firstVersion, version } from "../../model/version.ts";
 import { canonicalJson } from "../../traffic/canonical.ts";
 import type { Command } from "../command.ts";
+import type { Hasher } from "../context.ts";
 import type { AgentEvent } from "../event.ts";
 import { transition } from "../machine.ts";
 import { type AgentState, initialState } from "../state.ts";
-import type { Tools } from "../turn.ts";
 
 export type StartOptions = Parameters<typeof initialState>[0];
 
@@ -50,8 +50,8 @@ export function stateEntry(state: AgentState): RecordingEntry {
   return { kind: "state", schema: 1, version, state };
 }
 
-export function stepEntry(event: AgentEvent, commands: readonly Command[], tools: Tools): RecordingEntry {
-  return { kind: "step", event, commands: commands.length, digest: commandsDigest(commands, tools) };
+export function stepEntry(event: AgentEvent, commands: readonly Command[], hasher: Hasher): RecordingEntry {
+  return { kind: "step", event, commands: commands.length, digest: commandsDigest(commands, hasher) };
 }
 
 /** Encodes an entry as one line, without the newline. */
@@ -150,7 +150,7 @@ export type Replayed =
   | { readonly kind: "malformed"; readonly because: string };
 
 /** Replays the next entry, and compares the commands of the machine with the recorded ones. */
-export function replayEntry(replay: Replay, entry: RecordingEntry, tools: Tools): Replayed {
+export function replayEntry(replay: Replay, entry: RecordingEntry, hasher: Hasher): Replayed {
   if (entry.kind !== "step") {
     const state = entry.kind === "start" ? initialState(entry.options) : entry.state;
     const { version: writtenBy = firstVersion } = entry;
@@ -158,8 +158,8 @@ export function replayEntry(replay: Replay, entry: RecordingEntry, tools: Tools)
   }
   if (replay.state === null)
     return { kind: "malformed", because: "a recording begins with a start or a state, not with a step" };
-  const { state, commands } = transition(replay.state, entry.event, tools);
-  const digest = commandsDigest(commands, tools);
+  const { state, commands } = transition(replay.state, entry.event, hasher);
+  const digest = commandsDigest(commands, hasher);
   if (digest !== entry.digest)
     return {
       kind: "differs",
@@ -176,8 +176,8 @@ export function replayEntry(replay: Replay, entry: RecordingEntry, tools: Tools)
   };
 }
 
-function commandsDigest(commands: readonly Command[], tools: Tools): string {
-  return commands.length === 0 ? "none" : tools.digest(canonicalJson(commands.map(asRecorded)));
+function commandsDigest(commands: readonly Command[], hasher: Hasher): string {
+  return commands.length === 0 ? "none" : hasher.digest(canonicalJson(commands.map(asRecorded)));
 }
 
 /** Digests use the command names of version 0.1.0, so that its recordings can be replayed. */

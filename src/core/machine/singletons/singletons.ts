@@ -8,9 +8,10 @@
 
 import type { Epoch } from "../../model/id.ts";
 import type { Member } from "../../model/topology.ts";
+import { inspectionOf } from "../accessors.ts";
+import { isGivingUp } from "../context.ts";
 import { isPreparing } from "../guards.ts";
 import type { DataStoreState } from "../state.ts";
-import { isGivingUp } from "../turn.ts";
 
 type Facts = Pick<DataStoreState, "dataStore" | "member" | "lease" | "tenure" | "local">;
 
@@ -21,7 +22,7 @@ export type SingletonOrder =
   | { readonly kind: "stop" };
 
 export function singletonOrder({ lease, tenure: holderState, local }: Facts): SingletonOrder {
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (lease === null) return { kind: "keep" };
   if (!holderState || isGivingUp(holderState) || lease.record.phase !== "committed") return { kind: "stop" };
   // The `prepare` step of a planned change stops the singletons itself, after its checkpoints.
@@ -40,7 +41,7 @@ export interface HookRole {
 
 /** Returns the role to report to hooks, or null if no role is known, as during a failover between two other members. */
 export function hookRole({ dataStore, member, lease, tenure: holderState, local }: Facts): HookRole | null {
-  const inspection = local.sight;
+  const inspection = inspectionOf(local);
   if (lease === null) return null;
   const { phase, holder, epoch } = lease.record;
   const demoted = { role: "demoted", epoch: lease.record.primary?.epoch ?? epoch, primary: null } as const;

@@ -1,22 +1,28 @@
-/** The context of one transition, called `turn`: a mutable draft of the next state, and the commands gathered so far. */
+/** The context of one transition: a mutable draft of the next state, and the commands gathered so far. */
 
 import type { HostName } from "../model/id.ts";
 import { type InstantMs, NEVER, type WallMs } from "../model/time.ts";
+import {
+  giveUpReasonOf,
+  givingUp,
+  heartbeatOf,
+  holderStateOf,
+  setHeartbeat,
+  setHolderState,
+} from "./accessors.ts";
 import type { Command, MemberOp } from "./command.ts";
-import type { AgentState, DataStoreState, HolderState, LocalMemberState } from "./state.ts";
+import type { AgentState, DataStoreState, Draft, HolderState, LocalMemberState } from "./state.ts";
 
-export type Draft<T> = { -readonly [K in keyof T]: T[K] };
-
-export interface Transition {
+export interface TransitionContext {
   readonly at: InstantMs;
   readonly wall: WallMs;
   readonly state: Draft<AgentState>;
   readonly commands: Command[];
-  readonly tools: Tools;
+  readonly hasher: Hasher;
 }
 
-/** Pure functions from libraries, passed in because the core has no dependencies. */
-export interface Tools {
+/** The caller supplies the hash function, because the core imports no libraries. */
+export interface Hasher {
   /** SHA-256 of a text, hexadecimal. */
   readonly digest: (text: string) => string;
 }
@@ -24,8 +30,8 @@ export interface Tools {
 /** The draft of a data store within this transition. */
 export type DataStoreDraft = Draft<DataStoreState>;
 
-export function nextId(turn: Transition): number {
-  return turn.state.nextId++;
+export function nextId(context: TransitionContext): number {
+  return context.state.nextId++;
 }
 
 /**
@@ -45,29 +51,35 @@ export function patchLocal(draft: DataStoreDraft, patch: Partial<LocalMemberStat
 }
 
 export function patchHolderState(draft: DataStoreDraft, patch: Partial<HolderState>): void {
-  if (draft.tenure) draft.tenure = { ...draft.tenure, ...patch };
+  const holderState = holderStateOf(draft);
+  if (holderState) setHolderState(draft, { ...holderState, ...patch });
 }
 
 /** Stops renewing the lease. `relinquish.ts` then kills the member and writes the lease as vacant. */
 export function giveUpLease(draft: DataStoreDraft, reason: string): void {
-  patchHolderState(draft, { over: reason });
+  patchHolderState(draft, givingUp(reason));
 }
 
 export function isGivingUp(holderState: HolderState | null): boolean {
-  return Boolean(holderState?.over);
+  return giveUpReasonOf(holderState) !== "";
 }
 
 /** Makes the next heartbeat due now, because other agents wait for a change in this agent's record. */
-export function requestHeartbeat(turn: Transition): void {
-  turn.state.own = { ...turn.state.own, dirty: true };
+export function requestHeartbeat(context: TransitionContext): void {
+  setHeartbeat(context.state, { ...heartbeatOf(context.state), dirty: true });
 }
 
 /** Starts an operation on the local member. A fencing operation may run alongside one other operation. */
-export function runOp(turn: Transition, draft: DataStoreDraft, op: MemberOp, timeoutMs: number): void {
+export function runOp(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  op: MemberOp,
+  timeoutMs: number,
+): void {
   if (!draft.member) return;
-  const running = { id: nextId(turn), op, startedAt: turn.at };
+  const running = { id: nextId(context), op, startedAt: context.at };
   patchLocal(draft, isFencingOp(op) ? { guard: running } : { op: running });
-  turn.commands.push({ kind: "member", id: running.id, member: draft.member, op, timeoutMs });
+  context.commands.push({ kind: "member", id: running.id, member: draft.member, op, timeoutMs });
 }
 
 export function isFencingOp(op: MemberOp): boolean {
@@ -75,17 +87,17 @@ export function isFencingOp(op: MemberOp): boolean {
 }
 
 export function note(
-  turn: Transition,
+  context: TransitionContext,
   level: "info" | "warning" | "alarm",
   subject: string,
   text: string,
 ): void {
-  turn.commands.push({ kind: "note", level, subject, text });
+  context.commands.push({ kind: "note", level, subject, text });
 }
 
 /** Whether the agent of `host` has sent a heartbeat recently enough to count as alive. */
-export function isAlive(turn: Transition, host: HostName): boolean {
-  if (host === turn.state.self) return true;
-  const agent = turn.state.agents[host];
-  return agent !== undefined && turn.at - agent.seenAt <= turn.state.timing.silentMs;
+export function isAlive(context: TransitionContext, host: HostName): boolean {
+  if (host === context.state.self) return true;
+  const agent = context.state.agents[host];
+  return agent !== undefined && context.at - agent.seenAt <= context.state.timing.silentMs;
 }
