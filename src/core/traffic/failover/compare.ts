@@ -183,9 +183,18 @@ export function isWorseElsewhere(samples: readonly RequestSample[], region: Regi
     const ages = elsewhere.filter(isBad).map(({ ageMs }) => ageMs);
     return toLeave.lastsMs <= Math.max(...ages) - Math.min(...ages);
   };
-  return (
-    isWorseBy(({ outcome }) => outcome === "failed", harmEvidence) || isWorseBy(isLost, toLeave.evidence)
-  );
+  if (isWorseBy(({ outcome }) => outcome === "failed", harmEvidence)) return true;
+  if (isWorseBy(isLost, toLeave.evidence)) return true;
+  // A slow response, as from a region far from the primary, is still better than none.
+  return !here.some(isLost) && isWorseBy(({ tookMs }) => hangsAfterMs < tookMs, toLeave.evidence);
+}
+
+/** Whether the requests that a comparison sends away from `region` fail too, and no less often than those that stay. */
+export function failsAsMuchElsewhere(samples: readonly RequestSample[], region: RegionName): boolean {
+  const here = samples.filter((one) => one.isRandomized && one.region === region);
+  const elsewhere = samples.filter((one) => one.isRandomized && one.region !== region);
+  const lost = count(elsewhere, isLost);
+  return 0 < lost.bad && shareOf(count(here, isLost)) <= shareOf(lost);
 }
 
 /** An edge records a timeout in another region as `rejected`, since the link may be at fault. */

@@ -108,16 +108,15 @@ function firstPercent(facts: RegionFacts): number {
   if (facts.firstRegion !== facts.region) return 100;
   const ended = calmSamplesOf(facts).filter(({ outcome }) => outcome !== "open");
   const compared = ended.filter(({ isRandomized }) => isRandomized);
-  const here = compared.filter(({ region }) => region === facts.region);
   const elsewhere = compared.filter(({ region }) => region !== facts.region);
-  const failedShare = (some: readonly RequestSample[]) =>
-    some.filter(({ outcome }) => outcome === "failed").length / some.length;
   const tested = Math.ceil((100 * elsewhere.length) / compared.length);
+  // With the routes that are not compared, because the move takes them too.
+  const here = ended.filter(({ region }) => region === facts.region);
+  const failedShare = here.filter(({ outcome }) => outcome === "failed").length / here.length;
   const { responses, failed } = totalsIn(facts.traffic, facts.region);
-  const isMild = failedShare(here) < mildBelow && (responses < 100 || failed < mildBelow * responses);
+  const isMild = failedShare < mildBelow && (responses < 100 || failed < mildBelow * responses);
   // Edges send so few only after the other region has failed in an earlier comparison (SUSPECT-3).
-  const isStrained =
-    tested < 25 && failedShare(ended.filter(({ region }) => region === facts.region)) < severeFrom;
+  const isStrained = tested < 25 && failedShare < severeFrom;
   return isMild || isStrained ? Math.min(tested, 35) : 100;
 }
 

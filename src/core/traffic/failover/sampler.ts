@@ -16,7 +16,7 @@ import {
   totalsOverMs,
 } from "../../model/traffic/traffic-failover.ts";
 import { shareOfLimit, type WorkerShare } from "../worker-share.ts";
-import { compareRegion, isWorseElsewhere, samplesKeptMs, toLeave } from "./compare.ts";
+import { compareRegion, failsAsMuchElsewhere, isWorseElsewhere, samplesKeptMs, toLeave } from "./compare.ts";
 import { RecentResponses } from "./recent.ts";
 import { type RequestOrigin, Suspicion, type TriedEnd } from "./suspicion.ts";
 
@@ -219,6 +219,7 @@ export class TrafficSampler {
     for (const [region, suspicion] of this.#regions) {
       if (!suspicion.isActive(now)) continue;
       const samples = this.#samplesAt(now).filter(({ ageMs }) => ageMs < now - suspicion.acceptedAt);
+      suspicion.failsElsewhereToo = failsAsMuchElsewhere(samples, region);
       if (!this.#isInVain(region, samples, now)) continue;
       suspicion.accept(
         now,

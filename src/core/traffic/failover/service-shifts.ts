@@ -81,6 +81,7 @@ export class ServiceShifts {
   measure({ shifts, traffic, databaseCalmMs, others }: ShiftReadings, now: InstantMs): void {
     let split = "";
     for (const { region, number } of shifts) split += `${region}:${number} `;
+    if (split !== this.#split) this.#endTrials(shifts);
     if (split !== this.#split || databaseCalmMs < settleMs) {
       this.#split = split;
       this.#readAt = now + tableWithinMs + totalsOverMs;
@@ -149,6 +150,14 @@ export class ServiceShifts {
   stranded(region: RegionName): Share | null {
     const { returnsFrom } = this.#owned.get(region)?.memory ?? {};
     return returnsFrom === null ? (this.#lastHere.get(region) ?? null) : null;
+  }
+
+  /** After a step of another region's shift, a trial would take the effect of that step for its own. */
+  #endTrials(shifts: readonly Shift[]): void {
+    for (const { region, number } of shifts) {
+      const owned = this.#owned.get(region);
+      if (owned?.number === number) owned.memory = { ...owned.memory, before: null };
+    }
   }
 
   #add(shifts: readonly Shift[], others: readonly ShiftResults[]): void {

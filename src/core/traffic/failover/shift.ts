@@ -108,9 +108,7 @@ export function decideShift(facts: ShiftFacts, known: ShiftMemory): ShiftDecisio
 function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): ShiftDecision {
   const { before, ceiling, usual } = memory;
   if (before === null)
-    return wait(
-      evidence.toStep <= evidenceOfWorse(usual, now.elsewhere) ? { ...memory, usual: now.elsewhere } : memory,
-    );
+    return wait(isWorse(usual, now.elsewhere) ? { ...memory, usual: now.elsewhere } : memory);
   const done = { ...memory, before: null };
   const hasHarmed = isWorse(allOf(now), allOf(before.outcome));
   const because = `the last step did not help: ${describe(allOf(now))}, and before it ${describe(allOf(before.outcome))}`;
@@ -122,7 +120,10 @@ function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): 
   }
   if (isWorse(before.outcome.elsewhere, now.elsewhere) || isWorse(allOf(before.outcome), allOf(now)))
     return wait({ ...done, ceiling: before.percent });
-  if (!hasHarmed && now.elsewhere.bad < enough.failures) return wait(memory);
+  const isDecided = hasHarmed || enough.failures <= now.elsewhere.bad || isWorse(now.elsewhere, now.here);
+  if (!isDecided) return wait(memory);
+  // A step that is undone sets the usual failures, which a few requests cannot show.
+  if (facts.doProbesPass && now.elsewhere.total < stepRequestsMin) return wait(memory);
   if (hasHarmed || !facts.doProbesPass)
     return step(before.percent, because, {
       ...done,
@@ -132,17 +133,28 @@ function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): 
   return relieve(facts, now, memory) ?? wait(done);
 }
 
-/** What the other regions fail at any load. Too high an estimate hides an overload for good, so a few lucky requests cap it. */
+/** What the other regions fail at any load. A few lucky requests cap it. */
 function unrelatedFailures(before: Share, after: Share): Share {
   return before.bad < 5 && shareOf(before) < shareOf(after) ? before : sumShares([before, after]);
+}
+
+/**
+ * The usual share of failures, less two standard errors. Too high an estimate hides an overload for good. Too low a one only causes
+ * another trial, which has more requests to judge by.
+ */
+function usualAtLeast({ usual }: ShiftMemory): number {
+  const standardError = Math.sqrt(usual.bad * (1 - shareOf(usual)));
+  return shareOf({ total: usual.total, bad: Math.max(0, usual.bad - 2 * standardError) });
 }
 
 /** SHIFT-1 */
 function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): ShiftDecision | null {
   const { percent, order } = facts;
-  const { here, elsewhere } = outcome;
+  const { here } = outcome;
+  // If only shifted regions get the traffic, they count once they fail more than this one. No trial can then be measured.
+  const elsewhere = isWorse(othersOf(outcome), here) ? othersOf(outcome) : outcome.elsewhere;
   const total = Math.max(memory.usual.total, elsewhere.total);
-  const usual = { total, bad: total * shareOf(memory.usual) };
+  const usual = { total, bad: total * usualAtLeast(memory) };
   if (percent === 1 || evidenceOfWorse(elsewhere, usual) < evidence.toStep) return null;
   const excess = elsewhere.bad - shareOf(usual) * elsewhere.total;
   const perPoint = requestsPerPoint(outcome, percent);
@@ -157,11 +169,11 @@ function relieve(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory):
   );
   const lower = Math.max(Math.ceil(percent / 4), percent - points);
   const because = `the other regions may be overloaded: ${describe(elsewhere)} there`;
-  return step(lower, because, {
-    ...memory,
-    before: memory.before ?? { percent, outcome },
-    returnsFrom: null,
-  });
+  const learnt =
+    outcome.elsewhere.total === 0
+      ? { before: null, ceiling: percent }
+      : { before: memory.before ?? { percent, outcome } };
+  return step(lower, because, { ...memory, ...learnt, returnsFrom: null });
 }
 
 /** SHIFT-2 */
@@ -174,7 +186,7 @@ function raise(facts: ShiftFacts, outcome: ShiftOutcome, memory: ShiftMemory): S
   if (
     facts.probes === null &&
     2 <= elsewhere.bad &&
-    shareOf(memory.usual) + Math.max(0.01, shareOf(here) / 20) < shareOf(elsewhere)
+    usualAtLeast(memory) + Math.max(0.01, shareOf(here) / 20) < shareOf(elsewhere)
   )
     return null;
   const gain = Math.max(0, shareOf(here) - shareOf(elsewhere)) * requestsPerPoint(outcome, percent);

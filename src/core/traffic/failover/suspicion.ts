@@ -6,6 +6,7 @@
  * - SUSPECT-2. Only routes and clients that had a bad response are compared, so that a crawler sends no other user elsewhere.
  * - SUSPECT-3. What is no better elsewhere becomes the usual state. Errors are then compared again after a pause, or when they increase.
  *   Each comparison in vain sends fewer requests elsewhere than the last, which also finds a region that can take only a few.
+ *   A comparison is also in vain if the suspicion lapses while the other region fails as much.
  * - SUSPECT-4. Every window and pause is both a time and a number of responses, so a quiet service needs no more failures than a busy one.
  */
 
@@ -36,6 +37,8 @@ const increaseEvidence = 11;
 const slowAtFirst: SlowLimit = { ms: 5000, usualShare: 0, overdueShare: 0 };
 const lasts = { ms: 10_000 as SpanMs, responses: 30 };
 const pause = { ms: 60_000 as SpanMs, responses: 300 };
+/** Comparisons in vain are forgotten this long after the fault last showed. */
+const remembered = { ms: 5 * pause.ms, responses: 30 * pause.responses };
 /** The share of the compared requests that goes elsewhere, by the number of comparisons in vain. */
 const divertedShares = [1 / 2, 1 / 8, 1 / 32];
 /** Failures up to this share become usual, as a mean over this many responses. */
@@ -75,8 +78,7 @@ export class Suspicion {
   #slow = slowAtFirst;
   #learntAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** SUSPECT-3: the failures that were no fewer elsewhere, the pause after that, and for how long that is remembered. */
-  #accepted: { readonly failures: Share; readonly until: Deadline; readonly knownUntil: Deadline } | null =
-    null;
+  #accepted: { readonly failures: Share; readonly until: Deadline; knownUntil: Deadline } | null = null;
   #inVain = 0;
   /** A count of responses. */
   #suspendedUntil = 0;
@@ -88,6 +90,8 @@ export class Suspicion {
   acceptedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When the current comparison began. */
   since: InstantMs = Number.NEGATIVE_INFINITY;
+  /** SUSPECT-3. Whether the other region failed at least as much at the last review of the current comparison. */
+  failsElsewhereToo = false;
 
   isActive(now: InstantMs): boolean {
     return this.#isBefore(this.#until, now);
@@ -119,6 +123,7 @@ export class Suspicion {
     else if (!wasOverdue) this.#last.add(isSlow ? "slow" : "ok");
     // What happens during a suspicion does not become usual.
     if (this.isActive(now)) return;
+    if (this.failsElsewhereToo) this.accept(now, true);
     if (!isFailed && !isUnserved) this.#usual.add(tookMs);
     if (this.#last.count % lastResponsesMax === 0) this.#learnFailures();
   }
@@ -164,6 +169,7 @@ export class Suspicion {
       this.#inVain = 0;
       this.since = now;
     }
+    if (this.#accepted) this.#accepted.knownUntil = this.#after(remembered, now);
     if (this.#accepted && this.#isBefore(this.#accepted.until, now)) return;
     if (!this.isActive(now)) this.since = now;
     this.#until = until;
@@ -183,11 +189,11 @@ export class Suspicion {
     this.#accepted = {
       failures: { total: responses, bad: failed },
       until: this.#after(pause, now),
-      knownUntil: this.#after({ ms: 5 * pause.ms, responses: 30 * pause.responses }, now),
+      knownUntil: this.#after(remembered, now),
     };
     this.acceptedAt = now;
     if (failedElsewhere) this.#inVain++;
-    this.#until = passed;
+    this.#end();
     if (this.hasSlowed(now)) this.relearn(now);
   }
 
@@ -195,18 +201,24 @@ export class Suspicion {
   suspend(): void {
     if (0 < this.#last.over(lastResponsesMax).failed)
       this.#suspendedUntil = this.#last.count + lastResponsesMax;
-    this.#until = passed;
+    this.#end();
   }
 
   /** Ends the suspicion, and takes the latency from now on as usual. */
   relearn(now: InstantMs): void {
-    this.#until = this.#slowUntil = passed;
+    this.#end();
+    this.#slowUntil = passed;
     this.#usual.forget();
     this.recent.forgetSlow();
     this.#last.forgetSlow();
     // Nothing is slow until the new latency is known, or there were too few requests to learn it.
     this.#slow = { ...slowAtFirst, ms: Number.POSITIVE_INFINITY };
     this.#learntAt = now + lasts.ms;
+  }
+
+  #end(): void {
+    this.#until = passed;
+    this.failsElsewhereToo = false;
   }
 
   /** The window with the most responses is last. */

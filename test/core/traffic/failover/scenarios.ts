@@ -199,6 +199,14 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     latency: (one, usualMs) => usualMs + (isSick(one) ? 20 * 70 : 0),
     check: stays(),
   },
+  "a comparison with a region that is far slower ends early": {
+    seconds: 30,
+    latency: (one, usualMs) => usualMs + (isSick(one) ? 200 : 0) + (one.region === "west" ? 0 : 20 * 70),
+    check(outcome) {
+      stays()(outcome);
+      assert.ok(Math.max(...elsewhere(outcome).map(({ t }) => t)) < 10);
+    },
+  },
   "a small region gets only what it can serve, and the rest once it has grown": {
     seconds: 420,
     status(one, random) {
