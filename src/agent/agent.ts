@@ -156,6 +156,7 @@ export function startAgent(options: AgentOptions): Agent {
     topology,
     at: parts.clock.now(),
     alignsRenewals: true,
+    stampsUptime: true,
     ...(options.delays && { delays: options.delays }),
   };
   options.onStart?.(start);

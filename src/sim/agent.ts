@@ -135,7 +135,7 @@ export class Agent {
     this.state = initialState({
       self: this.region,
       boot,
-      ...(!this.#isFirstVersion && { speaks: ownVersionInfo }),
+      ...(!this.#isFirstVersion && { speaks: ownVersionInfo, stampsUptime: true }),
       topology: this.#topologyIn(this.boots),
       at,
       delays: { hours, longestMs, ranMs: 0 },

@@ -46,3 +46,9 @@ test("FIT-2: where an agent was late a moment ago, it costs the time of a longer
   const fitted = withoutWritesMs("fitted", [...busy, loss]);
   assert.ok(2200 < fitted, `${fitted} ms`);
 });
+
+test("LEASE-10: a last renewal that arrives late does not restart the lease", () => {
+  const deaf = [1, 2].map((a) => fault("store-deaf", loss.at - millis(400), { a, lasts: millis(1700) }));
+  const fitted = withoutWritesMs("fitted", [...deaf, loss]);
+  assert.ok(fitted < 2300, `${fitted} ms`);
+});

@@ -33,11 +33,13 @@ function recordingOf(seed: number, rotateEvery: number): string[] {
   const { onTransition } = world;
   world.onTransition = (agent, before, event, after, commands) => {
     if (agent.region === "west") {
-      const { self, boot, speaks, topology } = before;
+      const { self, boot, speaks, topology, stampsUptime = false } = before;
       if (before.startedAt !== startedAt) {
         startedAt = before.startedAt;
         lines.push(
-          encodeEntry(startEntry({ self, boot, ...(speaks && { speaks }), topology, at: startedAt })),
+          encodeEntry(
+            startEntry({ self, boot, ...(speaks && { speaks }), topology, at: startedAt, stampsUptime }),
+          ),
         );
       } else if (since >= rotateEvery) {
         lines.push(encodeEntry(stateEntry(before)));

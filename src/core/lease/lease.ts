@@ -14,7 +14,7 @@
  *     its own and the one before, until its guards have no deadline from before its start.
  * LEASE-9. A fitted lease may change its length with each write, while writes go on. A write names at least what was left of the last one
  *     that stands, so no guard has a deadline beyond it.
- * LEASE-10. Where regions have several hosts, a stamp includes its writer's uptime. Two writes of one process then show how long after the
+ * LEASE-10. A stamp includes its writer's uptime. Two writes of one process then show how long after the
  *     first the second was sent. An observer counts from no later than that long after it received the first, so a last renewal that etcd
  *     delivers late does not delay the failover. The first was received after it was sent, so the holder still starts to count earlier.
  *

@@ -39,8 +39,8 @@ export function writeLease(
   const loneVoter = loneVoterOf(draft.dataStore, unstamped);
   const voters = loneVoter === null ? votersFor(context, draft) : [loneVoter];
   const leaseMs = leaseDurationFor(context, draft, unstamped.phase);
-  const { boot, topology, startedAt } = context.state;
-  const stamp = stampOf(boot, id, listsHosts(topology) ? context.at - startedAt : null);
+  const { boot, topology, startedAt, stampsUptime = listsHosts(topology) } = context.state;
+  const stamp = stampOf(boot, id, stampsUptime ? context.at - startedAt : null);
   const record: LeaseRecord = { ...unstamped, voters, leaseMs, stamp };
   const superseded = draft.write?.record;
   draft.write = { id, sentAt: context.at, record, purpose };

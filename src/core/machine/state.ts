@@ -68,6 +68,8 @@ export interface AgentState {
   readonly delays?: Delays;
   /** Absent in recordings of versions that renewed each lease on its own schedule. */
   readonly alignsRenewals?: boolean;
+  /** Absent in recordings of versions that applied LEASE-10 only where regions list hosts. */
+  readonly stampsUptime?: boolean;
   readonly startedAt: InstantMs;
   readonly nextId: number;
   /** When the agent must wake the machine next. */
@@ -384,6 +386,7 @@ export function initialState(options: {
   /** Delays measured before this start. */
   readonly delays?: StoredDelays;
   readonly alignsRenewals?: boolean;
+  readonly stampsUptime?: boolean;
 }): AgentState {
   const { self, boot, speaks: versionInfo, topology, at } = options;
   const dataStores: Record<StoreName, DataStoreState> = {};
@@ -431,6 +434,7 @@ export function initialState(options: {
     timing: timing(topology.profile, options.storeTimeoutMs),
     ...(topology.profile.name === "fitted" && { delays: delaysFrom(options.delays, at) }),
     ...(options.alignsRenewals && { alignsRenewals: true }),
+    ...(options.stampsUptime && { stampsUptime: true }),
     startedAt: at,
     nextId: 1,
     wakeAt: at,
