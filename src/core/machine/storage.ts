@@ -38,6 +38,9 @@ const blockingMs: SpanMs = 200;
 export function watchStorage(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const holderState = holderStateOf(draft);
   if (!holderState || isGivingUp(holderState)) return;
+  const isStalled = draft.local.storage?.report.condition === "stalled";
+  // A switchover in progress must not be reported as prevented by its own hold-down.
+  if (holderState.change && !isStalled) return;
   const decision = decide(context, draft, record);
   const code = decision?.kind === "hold" ? decision.code : decision?.kind;
   const isNew = code !== holderState.storageDecision;
@@ -49,7 +52,6 @@ export function watchStorage(context: TransitionContext, draft: DataStoreDraft, 
   if (decision?.kind !== "hold") return;
   const { because } = decision;
   setWaitReason(draft, because);
-  const isStalled = draft.local.storage?.report.condition === "stalled";
   if (isStalled && code === "mode" && context.state.topology.mode === "approve")
     draft.asked = { because, ask: { kind: "approval", awaits: [] } };
   if (isNew) note(context, isStalled ? "alarm" : "warning", draft.dataStore.name, because);
