@@ -1,10 +1,11 @@
 /**
  * `npm run bench -- distance`: response times and the write gap with 70, 80 and 140 ms between three regions, around the loss of the primary's.
  *
- *     npm run bench -- distance [--django PYTHON | --gitea BINARY] [--age 10|60] [--seconds 30] [--json FILE]
+ *     npm run bench -- distance [--django PYTHON | --gitea BINARY] [--age 10|60] [--etcd-leader REGION] [--seconds 30] [--json FILE]
  *
  * Needs root and etcd. One logged-in user per region visits the application, as in `bench -- applications`. Without an application, only
  * the SQL write gap is measured. With `--age`, agents start as if they had run for so many minutes with no delay above 30 ms.
+ * By default etcd's leader is lost with the primary, in eu-west, which is the slower case.
  *
  * Exits 1 if an acknowledged write is lost or duplicated, a p90 is more than 1.5 round trips above that of the primary's region, or a
  * request fails that is not a POST from within half a second after the loss or earlier.
@@ -20,6 +21,7 @@ import { type Demo, startDemo } from "../src/lab/demo.ts";
 import { dataStoreName, regionNames } from "../src/lab/layout.ts";
 import { dropPackets } from "../src/lab/net/filter.ts";
 import { prepareEnvironment } from "../src/lab/own-environment.ts";
+import { moveEtcdLeader } from "../src/lab/scenarios/etcd-leader.ts";
 import { startApplication, withPlainService } from "./applications-parts/distant.ts";
 import { checkWrites } from "./applications-parts/judge.ts";
 import { RequestFailed, type User } from "./applications-parts/user.ts";
@@ -32,6 +34,7 @@ const values = benchFlags(import.meta.url, {
   django: { type: "string" },
   gitea: { type: "string" },
   age: { type: "string" },
+  "etcd-leader": { type: "string", default: regionNames[0] },
   seconds: { type: "string", default: "30" },
   json: { type: "string" },
 });
@@ -121,6 +124,7 @@ async function measure(): Promise<boolean> {
   const setup = await connect(url);
   await setup.query("create table ticks (id int)");
   await setup.end();
+  await moveEtcdLeader(demo.world.layout, values["etcd-leader"]);
   demo.setRoundTrips(roundTripsMs);
   await pause(15_000);
 

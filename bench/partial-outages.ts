@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- partial-outages`: what users notice of ten partial outages, and that ten busy minutes move nothing.
  *
- *     npm run bench -- partial-outages --set post-mortems|cut-link|calm [--cases NAME,NAME] [--json FILE]
+ *     npm run bench -- partial-outages --set post-mortems|cut-link|packet-loss|calm [--cases NAME,NAME] [--json FILE]
  *
  * Needs Linux, root, and what `holdfast test lab` needs. Traffic and storage failover have their defaults. Users send requests that read and write
  * the database, and SQL clients write through each edge. A request is bad if it fails or takes a second, and a second counts as impact if
@@ -16,7 +16,15 @@ import { groupBy } from "../src/core/model/primitives/group-by.ts";
 import type { StatusView } from "../src/core/model/status.ts";
 import { untilRedundant } from "../src/lab/drill.ts";
 import { regionNames } from "../src/lab/layout.ts";
-import { type Case, calm, cutLink, faultyRegion, postMortems, runSql } from "./partial-parts/cases.ts";
+import {
+  type Case,
+  calm,
+  cutLink,
+  faultyRegion,
+  packetLoss,
+  postMortems,
+  runSql,
+} from "./partial-parts/cases.ts";
 import { type Sent, Site } from "./partial-parts/site.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { primaryRegionOf, startBenchLab } from "./parts/lab.ts";
@@ -32,8 +40,9 @@ const sets = new Map([
   ["calm", calm],
   ["post-mortems", postMortems],
   ["cut-link", cutLink],
+  ["packet-loss", packetLoss],
 ]);
-const all = sets.get(values.set) ?? refuse("--set takes post-mortems, cut-link or calm");
+const all = sets.get(values.set) ?? refuse("--set takes post-mortems, cut-link, packet-loss or calm");
 const known = all.flatMap(({ cases }) => cases.map(({ name }) => name));
 const chosen = values.cases?.split(",") ?? known;
 if (!chosen.every((name) => known.includes(name))) refuse(`--cases takes: ${known.join(", ")}`);

@@ -138,6 +138,10 @@ export const postMortems: readonly Round[] = [
     ],
   },
   alone("ebs-2011", 25, freeze),
+];
+
+/** This post-mortem needs a deployment of its own, because the failover of `ebs-2011` starts a hold-down that also covers lossy links. */
+export const packetLoss: readonly Round[] = [
   alone("google-2019", 40, async ({ lab, forMs }) => {
     cut(lab.network, { kind: "loss", region: primaryRegionOf(lab).name, percent: 30 }, forMs);
     await pause(forMs);
