@@ -3,8 +3,8 @@ import type { RoutingTable, Site } from "../../core/model/routing.ts";
 import { isSameJson } from "../../core/traffic/canonical.ts";
 import {
   choosePaths,
+  costsByRegion,
   directPaths,
-  linkCostMs,
   type PathsView,
   type PeerLink,
   probeEveryMs,
@@ -35,12 +35,7 @@ export class LinkMonitor {
 
   /** The regions that this edge reaches directly, each with the cost of its best link in milliseconds. */
   get reaches(): PeerLink["reaches"] {
-    const reaches: Record<string, number> = {};
-    for (const { region, health } of this.#probes) {
-      const costMs = linkCostMs(health);
-      if (costMs !== null) reaches[region] = Math.min(costMs, reaches[region] ?? costMs);
-    }
-    return reaches;
+    return costsByRegion(this.#probes);
   }
 
   follow(table: RoutingTable): void {

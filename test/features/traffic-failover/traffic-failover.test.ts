@@ -352,6 +352,20 @@ test("a region that is cut off from the primary is evacuated until it reaches it
   assert.deepEqual(world.drains(), ["central 95"]);
 });
 
+test("traffic returns to a region that reaches the primary only by a second path", async () => {
+  await using world = await deployment("dataStores: [db]");
+  await world.run(1);
+  const report = { ...failingIn("central", "north"), samples: [], detoured: ["db"] };
+  world.faults.traffic.set("central", { ...report, unreached: ["db"] });
+  world.faults.dependency = ["central"];
+  await world.run(26);
+  await world.run(3, 600_000);
+  assert.deepEqual(world.drains(), ["central 100"]);
+  world.faults.traffic.set("central", report);
+  await world.run(3);
+  assert.deepEqual(world.drains(), ["central 95"]);
+});
+
 test("an automatic evacuation takes the region out of DNS and HAProxy, and the return puts it back", async () => {
   await using world = await deployment();
   const plan = {

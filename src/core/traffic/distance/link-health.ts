@@ -81,6 +81,16 @@ export interface PeerLink extends PeerEdge {
   readonly reaches: Readonly<Record<RegionName, SpanMs>>;
 }
 
+/** The `linkCostMs` of the best link to each region. */
+export function costsByRegion(links: readonly Pick<PeerLink, "region" | "health">[]): PeerLink["reaches"] {
+  const reaches: Record<string, number> = {};
+  for (const { region, health } of links) {
+    const costMs = linkCostMs(health);
+    if (costMs !== null) reaches[region] = Math.min(costMs, reaches[region] ?? costMs);
+  }
+  return reaches;
+}
+
 export interface PathsView {
   /** Regions whose edges are all overdue. */
   readonly silent: readonly RegionName[];

@@ -6,6 +6,7 @@ import {
   afterProbe,
   afterResponse,
   choosePaths,
+  costsByRegion,
   directPaths,
   type LinkHealth,
   linkCostMs,
@@ -89,4 +90,9 @@ test("a second path stays within the sovereignty of data stores, services and re
     via(8001, { services: [{ ...orders, traffic: { sovereignty: { limits, others: "allow" } } }] }),
     ["central"],
   );
+});
+
+test("the best edge of a region sets the cost of reaching it", () => {
+  const links = [good, { ...good, penalty: 1 }, silentFor(10)].map((health) => ({ region: "west", health }));
+  for (const order of [links, links.toReversed()]) assert.deepEqual(costsByRegion(order), { west: 70 });
 });

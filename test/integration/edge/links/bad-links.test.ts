@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { describe, test } from "node:test";
 import { issueLeaf, makeAuthority } from "../../../../src/adapters/system/certificate-authority.ts";
+import { rulesOf } from "../../../../src/core/model/traffic/traffic-failover.ts";
 import type { PathsView } from "../../../../src/core/traffic/distance/link-health.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
@@ -189,6 +190,32 @@ describe("bad links", { concurrency: true }, () => {
     toService.isCut = toWest.isCut = toEast.isCut = false;
     assert.equal((await posted).status, 200);
     assert.doesNotMatch(toService.discarded, /POST/);
+  });
+
+  test("a failing region is not compared with a silent one", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { central, toService, toWest, toEast, tableWith } = await startRegions(stack, 1);
+    const local = stack.use(
+      await startOrigin(({ url }, response) => response.writeHead(url === "/bad" ? 500 : 200).end()),
+    );
+    const orders = service([target("central", local.port), target("west", toService.port)], {
+      rules: { ...rules, tryTimeoutMs: 2000 },
+      traffic: { failover: rulesOf({}) },
+    });
+    const { generation, sites = [] } = tableWith({ west: toWest.port, east: toEast.port });
+    await central.apply(signed(table(generation, { sites, services: { orders } })));
+    toWest.isCut = toService.isCut = true;
+    await until(async () => (await pathsOf(central)).silent.includes("west"), "west is silent");
+    for (let n = 0; n < 80; n++) {
+      await (
+        await fetch(`${central.http}${n % 2 ? "/bad" : "/good"}`, {
+          method: "POST",
+          signal: AbortSignal.timeout(10_000),
+        })
+      ).text();
+      assert.doesNotMatch(toService.discarded, /POST/);
+    }
+    await until(async () => toService.discarded !== "", "the edge has probed west instead");
   });
 
   test("an isolated edge holds a POST and refuses connections, until its links return", async () => {
