@@ -1,5 +1,5 @@
 /**
- * Measures the links between regions: each agent sends a small datagram to every other one twice a second, to the port of its API.
+ * Measures the links between regions: each agent sends a small datagram to every other one at least twice a second, to the port of its API.
  *
  * Each datagram contains what its sender hears from the others, so every agent knows the whole matrix, even without the control store.
  * The distances decide where requests are served, and lasting loss can start a switchover. No lease depends on either.
@@ -12,7 +12,7 @@ import type { LinkView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import {
-  beaconEveryMs,
+  beaconPauseMs,
   distanceOf,
   judgeLinks,
   type LinkMeasurements,
@@ -83,7 +83,7 @@ export class Beacons {
     socket.on("error", (error) => complain(error.message));
     socket.on("message", (bytes) => this.#hear(bytes));
     const sendSoon = () => {
-      this.#stopSending = this.#options.clock.after(beaconEveryMs, () => {
+      this.#stopSending = this.#options.clock.after(beaconPauseMs(this.view()), () => {
         sendSoon();
         void this.#send();
       });

@@ -61,6 +61,12 @@ export const beaconEveryMs: SpanMs = 500;
 /** Ten seconds of them: a cut link has lost a fifth of its beacons after two and a half. */
 const window = 20;
 
+/** The pause before the next beacon. It is shorter while a link loses some, because two a second need up to a minute to tell 15 % from 5 %. */
+export function beaconPauseMs(links: readonly LinkMeasurement[]): SpanMs {
+  const isLossy = links.some(({ lostPercent }) => 0 < lostPercent && lostPercent < 100);
+  return isLossy ? beaconEveryMs / 4 : beaconEveryMs;
+}
+
 export interface Beacon {
   readonly boot: string;
   readonly number: number;

@@ -1,7 +1,7 @@
 /**
  * Finds out from the beacons whether all links of one host lose packets, while links between other regions do not.
  *
- * Ten seconds of beacons measure loss only roughly, so the excess over the limit is summed until it is significant (CUSUM).
+ * Twenty beacons measure loss only roughly, so the excess over the limit is summed until it is significant (CUSUM).
  */
 import { regionOfHost } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
@@ -10,9 +10,9 @@ import type { Topology } from "../model/topology.ts";
 
 /** At 5 % most commits are unaffected; at 15 % they take seconds. */
 const limitPercent = 10;
-/** In percent times seconds: 15 % of loss reach it in about 20 s. */
-const significantExcess = 70;
-/** One interruption shows as loss for its own length and ten more seconds. After five, the other agents' reports expire. */
+/** In percent times seconds: 15 % of loss reach it in about 12 s. */
+const significantExcess = 35;
+/** One interruption shows as loss for its own length and up to ten more seconds. After five, the other agents' reports expire. */
 const secondsMin = 16;
 /** For one direction of one link, which is measured more roughly. A second adds at most `limitPercent`, so 15 % take about a minute. */
 const significantOneWayExcess = 200;
@@ -58,7 +58,9 @@ export function observeLoss(
   const oneWayExcess = Math.min(
     ...peers.map((peer) => Math.max(addOneWay(self, peer), addOneWay(peer, self))),
   );
-  if (losses.includes(0)) return Object.keys(oneWay).length === 0 ? noLoss : { ...noLoss, oneWay };
+  // A lossy link sometimes delivers twenty beacons in a row, so one such second only halves the evidence.
+  if (losses.includes(0))
+    return { seconds: Math.floor(before.seconds / 2), excess: before.excess / 2, oneWay, verdict: null };
   // One terrible link must not make up for a nearly good one.
   const mean = losses.reduce((sum, loss) => sum + loss, 0) / losses.length;
   const percent = Math.min(mean, 2 * Math.min(...losses));

@@ -1,6 +1,8 @@
 /** Which packet loss counts against a host. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { chanceFrom } from "../../../src/core/model/primitives/random.ts";
+import { beaconPauseMs, measureLink, recordBeacon } from "../../../src/core/observe/links.ts";
 import { noLoss, observeLoss } from "../../../src/core/observe/lossy-links.ts";
 import { topology } from "../traffic/tables.ts";
 
@@ -42,4 +44,29 @@ test("only lasting loss on all of its links, and on no others, counts against a 
     "a firewall": (link) => (link.startsWith("west") ? 100 : 0),
   };
   for (const [name, lossOf] of Object.entries(harmless)) assert.equal(verdictAt(lossOf), null, name);
+});
+
+/** What the beacons measure if each link of west loses `share` of them at random. */
+function randomLoss(seed: number, share: number): Parameters<typeof verdictAt>[0] {
+  const chance = chanceFrom(seed, "loss");
+  const beacon = { boot: "", number: 0, at: 0, roundTripMs: null };
+  const names = ["west central", "west east", "central west", "east west"];
+  const traces = new Map(names.map((name) => [name, recordBeacon(null, beacon)]));
+  return (link, second) => {
+    while (beacon.at < second * 1000) {
+      beacon.at += beaconPauseMs([...traces.values()].map((trace) => measureLink(trace, beacon.at)));
+      beacon.number++;
+      for (const [name, trace] of traces)
+        if (share <= chance()) traces.set(name, recordBeacon(trace, beacon));
+    }
+    const trace = traces.get(link);
+    return trace ? measureLink(trace, beacon.at).lostPercent : 0;
+  };
+}
+
+test("random loss of 15 % is usually found within 25 s, and 5 % is tolerated", () => {
+  const verdicts = (length: number, share: number) =>
+    Array.from({ length }, (_, seed) => verdictAt(randomLoss(seed, share)) ?? []).flat();
+  assert.ok(90 <= verdicts(100, 0.15).filter((second) => second <= 25).length);
+  assert.deepEqual(verdicts(5, 0.05), []);
 });
