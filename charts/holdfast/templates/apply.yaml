@@ -51,8 +51,9 @@ spec:
               for file in trust__*; do [ ! -e "$file" ] || cp "$file" "/etc/holdfast/secrets/trust/${file#trust__}"; done
               cp {{ if .Values.tokenSecret }}admin-token{{ else }}token{{ end }} /etc/holdfast/secrets/token
               cp next.yaml /etc/holdfast/holdfast.yaml
-              if holdfast apply /etc/holdfast/holdfast.yaml --dry-run 2>&1 | grep -q 'postgres\.allow'; then
-                echo "This topology adds a command or library. The pods apply it once every region with a database has mounted it."
+              refusals=$(holdfast apply /etc/holdfast/holdfast.yaml --dry-run --json 2> /dev/null | sed -n '/^  "refused": \[$/,/^  ]/ { /^    /p }')
+              if ! printf '%s\n' "$refusals" | grep -qv 'postgres\.allow'; then
+                echo "This topology adds a command or library. The pods apply it once every region with a database has mounted it: check their logs."
                 exit
               fi
               isRollingOut() { holdfast status --json | grep -q '"onItsWay"'; }

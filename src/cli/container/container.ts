@@ -187,7 +187,7 @@ async function followMounts(container: Container, topology: Topology, signal: Ab
       copySecrets(container, topology);
       const running = readStoredTopology(stateDir);
       if (running === null || process.env.HOLDFAST_APPLY_TOPOLOGY !== "true") continue;
-      const text = pendingTopology(from, configDir, running.text);
+      const text = pendingTopology(from, configDir, running.text, log);
       if (text === null || performance.now() < retryAt) continue;
       retryAt = performance.now() + applyEveryMs;
       await applyMounted(handoverOf(container, "own-agent"), configDir, text, signal);

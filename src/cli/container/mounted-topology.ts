@@ -31,20 +31,30 @@ const historyMax = 100;
 
 /** The mount needs a rollout unless the result has settled it. Without a history, it may be older than the running topology. */
 export function observeMount(before: MountHistory | null, mounted: string, running: string): MountHistory {
-  if (!before) return { settled: mounted, ran: [running] };
+  if (!before || mounted === running) return { settled: mounted, ran: [running] };
   const ran = before.ran.at(-1) === running ? before.ran : [...before.ran, running].slice(-historyMax);
   return mounted !== before.settled && ran.includes(mounted)
-    ? { settled: mounted, ran: ran.slice(mounted === running ? -1 : ran.indexOf(mounted) + 1) }
+    ? { settled: mounted, ran: ran.slice(ran.indexOf(mounted) + 1) }
     : { settled: before.settled, ran };
 }
 
 const historyFile = (configDir: string) => join(configDir, "mounted-topology.json");
 
 /** Returns the mounted text if it needs a rollout. */
-export function pendingTopology(from: string, configDir: string, runningText: string): string | null {
+export function pendingTopology(
+  from: string,
+  configDir: string,
+  runningText: string,
+  log: Handover["log"],
+): string | null {
   const text = readTextFile(filesIn(from).topology);
   const stored = readTextIfAny(historyFile(configDir)) ?? "";
-  const history = observeMount(jsonIfAny(stored) as MountHistory | null, digest(text), digest(runningText));
+  const before = jsonIfAny(stored) as MountHistory | null;
+  const history = observeMount(before, digest(text), digest(runningText));
+  if (history.settled !== before?.settled && text !== runningText)
+    log(
+      `the mounted topology may be older than the running one, so it needs "holdfast config apply ${filesIn(from).topology}"`,
+    );
   if (JSON.stringify(history) !== stored) replaceFile(historyFile(configDir), JSON.stringify(history));
   return history.settled === digest(text) ? null : text;
 }

@@ -10,6 +10,7 @@ import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
 import { packageDirectory } from "../../host/program-file.ts";
+import { hasPasswordsKey } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
 import { makeEtcdAuthority } from "../setup/etcd-certificates.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
@@ -77,7 +78,7 @@ export async function generate(directory: string, options: GenerateOptions): Pro
   const isNew = !existsSync(files.token);
   if (isNew && !kit && (options.only || names.some((name) => existsSync(valuesFile(name)))))
     return reportError(
-      `${files.token} is missing, and running hosts would refuse new secrets: copy /etc/holdfast/secrets from a host or pod with a database to ${files.secrets}`,
+      `${files.token} is missing, and running hosts would refuse new secrets: copy the files in /etc/holdfast/secrets/ from a host or pod with a database to ${files.secrets}`,
       exit.refused,
     );
   const runsEtcd = isNew
@@ -97,6 +98,12 @@ export async function generate(directory: string, options: GenerateOptions): Pro
     return reportError(
       problems.map((one) => `${files.topology}:${lineOf(one.value)}: ${one.text}`).join("\n"),
       exit.invalid,
+    );
+  const edgeOnly = releases.flatMap(({ pods }) => pods).find(({ values }) => !values.ports.agent);
+  if (edgeOnly && !isNew && !hasPasswordsKey(files.secrets))
+    return reportError(
+      `the edge of ${edgeOnly.name} could not renew its certificate: run "holdfast security secrets restrict" on a database host, and copy its secrets to ${files.secrets} again`,
+      exit.refused,
     );
   const updated = [];
   for (const release of releases) {

@@ -61,7 +61,7 @@ test("a topology is applied when the mount changes, unless the cluster has been 
     ["aa ab", false],
     ["ab ab", false],
     ["aa ab ac bc", false],
-    ["aa ab aa ba", false],
+    ["aa ab aa ba", true],
     ["aa ab bb ab", true],
     ["aa ab cb", true],
   ] as const) {
