@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- peers`: Holdfast compared with Patroni and pg_auto_failover, in the same lab, with the same clients and faults.
  *
- *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--for 60m] [--json FILE] [--with FILE,...]
+ *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--distance MS] [--for 60m] [--json FILE] [--with FILE,...]
  *         [--evidence FOLDER] [--write-docs PAGE]
  *
  * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
@@ -30,6 +30,7 @@ const values = benchFlags(import.meta.url, {
   runs: { type: "string", default: "5" },
   systems: { type: "string", default: systems.map(({ name }) => name).join(",") },
   faults: { type: "string", default: Object.keys(faultTexts).join(",") },
+  distance: { type: "string", default: "0" },
   json: { type: "string" },
   with: { type: "string" },
   for: { type: "string", default: "7d" },
@@ -43,6 +44,7 @@ if (values.list) {
   process.exit(0);
 }
 const runs = numberFlag("runs", values.runs, 0);
+const roundTripMs = numberFlag("distance", values.distance, 0);
 const chosen = values.systems
   .split(",")
   .map(
@@ -83,7 +85,7 @@ for (let round = 1; round <= runs; round++)
       if (round <= countOf(system.name, fault)) continue;
       say(`--- ${fault}, ${system.name}, round ${round} of ${runs}`);
       try {
-        const figures = await measure({ system, fault, round, evidenceFolder, say, signal: stopping.signal });
+        const figures = await measure({ system, fault, round, roundTripMs, evidenceFolder, say, signal: stopping.signal });
         all.push(figures);
         say(lineOf(figures));
         keep();
@@ -104,7 +106,8 @@ setTimeout(() => process.exit(), 250).unref();
 
 function runsOf(file: string): readonly Figures[] {
   try {
-    const { runs } = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
+    const { runs, roundTripMs: measuredAt = 0 } = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
+    if (measuredAt !== roundTripMs) refuse(`--with ${file}: it was measured with --distance ${measuredAt}`);
     return runs ?? refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
   } catch (error) {
     return refuse(`--with ${file}: ${error instanceof Error ? error.message : String(error)}`);
@@ -119,6 +122,7 @@ function keep(): Report {
     createdAt: new Date().toISOString(),
     machine: `${machine.cores} x ${machine.processor}, ${(machine.memoryBytes / 2 ** 30).toFixed(0)} GiB, ${machine.platform}`,
     versions: compared,
+    roundTripMs,
     settings: Object.fromEntries(systems.map(({ name, settings }) => [name, settings])),
     runs: all,
   };

@@ -46,10 +46,11 @@ export function autoFailover(settings: AutoFailoverSettings): System {
   };
 }
 
-async function start(settings: AutoFailoverSettings, { say, signal }: Surroundings): Promise<RunningSystem> {
+async function start(settings: AutoFailoverSettings, { say, signal, roundTripMs = 0 }: Surroundings): Promise<RunningSystem> {
   const { pace, replication } = settings;
   const lab = new PeerLab();
   try {
+    await lab.connect(roundTripMs);
     const [first] = lab.regions;
     const third = lab.regions.at(-1);
     if (!first || !third) throw new Error("there are no regions");

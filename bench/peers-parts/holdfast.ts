@@ -1,8 +1,7 @@
 /** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
 import { randomUUID } from "node:crypto";
-import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
-import { digest } from "../../src/host/digest.ts";
+import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
 import { type Lab, startLab } from "../../src/lab/scenarios/lab.ts";
 import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
@@ -22,7 +21,7 @@ export function holdfast(settings: HoldfastSettings): System {
   const isSynchronous = replication === "synchronous";
   return {
     name: `holdfast-${profile}-${isSynchronous ? "sync" : "async"}`,
-    settings: `profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${asynchronousRpoMs / 1000} s`}`,
+    settings: `${profile === "fitted" ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${asynchronousRpoMs / 1000} s`}`,
     family: "holdfast",
     replication,
     rpoMs: isSynchronous ? 0 : asynchronousRpoMs,
@@ -33,24 +32,20 @@ export function holdfast(settings: HoldfastSettings): System {
 
 async function start(
   { profile, replication }: HoldfastSettings,
-  { say, signal }: Surroundings,
+  { say, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const lab = await startLab({
     topology: { profile, witness: false, replication, rpo: asynchronousRpoMs },
-    links: { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 },
+    links: linksWithRoundTrip(roundTripMs),
+    installed: { withDefaults: profile === "fitted" },
     disks: null,
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,
     say,
     signal,
-    compile: (text, file) => {
-      const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-      if (compiled.kind === "valid") return compiled.topology;
-      throw new Error(`the topology is not valid: ${compiled.problems.map((one) => one.message).join("; ")}`);
-    },
   });
   const { world, network } = lab;
   const closing = new AbortController();

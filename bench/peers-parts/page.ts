@@ -9,6 +9,8 @@ export interface Report {
   readonly createdAt: string;
   readonly machine: string;
   readonly versions: Readonly<Record<string, string>>;
+  /** Absent: 0. */
+  readonly roundTripMs?: number;
   readonly settings: Readonly<Record<string, string>>;
   readonly runs: readonly Figures[];
 }

@@ -37,10 +37,11 @@ export function patroni(settings: PatroniSettings): System {
   };
 }
 
-async function start(settings: PatroniSettings, { say, signal }: Surroundings): Promise<RunningSystem> {
+async function start(settings: PatroniSettings, { say, signal, roundTripMs = 0 }: Surroundings): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
   try {
+    await lab.connect(roundTripMs);
     for (const region of lab.regions) addEtcd(lab, region).start();
     const [first] = lab.regions;
     if (!first) throw new Error("there is no region");

@@ -1,4 +1,6 @@
 /** The ground that peers stand on: the same networks as Holdfast's lab, a folder, processes, and their end. */
+import type { ChildProcess } from "node:child_process";
+import { linksWithRoundTrip, makeDistantNetwork } from "../../src/lab/net/hub.ts";
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -49,6 +51,7 @@ export class PeerLab {
   readonly #dataDirs: string[] = [];
   readonly #processes: LabProcess[] = [];
   readonly #reaper: Reaper;
+  #hub: ChildProcess | null = null;
 
   constructor() {
     mkdirSync(labsDirectory, { recursive: true, mode: 0o755 });
@@ -65,7 +68,12 @@ export class PeerLab {
     });
     this.#writeState();
     this.#reaper = startReaper(this.#stateFile, this.root, this.#stateFile);
-    makeNetwork(this.network);
+  }
+
+  async connect(roundTripMs: number): Promise<void> {
+    if (roundTripMs === 0) return makeNetwork(this.network);
+    const links = linksWithRoundTrip(roundTripMs);
+    this.#hub = await makeDistantNetwork(this.network, links, join(this.root, "hub.json"));
   }
 
   /** Below the root, for the unprivileged user; its path. */
@@ -141,6 +149,7 @@ export class PeerLab {
     for (const one of this.#processes) one.kill("SIGKILL");
     await Promise.all(this.#processes.map((one) => one.gone()));
     await Promise.all(this.#dataDirs.map((dataDir) => terminateServer(dataDir)));
+    this.#hub?.kill("SIGKILL");
     removeNetwork(this.network.record);
     rmSync(this.root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
     this.#reaper.dismiss();

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { version } from "../../src/core/model/version.ts";
 import { findTool } from "../../src/lab/net/tool.ts";
 import { missingForNetworks } from "../../src/lab/scenarios/requirements.ts";
 import type { System } from "./system.ts";
@@ -36,6 +37,7 @@ export function versions(): Readonly<Record<string, string>> {
     return /\d+(\.\d+)+/.exec(stdout ?? "")?.[0] ?? "";
   };
   return {
+    Holdfast: version,
     PostgreSQL: ask(join(postgresPrograms, "postgres"), "--version"),
     Patroni: ask("patroni", "--version"),
     pg_auto_failover: ask("pg_autoctl", "version"),

@@ -5,7 +5,7 @@ import { patroni } from "./patroni.ts";
 import type { System } from "./system.ts";
 
 export const systems: readonly System[] = [
-  ...(["fast", "balanced"] as const).flatMap((profile) =>
+  ...(["fitted", "fast", "balanced"] as const).flatMap((profile) =>
     (["synchronous", "asynchronous"] as const).map((replication) => holdfast({ profile, replication })),
   ),
   ...(["fastest", "default"] as const).flatMap((pace) =>

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { version } from "../../src/core/model/version.ts";
+import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
 import type { Stage } from "./progress.ts";
 
 /** The commit of 0.4.0. */
@@ -20,7 +21,8 @@ export function releaseStages(directory: string): readonly Stage[] {
   });
   const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
     const reports = ["--json", join(directory, `${name}.json`), "--logs", join(directory, name)];
-    return script(name, summary, "holdfast", "lab", "chaos", ...args, ...reports);
+    const installed = ["--installed", "--drivers", ...packagedDrivers];
+    return script(name, summary, "holdfast", "lab", "chaos", ...installed, ...args, ...reports);
   };
   return [
     script("checks", "types, style and unused code", "check"),

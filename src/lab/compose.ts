@@ -57,6 +57,8 @@ export interface Composition {
 /** A region with everything in it. All ports are on `host`. */
 export interface ComposedRegion {
   readonly name: string;
+  /** Makes this another host of that region, in its own zone. */
+  readonly neighbourOf?: string;
   readonly host?: string;
   readonly jurisdiction?: string;
   readonly role?: Region["role"];
@@ -85,6 +87,9 @@ export interface ComposedRegion {
     /** Another address than the region's, for people. */
     readonly httpHost?: string;
     readonly dnsPort?: number;
+    readonly processes?: number;
+    /** To SQL clients. */
+    readonly offersTls?: boolean;
   };
 }
 
@@ -97,18 +102,20 @@ export function composeTopology(composition: Composition): string {
       leaseProfile: composition.profile,
       store: unkind(store),
     }),
-    ...regions.map((region) =>
-      document("Region", region.name, {
-        jurisdiction: region.jurisdiction ?? "eu",
-        role: region.role,
-        failureDomains: region.failureDomains,
-        capacity: { requestsPerSecond: region.capacityRps },
-        agent: at(region, region.agentPort),
-      }),
-    ),
+    ...regions
+      .filter(({ neighbourOf }) => !neighbourOf)
+      .map((region) =>
+        document("Region", region.name, {
+          jurisdiction: region.jurisdiction ?? "eu",
+          role: region.role,
+          failureDomains: region.failureDomains,
+          capacity: { requestsPerSecond: region.capacityRps },
+          ...agentsOf(region, regions),
+        }),
+      ),
     document("DataStore", dataStore, dataStoreOf(composition)),
     document("Service", service, serviceOf(composition, service, dataStore)),
-    ...regions.flatMap((region) => edgeOf(region, dataStore)),
+    ...regions.flatMap((region) => edgeOf(region, regions, dataStore)),
     ...(composition.domain === undefined
       ? []
       : [document("DnsZone", service, zoneOf(composition.domain, service, regions))]),
@@ -133,6 +140,19 @@ function withoutGaps(value: object): object {
     return Object.keys(inner).length === 0 && Object.keys(field).length > 0 ? [] : [[key, inner]];
   });
   return Object.fromEntries(kept);
+}
+
+function agentsOf(region: ComposedRegion, all: readonly ComposedRegion[]): object {
+  const hosts = [region, ...all.filter(({ neighbourOf }) => neighbourOf === region.name)];
+  if (hosts.length === 1) return { agent: at(region, region.agentPort) };
+  return { hosts: hosts.map((one) => ({ name: one.name, zone: one.name, agent: at(one, one.agentPort) })) };
+}
+
+function placeOf(
+  { name, neighbourOf: region = name }: ComposedRegion,
+  all: readonly ComposedRegion[],
+): object {
+  return all.some(({ neighbourOf }) => neighbourOf === region) ? { region, host: name } : { region };
 }
 
 function dataStoreOf(composition: Composition): object {
@@ -168,7 +188,9 @@ function dataStoreOf(composition: Composition): object {
     members: regions.flatMap((region) => {
       if (region.member === undefined) return [];
       const { port, gatePort, ...member } = region.member;
-      return [{ ...member, region: region.name, address: at(region, port), gate: at(region, gatePort) }];
+      return [
+        { ...member, ...placeOf(region, regions), address: at(region, port), gate: at(region, gatePort) },
+      ];
     }),
   };
 }
@@ -214,12 +236,18 @@ function serviceOf(composition: Composition, service: string, dataStore: string)
   };
 }
 
-function edgeOf(region: ComposedRegion, dataStore: string): readonly string[] {
+function edgeOf(
+  region: ComposedRegion,
+  all: readonly ComposedRegion[],
+  dataStore: string,
+): readonly string[] {
   if (region.edge === undefined) return [];
   const { name, httpPort, adminPort, tcpPort, readsPort, stateDir, httpHost, dnsPort } = region.edge;
   return [
     document("Edge", name, {
-      region: region.name,
+      ...placeOf(region, all),
+      processes: region.edge.processes,
+      tcpTls: region.edge.offersTls ? { required: false } : undefined,
       http: at(region, httpPort, httpHost),
       admin: at(region, adminPort),
       tcp: { [dataStore]: at(region, tcpPort) },

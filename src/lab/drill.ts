@@ -1,6 +1,7 @@
 /** The driver of the drills of demo and lab, and its steps: faults, planned changes of primary, and the wait for full redundancy. */
 import { randomUUID } from "node:crypto";
-import type { LeaseRecord } from "../core/model/record.ts";
+import { hostOf } from "../core/model/hosts.ts";
+import type { CopyRef, LeaseRecord } from "../core/model/record.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import { regionOf, type Topology } from "../core/model/topology.ts";
 import { votersOf } from "../core/model/voters.ts";
@@ -91,9 +92,10 @@ export function leaseOf(observer: Observer): LeaseRecord {
   return record;
 }
 
+/** A second host of a region counts under its own name, as in the layout. */
 export function regionsByMember({ dataStores }: Topology): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    dataStores.flatMap(({ members }) => members.map(({ name, region }) => [name, region])),
+    dataStores.flatMap(({ members }) => members.map((member) => [member.name, hostOf(member)])),
   );
 }
 
@@ -255,9 +257,14 @@ export function untilRedundant(
         if (lease?.phase !== "committed" || lease.handover) return false;
         const others = store.members.filter((member) => member.name !== lease.holder);
         const whole = others.every((member) => {
-          const report = agents.get(member.region)?.members[member.name];
+          const report = agents.get(hostOf(member))?.members[member.name];
           return report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
         });
+        // Commits do not wait for a standby in the primary's own region.
+        const { standbys, followers = [] } = lease.durable;
+        const home = regionOf(store, lease.holder);
+        const isNear = ({ member }: CopyRef) => regionOf(store, member) === home;
+        const published = [...standbys, ...followers.filter(isNear)];
         const routed = votersOf(topology).every(
           (region) => (agents.get(region)?.applied ?? 0) >= (table?.table.generation ?? 1),
         );
@@ -265,8 +272,7 @@ export function untilRedundant(
           whole &&
           routed &&
           table?.table.stores[store.name]?.epoch === lease.epoch &&
-          // Labs with a copy of the WAL have two members, and commits wait for it too.
-          lease.durable.standbys.length === others.length + (store.walCopy ? 1 : 0)
+          published.length === others.length + (store.walCopy ? 1 : 0)
         );
       }),
     signal,

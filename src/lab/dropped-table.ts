@@ -9,7 +9,7 @@ import { monotonicNow } from "../host/monotonic.ts";
 import { programFile } from "../host/program-file.ts";
 import type { Composition } from "./compose.ts";
 import { pause } from "./faults.ts";
-import { regionNames } from "./layout.ts";
+import { dataStoreName, type LabLayout, regionNames } from "./layout.ts";
 import { openSession } from "./sql-session.ts";
 import type { World } from "./world.ts";
 
@@ -65,19 +65,7 @@ export async function dropAndRestore({
   await client.query(`drop table ${table} cascade; commit`);
 
   say(`the table ${table} was dropped at ${to}, and every standby has dropped it too`);
-  const { topologyFile, secretsDir, root } = world.layout;
-  const common = [
-    "--topology",
-    topologyFile,
-    "--secrets-dir",
-    secretsDir,
-    "--folder",
-    join(root, "restored"),
-  ];
-  const run = (args: readonly string[]) => {
-    say(`holdfast restore ${args.join(" ")}`);
-    return runCli(["restore", ...args, ...common], say, signal);
-  };
+  const run = (args: readonly string[]) => runRestore(world.layout, args, say, signal);
   await run(["--to", to]);
   await run(["--table", table]);
   const until = monotonicNow();
@@ -85,12 +73,21 @@ export async function dropAndRestore({
   return { at, until };
 }
 
-async function runCli(
+/** The data directory of the copy that `runRestore` starts. */
+export function restoredCopyOf({ root }: Pick<LabLayout, "root">): string {
+  return join(root, "restored", dataStoreName, "data");
+}
+
+/** Runs `holdfast restore`, and rejects if it fails. */
+export async function runRestore(
+  { topologyFile, secretsDir, root }: LabLayout,
   args: readonly string[],
   say: (text: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const child = spawn(process.execPath, [programFile("src/cli/cli.ts"), ...args], {
+  say(`holdfast restore ${args.join(" ")}`);
+  const paths = ["--topology", topologyFile, "--secrets-dir", secretsDir, "--folder", join(root, "restored")];
+  const child = spawn(process.execPath, [programFile("src/cli/cli.ts"), "restore", ...args, ...paths], {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...process.env, NODE_NO_WARNINGS: "1" },
     signal,
@@ -102,5 +99,5 @@ async function runCli(
       last = text;
     });
   const [code] = await once(child, "close");
-  if (code !== 0) throw new Error(`holdfast ${args.join(" ")} failed: ${last}`);
+  if (code !== 0) throw new Error(`holdfast restore ${args.join(" ")} failed: ${last}`);
 }

@@ -21,6 +21,8 @@ export function etcdArguments(
     // Without it, a member that was cut off would return with a higher term and depose a healthy leader (3.4; newer versions do
     // this by default).
     ["--pre-vote"],
+    // As in an installation.
+    ["--auto-compaction-retention", "5m"],
     etcdElection(profile),
   ].flat();
 }

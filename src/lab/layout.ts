@@ -30,6 +30,8 @@ export interface DnsLayout {
 
 export interface RegionLayout {
   readonly name: string;
+  /** Makes this a second host of that region, without etcd or the service. Faults treat it like a region. */
+  readonly neighbourOf?: string;
   readonly dir: string;
   /** The address on which all processes of the region listen. */
   readonly host: string;
@@ -69,6 +71,8 @@ export interface RegionNetwork {
 
 /** Two regions that serve and one that only votes, or three that serve. */
 export const regionNames = ["eu-west", "eu-central", "eu-north"] as const;
+/** The second host of the first region, in a lab with zones. */
+export const neighbourName = "eu-west-b";
 const failureDomains = [
   { power: "grid-ie", network: "carrier-1" },
   { power: "grid-de", network: "carrier-2" },
@@ -105,6 +109,10 @@ export async function layOut(options: {
   readonly tables?: Readonly<Record<string, object>>;
   /** Absent: none. */
   readonly archive?: Composition["archive"];
+  /** Whether the service has the default rules and edges offer TLS to SQL clients, as after `holdfast init`. */
+  readonly withDefaults?: boolean;
+  readonly withZones?: boolean;
+  readonly edgeProcesses?: number;
 }): Promise<LabLayout> {
   const { root, profile, rpoMs = 0 } = options;
   const [resolverPort = 0, ...serverPorts] = options.withNames
@@ -121,7 +129,9 @@ export async function layOut(options: {
         ? { kind: "embedded", path: storeFile }
         : {
             kind: "etcd",
-            endpoints: regions.map(({ hostName, ports }) => `http://${hostName}:${ports.etcdClient}`),
+            endpoints: etcdHosts({ regions }).map(
+              ({ hostName, ports }) => `http://${hostName}:${ports.etcdClient}`,
+            ),
           },
     ...(rpoMs > 0 && { replication: { kind: "asynchronous", rpoMs } }),
     objectives: { availability: 0.9999, rtoMs: options.rtoMs, rpoMs },
@@ -143,9 +153,7 @@ export async function layOut(options: {
     ...(options.tables && { tables: options.tables }),
     // Enough for 300 requests a second, each held for up to 15 s, at a single edge.
     rules: {
-      holdMaxMs: 15_000,
-      holdMaxCount: 5000,
-      tryTimeoutMs: 1000,
+      ...(!options.withDefaults && { holdMaxMs: 15_000, holdMaxCount: 5000, tryTimeoutMs: 1000 }),
       ...(options.withNames && { ttlMs: 1000 }),
     },
     ...(options.withNames && { domain }),
@@ -163,6 +171,7 @@ export async function layOut(options: {
     comment: "Written by `holdfast demo`: a service in three regions of one machine.",
     regions: regions.map((region, index) => ({
       name: region.name,
+      ...(region.neighbourOf && { neighbourOf: region.neighbourOf }),
       host: region.hostName,
       jurisdiction: "eu",
       role: region.member ? "active" : "witness",
@@ -177,7 +186,7 @@ export async function layOut(options: {
               gatePort: region.ports.gate,
               dataDir: region.member.dataDir,
             },
-            servicePort: region.ports.service,
+            ...(!region.neighbourOf && { servicePort: region.ports.service }),
           }
         : {}),
       edge: {
@@ -187,6 +196,8 @@ export async function layOut(options: {
         tcpPort: region.ports.edgeTcp,
         ...(options.readLagMaxMs !== undefined && { readsPort: region.ports.edgeReads }),
         stateDir: join(region.dir, "edge"),
+        ...(options.edgeProcesses && { processes: options.edgeProcesses }),
+        ...(options.withDefaults && { offersTls: true }),
         ...(options.withNames && { httpHost: region.edgeHost, dnsPort: serverPorts[index] as number }),
       },
     })),
@@ -211,8 +222,9 @@ export async function layOutRegions(options: {
   readonly names?: readonly string[];
   readonly networks?: Readonly<Record<string, RegionNetwork>>;
   readonly withNames?: boolean;
+  readonly withZones?: boolean;
 }): Promise<readonly RegionLayout[]> {
-  const { root, names = regionNames } = options;
+  const { root, names = hostNames(options) } = options;
   const ports = await findFreePorts(names.length * portsEach);
   return names.map((name, index): RegionLayout => {
     const [agent, edge, edgeAdmin, edgeTcp, gate, postgres, service, etcdClient, etcdPeer, edgeReads] =
@@ -229,12 +241,13 @@ export async function layOutRegions(options: {
         number,
       ];
     const dir = join(root, name);
-    const short = options.names ? name : (name.split("-")[1] ?? name);
+    const short = options.names ? name : name.replace("eu-", "");
     const isWitness = options.witness && index === 2;
     const network = options.networks?.[name];
     const host = network?.address ?? "127.0.0.1";
     return {
       name,
+      ...(options.withZones && name === neighbourName && { neighbourOf: regionNames[0] }),
       dir,
       host,
       edgeHost: options.withNames ? `127.0.1.${index + 1}` : host,
@@ -255,6 +268,17 @@ export async function layOutRegions(options: {
       member: isWitness ? null : { name: `pg-${short}`, dataDir: join(dir, `pg-${short}`, "data") },
     };
   });
+}
+
+export function hostNames({ withZones }: { readonly withZones?: boolean }): readonly string[] {
+  return withZones ? [...regionNames, neighbourName] : regionNames;
+}
+
+/** One host per region runs an etcd member. */
+export function etcdHosts<T extends Pick<RegionLayout, "name" | "neighbourOf">>(layout: {
+  readonly regions: readonly T[];
+}): readonly T[] {
+  return layout.regions.filter(({ neighbourOf }) => neighbourOf === undefined);
 }
 
 /** Compiles a lab's topology. Throws an error with everything that is wrong. */

@@ -4,6 +4,7 @@ import { closeSync, lstatSync, mkdirSync, openSync, readFileSync, statSync } fro
 import { setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { textIn } from "../host/files/best-effort.ts";
 import { signalTo } from "../host/signal.ts";
 import { markedEnvironment, markedWith } from "./marked-processes.ts";
 import { ownUserId } from "./net/user-namespace.ts";
@@ -148,10 +149,13 @@ export class LabProcess {
     for (const pid of this.pids) signalTo(pid, signal);
   }
 
-  /** Of the process, and of those that a command of users has started. */
+  /** Of the process, of an edge's workers, and of the processes that a user's command has started. */
   get pids(): readonly number[] {
-    const { mark } = this.spec;
-    return mark === undefined ? [this.pid].filter((pid) => pid !== null) : markedWith(mark);
+    const { pid, spec } = this;
+    if (spec.mark !== undefined) return markedWith(spec.mark);
+    if (pid === null) return [];
+    const workers = spec.role === "edge" ? textIn(`/proc/${pid}/task/${pid}/children`) : "";
+    return [pid, ...workers.split(" ").filter(Boolean).map(Number)];
   }
 
   /** Stops the process in order, and by force after `graceMs`. Resolves when it is gone. */

@@ -11,7 +11,7 @@ import type { Topology } from "../core/model/topology.ts";
 import { programFile } from "../host/program-file.ts";
 import { etcdArguments } from "./etcd-arguments.ts";
 import { faultFileOf } from "./gray-faults.ts";
-import type { LabLayout, RegionLayout } from "./layout.ts";
+import { etcdHosts, type LabLayout, type RegionLayout } from "./layout.ts";
 import { removeDisksBelow, thawDisksBelow } from "./net/disk.ts";
 import type { NetworkRecord } from "./net/network.ts";
 import { type LabState, writeState } from "./net/state-file.ts";
@@ -294,11 +294,11 @@ export class World {
       spec("agent", [cli, "agent", ...common], "agent-started"),
       spec("edge", [edgeMain, "--config", edgeConfig], "edge-started"),
     ];
-    if (place.topology.store.kind === "etcd") specs.push(this.#etcdSpec(region, spec));
+    if (place.topology.store.kind === "etcd" && !region.neighbourOf) specs.push(this.#etcdSpec(region, spec));
     const members = membersIn(place.topology, region.name);
     if (region.member && members.length > 0) {
       specs.unshift(spec("fencer", [...fencerArguments(writeFencerConfig(place, members))], '"ready":true'));
-      if (withService) {
+      if (withService && !region.neighbourOf) {
         specs.push(
           spec("service", [serviceMain], "listening", {
             HOST: region.host,
@@ -325,7 +325,7 @@ export class World {
       client: `http://${host}:${ports.etcdClient}`,
       peer: `http://${host}:${ports.etcdPeer}`,
     });
-    const args = etcdArguments(member(region), this.layout.regions.map(member), this.layout.profile);
+    const args = etcdArguments(member(region), etcdHosts(this.layout).map(member), this.layout.profile);
     // A higher priority, as the guide recommends, so that renewals of the lease do not wait for other processes.
     return { ...spec("etcd", args, "serving client traffic"), command: "etcd", priority: -10 };
   }

@@ -13,6 +13,7 @@ import { missingForScenario, whyNoDisks } from "../../lab/scenarios/requirements
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
+import { packagedDrivers } from "../../lab/drivers/workload.ts";
 import { chaos } from "../lab/chaos.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { enterOwnNamespaces, inLab, plain, requireLabTools } from "../lab/in-lab.ts";
@@ -75,7 +76,17 @@ export function register(program: Command): void {
       parseSeed,
     )
     .addOption(
+      new Option(
+        "--installed",
+        "run Holdfast as it is installed: lease profile fitted, TLS, zones, a witness, archives and two processes per edge. Also checks SQL drivers, resource growth and a final restore",
+      ).implies({ profile: "fitted", distance: 70 }),
+    )
+    .addOption(
       new Option("--profile <name>", "lease profile").choices(Object.keys(leaseProfiles)).default("balanced"),
+    )
+    .addOption(distanceOption("Default: 70ms with --installed, else none"))
+    .addOption(
+      new Option("--drivers <names...>", "with --installed: SQL drivers to run; default: pg-simple and pg-extended, which need no other package").choices(packagedDrivers),
     )
     .option(
       "--rpo <span>",

@@ -3,53 +3,117 @@
 import { resolve } from "node:path";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { chanceFrom } from "../../core/model/primitives/random.ts";
+import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { drawRound } from "../../lab/scenarios/chaos.ts";
+import type { Installed } from "../../lab/scenarios/lab.ts";
+import type { PlayOptions } from "../../lab/scenarios/play.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
-import { type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
-import { exit, exitWith, reportError } from "../exit.ts";
-import { enterOwnNamespaces, inLab, noLinks, plain, requireLabTools } from "./in-lab.ts";
-import { codeOf, runAndSaveLogs, writeJson } from "./run-scenario.ts";
+import { alignColumns, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
+import { describeResources } from "../../lab/soak/resources.ts";
+import { Soak, type SoakReport } from "../../lab/soak/soak.ts";
+import { exit, exitWith, fail, reportError } from "../exit.ts";
+import { enterOwnNamespaces, inLab, plain, requireLabTools } from "./in-lab.ts";
+import { codeOf, keepLogs, runAndSaveLogs, writeJson } from "./run-scenario.ts";
 import { interrupted, quitSoon } from "./session.ts";
 
 interface ChaosOptions {
   readonly for?: number;
   readonly seed?: number;
   readonly profile: Scenario["topology"]["profile"];
+  readonly installed?: boolean;
+  readonly distance?: number;
+  readonly drivers?: readonly string[];
   readonly rpo?: number;
   readonly json?: string;
   readonly logs?: string;
 }
 
+const asInstalled: Installed = { withDefaults: true, withZones: true, edgeProcesses: 2 };
+
 export async function chaos(options: ChaosOptions): Promise<void> {
+  if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);
   requireLabTools();
   enterOwnNamespaces();
-  const { for: forMs = 600_000, seed = 1 } = options;
+  const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
   const chance = chanceFrom(seed, "faults");
-  const { profile, rpo = 0 } = options;
-  const topology: Scenario["topology"] =
-    rpo > 0 ? { ...plain, profile, replication: "asynchronous", rpo } : { ...plain, profile };
+  const installed = options.installed ? asInstalled : undefined;
+  const topology: Scenario["topology"] = {
+    ...plain,
+    profile: options.profile,
+    ...(rpo > 0 && { replication: "asynchronous", rpo }),
+    ...(installed && { witness: true, archive: true }),
+  };
+  const links = linksWithRoundTrip(options.distance ?? 0);
   const played: Played[] = [];
   const faults: string[] = [];
-  const because = await inLab({ topology, links: noLinks, faults: [] }, async (lab, signal, say) => {
-    const until = Date.now() + forMs;
-    while (Date.now() < until) {
-      const scenario = drawRound(chance, played.length + 1, topology, noLinks);
-      say(`--- ${scenario.name}: ${scenario.about}`);
-      const verdict = await runAndSaveLogs(options.logs, { lab, scenario, say, signal });
-      faults.push(...scenario.faults.map(({ fault }) => fault));
-      played.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
-      if (options.json) writeJson(resolve(options.json), played);
+  let report: SoakReport | undefined;
+  let isLastRoundOver = false;
+  const because = await inLab({ topology, links, faults: [], installed }, async (lab, signal, say) => {
+    using soak = installed && (await Soak.start({ lab, say, signal, drivers, isSynchronous: rpo === 0 }));
+    const onOrders: PlayOptions["onOrders"] = (histories, stored) => soak?.orders.add(histories, stored);
+    const save = () => {
+      report = soak?.report();
+      if (options.json) writeJson(resolve(options.json), played, report);
+    };
+    let hasPassed = false;
+    try {
+      await soak?.betweenRounds();
+      for (const until = Date.now() + forMs; Date.now() < until; ) {
+        const scenario = drawRound(chance, played.length + 1, topology, links, options.installed);
+        say(`--- ${scenario.name}: ${scenario.about}`);
+        const verdict = await runAndSaveLogs(options.logs, {
+          lab,
+          scenario,
+          say,
+          signal,
+          onOrders,
+          isRandom: true,
+        });
+        faults.push(...scenario.faults.map(({ fault }) => fault));
+        played.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });
+        await soak?.betweenRounds();
+        save();
+      }
+      isLastRoundOver = true;
+      await soak?.finish();
+      hasPassed = !hasFailedCheck(soak?.report());
+    } finally {
+      if (soak) save();
+      if (soak && !hasPassed && !signal.aborted) keepLogs(lab, "end", options.logs);
     }
   });
   if (because !== null && because !== interrupted) {
-    played.push({ name: `round-${played.length + 1}`, verdict: null, because });
-    reportError(`round ${played.length} of seed ${seed} could not run: ${because}`, exit.failed);
+    const step = isLastRoundOver ? "final checks" : `round ${played.length + 1}`;
+    played.push({ name: step.replace(" ", "-"), verdict: null, because });
+    reportError(`${step} of seed ${seed} could not run: ${because}`, exit.failed);
   }
   process.stdout.write(tableOf(played));
+  if (report) process.stdout.write(describeSoak(report));
   process.stdout.write(`${describeChaos(played, faults)}\n`);
-  exitWith(because === interrupted ? exit.interrupted : codeOf(played));
+  const code = because === interrupted ? exit.interrupted : codeOf(played);
+  exitWith(code === exit.ok && hasFailedCheck(report) ? exit.objectivesNotMet : code);
   quitSoon();
+}
+
+function hasFailedCheck(report: SoakReport | undefined): boolean {
+  return report?.checks.some(({ met }) => !met) ?? false;
+}
+
+function describeSoak({ resources, drivers, checks }: SoakReport): string {
+  const outcomes = Object.entries(drivers).map(([name, counts]) => [
+    name,
+    Object.entries(counts)
+      .map(([outcome, count]) => `${outcome}: ${count}`)
+      .join(", "),
+  ]);
+  return [
+    "",
+    describeResources(resources),
+    alignColumns([["driver", "transactions by outcome"], ...outcomes]),
+    alignColumns(checks.map(({ met, label, measured }) => [met ? "✓" : "✗", label, String(measured)])),
+    "",
+  ].join("\n");
 }
 
 function describeChaos(played: readonly Played[], faults: readonly string[]): string {

@@ -1,4 +1,4 @@
-/** The `--distance` option of `demo`, `dev` and `lab up`. */
+/** The `--distance` option of `demo`, `dev`, `lab up` and `lab chaos`. */
 import { Option } from "commander";
 import { parseSpanWithin } from "../input/span.ts";
 

@@ -1,12 +1,12 @@
 /** Runs code inside a lab: checks the machine, starts the lab, and always removes it. */
 
-import { disksFor, type LabDisks } from "../../lab/net/disk.ts";
+import { disksFor } from "../../lab/net/disk.ts";
 import {
   currentUserNamespace,
   restartInUserNamespace,
   userNamespaceProblem,
 } from "../../lab/net/user-namespace.ts";
-import { type Lab, startLab } from "../../lab/scenarios/lab.ts";
+import { type Lab, type LabOptions, startLab } from "../../lab/scenarios/lab.ts";
 import { missingForLabs } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import { exit, fail } from "../exit.ts";
@@ -24,7 +24,7 @@ type Say = (text: string) => void;
 
 /** Runs `act` in a new lab and always removes the lab. Returns null, or the reason of a failure. */
 export async function inLab(
-  wanted: Pick<Scenario, "topology" | "links" | "faults"> & { readonly disks?: LabDisks | null },
+  wanted: Pick<Scenario, "topology" | "links" | "faults"> & Partial<Pick<LabOptions, "disks" | "installed">>,
   act: (lab: Lab, signal: AbortSignal, say: Say) => Promise<void>,
 ): Promise<string | null> {
   const { stop, elapsed, release } = beginSession();
@@ -32,13 +32,13 @@ export async function inLab(
   let lab: Lab | null = null;
   let because: string | null = null;
   try {
-    const { topology, links, faults } = wanted;
+    const { topology, links, faults, installed } = wanted;
     const disks = wanted.disks ?? disksFor(faults);
     const withClocks = faults.some((one) => one.fault === "clock-wrong");
     const withNames = faults.some((one) => one.fault === "names-lost");
     const withBackups = faults.some((one) => one.fault === "backup");
     const { signal } = stop;
-    const parts = { disks, withClocks, withNames, withBackups };
+    const parts = { disks, withClocks, withNames, withBackups, installed };
     lab = await startLab({ topology, links, ...parts, rtoMs: 60_000, say, signal });
     await act(lab, stop.signal, say);
   } catch (error) {

@@ -20,11 +20,11 @@ export async function runAndSaveLogs(folder: string | undefined, options: PlayOp
     return verdict;
   } finally {
     if (verdict?.met === false) process.stdout.write(describeVerdict(verdict, paintFor(process.stdout)));
-    if (!verdict?.met && !signal.aborted) keep(lab, scenario.name, folder);
+    if (!verdict?.met && !signal.aborted) keepLogs(lab, scenario.name, folder);
   }
 }
 
-function keep(lab: Lab, name: string, folder: string | undefined): void {
+export function keepLogs(lab: Lab, name: string, folder: string | undefined): void {
   if (folder === undefined)
     return void process.stderr.write(
       "to find the cause, run it again with --logs FOLDER, which keeps logs and recordings\n",
@@ -47,7 +47,7 @@ export function codeOf(played: readonly Played[]): ExitCode {
   return played.some(({ isLeftOut }) => isLeftOut) ? exit.unreachable : exit.ok;
 }
 
-export function writeJson(file: string, played: readonly Played[]): void {
+export function writeJson(file: string, played: readonly Played[], more: object = {}): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify({ schema: 1, played }, null, 2)}\n`);
+  writeFileSync(file, `${JSON.stringify({ schema: 1, played, ...more }, null, 2)}\n`);
 }

@@ -1,11 +1,12 @@
 /** Reads the rows of the orders service from the database, in one snapshot. */
 
+import type { ClientConfig } from "pg";
 import { openSession } from "../sql-session.ts";
 import type { StoredOrders } from "./evidence.ts";
 
 /** Returns the rows whose key or item begins with `<run>-`; without a run, all rows. */
-export async function readOrders(connectionString: string, run = ""): Promise<StoredOrders> {
-  await using client = await openSession(connectionString, 5_000, 60_000);
+export async function readOrders(address: string | ClientConfig, run = ""): Promise<StoredOrders> {
+  await using client = await openSession(address, 5_000, 60_000);
   await client.query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   const prefix = run === "" ? "" : `${run}-`;
   const orders = await client.query(

@@ -1,4 +1,5 @@
 /** Draws rounds of faults from a seed: kind, place, time and duration. Each round has one or two faults, and each fault ends. */
+import { neighbourName, regionNames } from "../layout.ts";
 import type { DiskFault } from "../net/disk.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 
@@ -44,6 +45,10 @@ const lossesPercent = [5, 20, 50] as const;
 const secondFaultShare = 0.4;
 /** Share of the rounds with a planned change of primary, before, during or after the faults: sessions move then. */
 const plannedShare = 0.5;
+const plannedKinds = ["switchover", "switchover", "failback", "restart"] as const;
+/** Share of the lost hosts that become the loss of the whole region with two zones. */
+const bothZonesShare = 0.4;
+const witnessShare = 0.15;
 const plannedAfterMs = 8000;
 const plannedWithinMs = 12_000;
 /** From shorter than any lease to longer than a failover with `balanced`. */
@@ -62,10 +67,12 @@ export function drawRound(
   round: number,
   topology: Scenario["topology"],
   links: Scenario["links"],
+  isInstalled = false,
 ): Scenario {
-  const faults = [drawFault(chance, 0)];
-  if (chance() < secondFaultShare) faults.push(drawBeside(faults[0] as ScenarioFault, chance));
-  if (chance() < plannedShare) faults.push(drawPlanned(chance));
+  const drawn = [drawFault(chance, 0)];
+  if (chance() < secondFaultShare) drawn.push(drawBeside(drawn[0] as ScenarioFault, chance));
+  if (chance() < plannedShare) drawn.push(drawPlanned(chance));
+  const faults = isInstalled ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
   const overAfterMs = Math.max(...faults.map((fault) => fault.after + fault.for));
   return {
     name: `round-${round}`,
@@ -88,6 +95,29 @@ export function drawRound(
       statusSays: null,
     },
   };
+}
+
+/** Adds the faults and operations of a lab with zones and a witness, and moves each fault to a host that runs its process. */
+function fitToInstallation(fault: ScenarioFault, chance: () => number): readonly ScenarioFault[] {
+  const [west, central] = regionNames;
+  if (fault.fault === "request") {
+    const kind = pickFrom(plannedKinds, chance);
+    return [kind === "switchover" ? fault : { ...fault, kind, to: null }];
+  }
+  if (!("at" in fault) || fault.fault === "link") return [fault];
+  const at = (place: string) => ({ ...fault, at: place });
+  const target = "process" in fault ? fault.process : fault.fault;
+  if (target === "service") return [at(pickFrom([west, central], chance))];
+  if (target === "etcd") return [fault.at === "etcd-leader" ? fault : at(pickFrom(regionNames, chance))];
+  if (["postgres", "fencer", "primary-crash", "replication-cut"].includes(target))
+    return [fault.at === "etcd-leader" ? at("primary") : fault];
+  if (["blackhole", "region-kill", "everything"].includes(target) && chance() < bothZonesShare)
+    return [at(west), at(neighbourName)];
+  return [chance() < witnessShare ? at("witness") : fault];
+}
+
+function pickFrom<T>(from: readonly T[], chance: () => number): T {
+  return from[Math.floor(chance() * from.length)] as T;
 }
 
 function drawPlanned(chance: () => number): Planned {
@@ -122,8 +152,7 @@ function needsLeader(fault: ScenarioFault): boolean {
 }
 
 function drawFault(chance: () => number, afterUpToMs: number): ScenarioFault {
-  const pick = <T>(from: readonly [T, ...T[]] | readonly T[]): T =>
-    from[Math.floor(chance() * from.length)] ?? (from[0] as T);
+  const pick = <T>(from: readonly T[]): T => pickFrom(from, chance);
   const kind = pick(kinds);
   const at = pick(places);
   const timing = {

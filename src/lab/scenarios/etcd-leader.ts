@@ -5,12 +5,14 @@ import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { poll } from "../../host/poll.ts";
+import { etcdHosts } from "../layout.ts";
 
 /** The part of `LabLayout` that is needed here. */
 export interface EtcdLayout {
   readonly regions: readonly {
     readonly name: string;
     readonly host: string;
+    readonly neighbourOf?: string;
     readonly ports: { readonly etcdClient: number };
   }[];
 }
@@ -22,6 +24,7 @@ interface MemberStatus {
   readonly id: string;
   /** "0" or missing: the member knows no leader. */
   readonly leader: string;
+  readonly bytesInUse: number;
 }
 
 /** null: no majority of the members agrees on a leader. */
@@ -29,7 +32,7 @@ export async function etcdLeader(layout: EtcdLayout): Promise<string | null> {
   const members = await statuses(layout);
   const votes = groupBy(members, ({ leader }) => leader);
   for (const [leader, voters] of votes)
-    if (voters.length > layout.regions.length / 2)
+    if (voters.length > etcdHosts(layout).length / 2)
       return members.find(({ id }) => id === leader)?.region ?? null;
   return null;
 }
@@ -58,15 +61,23 @@ export async function moveEtcdLeader(layout: EtcdLayout, region: string | null):
   }
 }
 
+/** Region -> the size of its member's database without free pages. Omits members that do not respond. */
+export async function etcdBytesInUse(layout: EtcdLayout): Promise<ReadonlyMap<string, number>> {
+  return new Map((await statuses(layout)).map(({ region, bytesInUse }) => [region, bytesInUse]));
+}
+
 async function statuses(layout: EtcdLayout): Promise<MemberStatus[]> {
   const told = await Promise.all(
-    layout.regions.map(async ({ name }) => {
+    etcdHosts(layout).map(async ({ name }) => {
       const status = (await ask(layout, name, "status", {}).catch(() => null)) as {
         header?: { member_id?: string };
         leader?: string;
+        dbSizeInUse?: string;
       } | null;
       const id = status?.header?.member_id;
-      return id === undefined ? [] : [{ region: name, id, leader: status?.leader ?? "0" }];
+      return id === undefined
+        ? []
+        : [{ region: name, id, leader: status?.leader ?? "0", bytesInUse: Number(status?.dbSizeInUse ?? 0) }];
     }),
   );
   return told.flat();

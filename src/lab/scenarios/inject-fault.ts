@@ -23,6 +23,8 @@ export interface FaultContext {
   readonly network: Network;
   /** Region whose member holds the lease now. */
   readonly primaryRegion: () => string;
+  /** Whether another random fault may already have killed the target. */
+  readonly hasOtherFaults?: boolean;
 }
 
 /** An injected fault. After its time `end` undoes what does not end by itself. */
@@ -58,6 +60,8 @@ export async function injectFault(parts: FaultContext, fault: ScenarioFault): Pr
       return byItself(cut(parts.network, { kind: "loss", region, percent: fault.percent }, forMs));
     case "pause": {
       const pids = pidsOf(parts.world, region, fault.process);
+      if (pids.length === 0 && parts.hasOtherFaults)
+        return byItself(`${fault.process} of ${region} is not running, so nothing was paused`);
       if (pids.length === 0) throw new Error(`${region} has no ${fault.process} to pause`);
       const stoppedAt = monotonicNow();
       for (const pid of pids) signalTo(pid, "SIGSTOP");
@@ -178,7 +182,7 @@ export async function injectFault(parts: FaultContext, fault: ScenarioFault): Pr
       return { at, text: `${fault.programs} programs use all of the machine's CPU`, end: async () => stop() };
     }
     case "request": {
-      const to = fault.to === null ? null : await regionOf(parts, fault.to);
+      const to = fault.to === null ? null : targetOf(parts.world, await regionOf(parts, fault.to));
       const answer = await submitRequest(parts.world.ownStateFile, fault.kind, to, forMs).catch(
         (error: Error) => {
           if (fault.ends !== "anyhow") throw error;
@@ -216,6 +220,12 @@ export async function regionOf(parts: FaultContext, at: string): Promise<string>
   return name;
 }
 
+/** Names the member if the host's name would mean a region with several hosts. */
+function targetOf(world: World, host: string): string {
+  const isAmbiguous = world.layout.regions.some(({ neighbourOf }) => neighbourOf === host);
+  return (isAmbiguous && world.region(host).member?.name) || host;
+}
+
 /** The file that sets the wall clock of all processes in the region. */
 export function clockFileOf({ root }: Pick<LabLayout, "root">, region: string): string {
   return join(root, `${region}.clock`);
@@ -230,9 +240,7 @@ function diskOf(world: World, region: string): string {
 }
 
 function pidsOf(world: World, region: string, what: string): number[] {
-  const own = world
-    .of(region)
-    .flatMap((one) => (one.pid === null ? [] : [{ pid: one.pid, role: one.spec.role }]));
+  const own = world.of(region).flatMap((one) => one.pids.map((pid) => ({ pid, role: one.spec.role })));
   const postgres = world.postgresOf(region);
   if (what === "postgres") return [...postgres];
   if (what === "everything") return [...own.map(({ pid }) => pid), ...postgres];

@@ -5,12 +5,18 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { discover, findOsUser, loadOrMakeSecrets } from "../../adapters/adapters.ts";
+import {
+  discover,
+  findOsUser,
+  loadOrMakeSecrets,
+  makeTrust,
+  trustDirectoryOf,
+} from "../../adapters/adapters.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { untilRedundant } from "../drill.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
-import { compileLayout, type LabLayout, layOut, regionNames } from "../layout.ts";
+import { compileLayout, etcdHosts, hostNames, type LabLayout, layOut, regionNames } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
 import { assignHostNames } from "../net/host-names.ts";
 import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
@@ -39,8 +45,20 @@ import { claim, directoryPrefix, makeLabsDirectory, stateFileOf } from "./labs.t
 import type { Scenario } from "./scenario.ts";
 
 const storeWithinMs = 180_000;
+const zoneRoundTripMs = 2;
+
+/** What makes a lab resemble an installation. */
+export interface Installed {
+  /** Whether it has what `holdfast init` sets up: mutual TLS, TLS for SQL clients, and the default rules of a service. */
+  readonly withDefaults?: boolean;
+  /** Whether the first region has a second host, in another zone. */
+  readonly withZones?: boolean;
+  /** Default: 1. */
+  readonly edgeProcesses?: number;
+}
 
 export interface LabOptions {
+  readonly installed?: Installed | undefined;
   readonly topology: Scenario["topology"];
   readonly links: Scenario["links"];
   /** Which folders get disks that can be broken; null: none. */
@@ -72,12 +90,12 @@ export interface Lab {
 
 /** Resolves when everything runs, with redundancy and routes. If that fails, ends and removes everything and rejects. */
 export async function startLab(options: LabOptions): Promise<Lab> {
-  const { say, signal } = options;
+  const { say, signal, installed = {} } = options;
   makeLabsDirectory();
   const enclosure = currentUserNamespace();
   const slot = enclosure ? takeSlot(claim) : takeSlot();
   const stateFile = stateFileOf(slot);
-  const network = describeNetwork(slot, regionNames);
+  const network = describeNetwork(slot, hostNames(installed));
   const root = mkdtempSync(join(tmpdir(), directoryPrefix));
   const known = { network: network.record, ...(enclosure ? { enclosure: enclosure.id } : {}) };
   writeState(stateFile, emptyState(known, root, options.topology.profile));
@@ -105,6 +123,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       : named;
     const places = options.withClocks ? await onClocks(own, root) : own;
     const layout = await layOut({
+      ...installed,
       root,
       profile: options.topology.profile,
       witness: options.topology.witness,
@@ -112,10 +131,13 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       rtoMs: options.rtoMs,
       rpoMs: options.topology.replication === "asynchronous" ? options.topology.rpo : 0,
       withBackups: options.withBackups ?? false,
-      ...(options.topology.archive && { archive: archiveIn(root, regionNames) }),
+      ...(options.topology.archive && {
+        archive: archiveIn(root, regionNames.slice(installed.withZones ? 1 : 0)),
+      }),
       ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),
     });
+    if (installed.withZones) hub?.stdin?.write(`${JSON.stringify(roundTripsOf(layout, options.links))}\n`);
     prepareDirectories(layout);
     if (options.topology.delays !== undefined) await giveDelays(layout, options.topology.delays);
     const { disks: wanted } = options;
@@ -126,6 +148,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     for (const disk of disks) makeDisk(disk, wanted?.canBeSlow, wanted?.sizeMb);
     const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
     const secrets = loadOrMakeSecrets(layout.secretsDir);
+    if (installed.withDefaults) await makeTrust(trustDirectoryOf(layout.secretsDir), topology.name);
     world = new World({
       layout,
       topology,
@@ -153,6 +176,12 @@ export async function startLab(options: LabOptions): Promise<Lab> {
   }
 }
 
+/** The hub's matrix of round trips between hosts. */
+function roundTripsOf({ regions: hosts }: LabLayout, { delay }: Scenario["links"]): number[][] {
+  const regions = hosts.map(({ name, neighbourOf }) => neighbourOf ?? name);
+  return regions.map((from) => regions.map((to) => (from === to ? zoneRoundTripMs : 2 * delay)));
+}
+
 /** Places whose commands use a wall clock that can be set wrong. */
 async function onClocks(places: readonly NetworkSite[], root: string): Promise<readonly NetworkSite[]> {
   const library = findFaketime();
@@ -177,8 +206,8 @@ function accountOfMembers() {
 }
 
 /** Uses addresses, because the host names are known only inside the regions. */
-function byAddress(topology: Topology, { regions }: LabLayout): Topology {
-  const endpoints = regions.map(({ host, ports }) => `http://${host}:${ports.etcdClient}`);
+function byAddress(topology: Topology, layout: LabLayout): Topology {
+  const endpoints = etcdHosts(layout).map(({ host, ports }) => `http://${host}:${ports.etcdClient}`);
   return { ...topology, store: { kind: "etcd", endpoints } };
 }
 

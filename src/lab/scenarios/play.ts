@@ -10,6 +10,8 @@ import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
 import { type Load, startLoad } from "../load/load.ts";
+import type { LoadHistory } from "../load/record.ts";
+import type { StoredOrders } from "../oracle/evidence.ts";
 import { readOrders } from "../oracle/rows.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { type InjectedFault, injectFault, regionOf } from "./inject-fault.ts";
@@ -25,6 +27,10 @@ export interface PlayOptions {
   readonly scenario: Scenario;
   readonly say: (text: string) => void;
   readonly signal: AbortSignal;
+  /** Whether the faults were drawn, so that they may collide. */
+  readonly isRandom?: boolean;
+  /** Receives what the clients recorded, and the rows at the end. */
+  readonly onOrders?: (histories: readonly LoadHistory[], stored: StoredOrders) => void;
 }
 
 /**
@@ -56,7 +62,12 @@ export async function play(options: PlayOptions): Promise<Verdict> {
   const { lab, scenario, say, signal } = options;
   const { observer, topology, world, network } = lab;
   const regionByMember = regionsByMember(topology);
-  const parts = { world, network, primaryRegion: () => regionByMember[leaseOf(observer).holder] ?? "" };
+  const parts = {
+    world,
+    network,
+    primaryRegion: () => regionByMember[leaseOf(observer).holder] ?? "",
+    hasOtherFaults: options.isRandom === true && scenario.faults.length > 1,
+  };
   const leaders = async () => {
     const { holder, epoch } = leaseOf(observer);
     return `the primary is ${holder}, epoch ${epoch}; the leader of etcd is in ${await etcdLeader(world.layout)}`;
@@ -79,6 +90,7 @@ export async function play(options: PlayOptions): Promise<Verdict> {
         const faults = await injectAllFaults(scenario.faults, parts, options).finally(() => asking.abort());
         const healedAt = monotonicNow();
         say(`the faults are over: ${await leaders()}; waiting until every standby streams`);
+        await untilRequestsFinished(options);
         return { faults, healedAt, loadAverage, said };
       },
       redundantWithinMs: scenario.expect.wholeWithin + 60_000,
@@ -90,10 +102,12 @@ export async function play(options: PlayOptions): Promise<Verdict> {
       },
     });
     const [{ faults, healedAt, loadAverage, said }, { stalls, written }] = [injected, finished];
+    const stored = await readOrders(world.databaseUrl(primary.ports.gate, primary.host));
+    options.onOrders?.(histories, stored);
     return judge({
       ...{ scenario, healedAt, epoch, loadAverage, stalls },
       groups: histories.map((history, at) => ({ inside: clients[at]?.inside ?? null, history })),
-      stored: await readOrders(world.databaseUrl(primary.ports.gate, primary.host)),
+      stored,
       recoveredCommits: world.layout.regions.flatMap(({ name }) =>
         recoveredCommitsIn(readFileSync(world.one(name, "edge").spec.logFile, "utf8"), name),
       ),
@@ -109,6 +123,16 @@ export async function play(options: PlayOptions): Promise<Verdict> {
     workload?.stop();
     await workload?.result.catch(() => {});
   }
+}
+
+/** A planned operation can outlast its command, and would then change the primary while the rows are read. */
+function untilRequestsFinished({ lab, scenario, signal }: PlayOptions): Promise<void> {
+  return lab.observer.until(
+    "the planned operations to finish",
+    scenario.expect.wholeWithin,
+    ({ requests }) => [...requests.values()].every(({ status }) => !["pending", "running"].includes(status)),
+    signal,
+  );
 }
 
 function logsOf({ world }: Lab): string {
@@ -156,9 +180,9 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
       ),
     },
   ];
-  for (const [index, { name, prefix, member }] of world.layout.regions.entries()) {
+  for (const [index, { name, prefix, member, neighbourOf }] of world.layout.regions.entries()) {
     const edge = edges[index];
-    if (!member || !edge) continue;
+    if (!member || !edge || neighbourOf) continue;
     const run = `${id}-${name}`;
     const request = {
       run,

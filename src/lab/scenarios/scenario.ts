@@ -117,7 +117,7 @@ const fault = z.discriminatedUnion("fault", [
   /** Breaks nothing: sends a person's request with the command of this name, and expects an answer in time. */
   z.strictObject({
     fault: z.literal("request"),
-    kind: z.enum(["switchover", "failback", "reseed"]),
+    kind: z.enum(["switchover", "failback", "reseed", "restart"]),
     /** The region in the request; null: the command needs none. */
     to: place.nullable().default(null),
     /** `anyhow`: another fault may prevent it. */

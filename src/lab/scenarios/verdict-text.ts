@@ -83,7 +83,7 @@ export function tableOf(played: readonly Played[]): string {
       String(Math.round(figures.stalls.disk?.ms ?? Number.NaN)),
     ];
   });
-  const table = [
+  return alignColumns([
     [
       "scenario",
       "verdict",
@@ -95,7 +95,10 @@ export function tableOf(played: readonly Played[]): string {
       "disk's longest ms",
     ],
     ...rows,
-  ];
+  ]);
+}
+
+export function alignColumns(table: readonly (readonly string[])[]): string {
   const widths =
     table[0]?.map((_, column) => Math.max(...table.map((row) => row[column]?.length ?? 0))) ?? [];
   return `${table

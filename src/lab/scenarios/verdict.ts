@@ -342,7 +342,7 @@ function tally(requests: readonly RequestRecord[]): Record<string, number> {
   return counts;
 }
 
-function objective(
+export function objective(
   id: string,
   label: string,
   unit: Objective["unit"],

@@ -54,3 +54,24 @@ test("of two faults of the network the second ends no earlier than the first, wh
     assert.ok(first <= second, JSON.stringify(pair));
   }
 });
+
+test("an installed lab also loses whole regions and its witness, and no fault aims at a process that its host may lack", () => {
+  const chance = chanceFrom(1, "faults");
+  const faults = Array.from(
+    { length: 1000 },
+    (_, n) => drawRound(chance, n, topology, links, true).faults,
+  ).flat();
+  const placesOf = (target: string) =>
+    new Set(
+      faults.flatMap((one) =>
+        "at" in one && ("process" in one ? one.process : one.fault) === target ? one.at : [],
+      ),
+    );
+  assert.ok(placesOf("region-kill").has("eu-west-b") && placesOf("region-kill").has("witness"));
+  assert.deepEqual(placesOf("service"), new Set(["eu-west", "eu-central"]));
+  assert.deepEqual(placesOf("etcd"), new Set(["eu-west", "eu-central", "eu-north", "etcd-leader"]));
+  for (const target of ["postgres", "fencer", "primary-crash"])
+    assert.deepEqual(placesOf(target), new Set(["primary", "standby", "other-standby"]));
+  const operations = faults.flatMap((one) => (one.fault === "request" ? one.kind : []));
+  assert.deepEqual(new Set(operations), new Set(["switchover", "failback", "restart"]));
+});

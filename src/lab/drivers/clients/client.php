@@ -1,5 +1,5 @@
 <?php
-// A client of the continuity benchmark: `client.php pdo URL NAME`. See `workload.ts` for what it does and prints.
+// A SQL client of the lab: `client.php pdo URL NAME`. See `../workload.ts` for what it does and prints.
 [, , $url, $name] = $argv;
 $address = parse_url($url);
 $source = "pgsql:host={$address['host']};port={$address['port']};dbname=" . substr($address['path'], 1);

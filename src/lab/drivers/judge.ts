@@ -1,11 +1,11 @@
 /**
- * Compares what the clients of the continuity benchmark were told with the database. For the history checker the ledger, in the order of
+ * Compares what the clients of `workload.ts` received with the database. For the history checker the ledger, in the order of
  * its IDs, is one list, to which each transaction appends.
  */
 import type { Client } from "pg";
-import { monotonicNow } from "../../src/host/monotonic.ts";
-import { checkHistory, type HistoryVerdict } from "../../src/lab/history/history.ts";
-import type { Operation, Outcome } from "../../src/lab/history/operation.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
+import { checkHistory, type HistoryVerdict } from "../history/history.ts";
+import type { Operation, Outcome } from "../history/operation.ts";
 
 export interface Attempt extends Pick<Operation, "client" | "sentAt" | "doneAt"> {
   readonly tag: string;

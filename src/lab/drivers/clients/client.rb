@@ -1,4 +1,4 @@
-# A client of the continuity benchmark: `client.rb active-record URL NAME`. See `workload.ts` for what it does and prints.
+# A SQL client of the lab: `client.rb active-record URL NAME`. See `../workload.ts` for what it does and prints.
 require "active_record"
 
 _, url, name = ARGV

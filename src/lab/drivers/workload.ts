@@ -1,5 +1,5 @@
 /**
- * The clients of the continuity benchmark. Each runs the transactions of `kinds` in turn, through its driver's own transaction API if it
+ * SQL clients that use real drivers. Each runs the transactions of `kinds` in turn, through its driver's own transaction API if it
  * has one. Each transaction has a unique tag that ends with its number, and is never retried.
  *
  * A client in another language prints `TAG OUTCOME [ID]` for each, and then waits for a line. It exits at the end of its input.
@@ -27,7 +27,7 @@ export const kinds = [
 /** `outcome`: `ok`, a SQLSTATE, or `closed`. `id`: what an insert has returned. Resolves to false to stop the client. */
 export type OnOutcome = (tag: string, outcome: string, id: string) => Promise<boolean>;
 
-const source = (name: string) => join(import.meta.dirname, name);
+const source = (name: string) => join(import.meta.dirname, "clients", name);
 const python = ["/usr/bin/python3", source("client.py")];
 const java = [
   "java",
@@ -45,7 +45,9 @@ const programs: Readonly<Record<string, readonly string[]>> = {
   pdo: ["php", source("client.php")],
   "active-record": ["ruby", source("client.rb")],
 };
-export const drivers = ["pg-simple", "pg-extended", "postgres.js", ...Object.keys(programs)];
+/** Those that come with Holdfast or from Debian. */
+export const packagedDrivers = ["pg-simple", "pg-extended", ...Object.keys(programs)];
+export const drivers = [...packagedDrivers, "postgres.js"];
 
 type Run = (sql: string, ...values: (string | number)[]) => Promise<string>;
 
@@ -82,7 +84,10 @@ export async function runClient(
 
 async function runProgram([program = "", ...words]: readonly string[], onOutcome: OnOutcome): Promise<void> {
   const child = spawn(program, words, { stdio: ["pipe", "pipe", "inherit"] });
+  await once(child, "spawn");
   const closed = once(child, "close");
+  // The exit code reports a client that died.
+  child.stdin.on("error", () => undefined);
   for await (const line of createInterface(child.stdout)) {
     const [tag = "", outcome = "", id = ""] = line.split(" ");
     if (await onOutcome(tag, outcome, id)) child.stdin.write("\n");
@@ -98,7 +103,9 @@ function nodePostgres(url: string, isSimple: boolean): Driver {
     client ??= await connect(url);
     const inline = sql.replace(/\$(\d)/g, (_, n) => `'${values[Number(n) - 1]}'`);
     const { rows } = await (isSimple ? client.query(inline) : client.query(sql, values)).catch((error) => {
-      if (error.code !== "40001") client = null;
+      if (error.code === "40001") throw error;
+      client?.end().catch(() => undefined);
+      client = null;
       throw error;
     });
     return String(rows[0]?.id ?? "");

@@ -1,4 +1,4 @@
-"""A client of the continuity benchmark: `client.py MODE URL NAME`. See `workload.ts` for what it does and prints."""
+"""A SQL client of the lab: `client.py MODE URL NAME`. See `../workload.ts` for what it does and prints."""
 import contextlib
 import itertools
 import random

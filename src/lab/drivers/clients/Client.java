@@ -1,4 +1,4 @@
-// A client of the continuity benchmark: `java Client.java MODE URL NAME`. See `workload.ts` for what it does and prints.
+// A SQL client of the lab: `java Client.java MODE URL NAME`. See `../workload.ts` for what it does and prints.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.net.URI;
