@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
+import { dropSharedMemory } from "../../src/adapters/postgres/server/process/shared-memory.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
 import { holdfast, type Run } from "../cli/run.ts";
 
@@ -149,6 +150,7 @@ export class CopyingRegions implements AsyncDisposable {
     for (const region of regions) {
       const dataDir = join(this.#cwd, `pg-${region}`, "data");
       await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
+      await dropSharedMemory(dataDir);
     }
     rmSync(this.#cwd, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
   }

@@ -9,6 +9,8 @@ import { writeFileSync } from "node:fs";
 
 /** Set for whoever needs the machine's. */
 const machineNetwork = "HOLDFAST_TEST_NETWORK";
+/** Environment variable: the ID of the process for which an IPC namespace was created. */
+export const ipcOwner = "HOLDFAST_TEST_IPC_OWNER";
 
 const up = 'ip link set lo up && exec "$@"';
 const ways: Readonly<Record<"root" | "user", readonly string[]>> = {
@@ -26,12 +28,14 @@ export function giveOwnNetworks(script: string): string | null {
   const [command, ...args] = [...way, "true"];
   const { status, stderr, error } = spawnSync(command, args, { encoding: "utf8" });
   if (status !== 0) return (error?.message ?? stderr).trim().split("\n")[0] ?? "";
-  const quoted = [...way, process.execPath].map(quote).join(" ");
-  writeFileSync(
-    script,
-    `#!/bin/sh\n[ "$${machineNetwork}" = machine ] && exec ${quote(process.execPath)} "$@"\nexec ${quoted} "$@"\n`,
-    { mode: 0o755 },
-  );
+  const exec = (prefix: readonly string[]) => {
+    const mark = prefix.includes("--ipc") ? `export ${ipcOwner}=$$ && ` : "";
+    return `${mark}exec ${[...prefix, process.execPath].map(quote).join(" ")} "$@"`;
+  };
+  const onMachine = exec(way === ways.root ? ["unshare", "--ipc"] : []);
+  writeFileSync(script, `#!/bin/sh\n[ "$${machineNetwork}" = machine ] && ${onMachine}\n${exec(way)}\n`, {
+    mode: 0o755,
+  });
   process.execPath = script;
   return null;
 }

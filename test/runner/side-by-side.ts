@@ -35,6 +35,7 @@ interface Options {
 /** Names them to `together.ts`, one a line. */
 const filesToRun = "HOLDFAST_TEST_FILES";
 const costModule = new URL("cost.ts", import.meta.url).href;
+const sharedMemoryModule = new URL("shared-memory.ts", import.meta.url).href;
 const seedModule = new URL("seed.ts", import.meta.url).href;
 const togetherFile = fileURLToPath(new URL("together.ts", import.meta.url));
 
@@ -71,7 +72,13 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
   const events = run({
     files: isOne ? [...job.files] : [togetherFile],
     concurrency: 1,
-    execArgv: ["--import", costModule, ...(job.hasProperties ? ["--import", seedModule] : [])],
+    execArgv: [
+      "--import",
+      costModule,
+      "--import",
+      sharedMemoryModule,
+      ...(job.hasProperties ? ["--import", seedModule] : []),
+    ],
     // Node's own `timeout` ends tests, but no process that goes on after them.
     signal: AbortSignal.any([options.signal, AbortSignal.timeout(job.timeoutMs)]),
     env: {

@@ -28,6 +28,7 @@ import { verifierOf } from "../server/passwords.ts";
 import { findBinaries, majorOf } from "../server/process/binaries.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
 import { killTree } from "../server/process/process-tree.ts";
+import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { frozenNames } from "../server/settings/settings.ts";
@@ -272,6 +273,7 @@ export async function activateStagedRestore(
     await writeDurable(markOf(stateDir), `${JSON.stringify({ ...found, phase })}\n`, account);
   };
   await server.kill(signal);
+  await dropSharedMemory(dataDir);
   if (phase === "ready") {
     await file.update({ unfinished: "initialize" });
     await enter("aside");

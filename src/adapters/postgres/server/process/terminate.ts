@@ -1,4 +1,4 @@
-/** Stops a server permanently: with a shutdown if possible, and by force otherwise. A killed server leaves files in /dev/shm. */
+/** Stops a server permanently: with a shutdown if possible, and by force otherwise. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { signalProcess } from "../../../../host/singleton-processes.ts";
