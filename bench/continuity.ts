@@ -15,10 +15,10 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { ProfileName } from "../src/core/model/profile.ts";
 import { monotonicNow } from "../src/host/monotonic.ts";
-import { folder, until } from "../test/edge/parts/edges.ts";
-import { labDeployment, scriptedDeployment } from "./continuity-parts/deployments.ts";
 import { type Attempt, judge } from "../src/lab/drivers/judge.ts";
 import { connect, drivers, kinds, runClient, schema } from "../src/lab/drivers/workload.ts";
+import { folder, until } from "../test/edge/parts/edges.ts";
+import { labDeployment, scriptedDeployment } from "./continuity-parts/deployments.ts";
 import { benchFlags, numberFlag } from "./parts/flags.ts";
 import { installPackages } from "./parts/packages.ts";
 import { writeResults } from "./parts/results.ts";

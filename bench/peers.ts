@@ -85,7 +85,15 @@ for (let round = 1; round <= runs; round++)
       if (round <= countOf(system.name, fault)) continue;
       say(`--- ${fault}, ${system.name}, round ${round} of ${runs}`);
       try {
-        const figures = await measure({ system, fault, round, roundTripMs, evidenceFolder, say, signal: stopping.signal });
+        const figures = await measure({
+          system,
+          fault,
+          round,
+          roundTripMs,
+          evidenceFolder,
+          say,
+          signal: stopping.signal,
+        });
         all.push(figures);
         say(lineOf(figures));
         keep();

@@ -48,7 +48,12 @@ if (!existsSync(tsc))
 rmSync(join(root, "dist"), { recursive: true, force: true });
 execFileSync(tsc, ["-p", join(root, "tsconfig.build.json"), "--noCheck"], { stdio: "inherit" });
 await buildSdk(join(root, "dist", "sdk"));
-for (const file of ["src/adapters/etcd/generated/etcd_pb.js", "src/lab/drivers/clients", "src/console/style.css", "src/cli/manual.txt"])
+for (const file of [
+  "src/adapters/etcd/generated/etcd_pb.js",
+  "src/lab/drivers/clients",
+  "src/console/style.css",
+  "src/cli/manual.txt",
+])
   cpSync(join(root, file), join(root, "dist", file), { recursive: true });
 // Loaded here, since `npm ci` may have brought it a moment ago.
 const { consoleScript } = await import("./console.mjs");

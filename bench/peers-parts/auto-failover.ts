@@ -46,7 +46,10 @@ export function autoFailover(settings: AutoFailoverSettings): System {
   };
 }
 
-async function start(settings: AutoFailoverSettings, { say, signal, roundTripMs = 0 }: Surroundings): Promise<RunningSystem> {
+async function start(
+  settings: AutoFailoverSettings,
+  { say, signal, roundTripMs = 0 }: Surroundings,
+): Promise<RunningSystem> {
   const { pace, replication } = settings;
   const lab = new PeerLab();
   try {

@@ -1,8 +1,8 @@
 /** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
 import { randomUUID } from "node:crypto";
 import type { ProfileName } from "../../src/core/model/profile.ts";
-import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
+import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
 import { type Lab, startLab } from "../../src/lab/scenarios/lab.ts";
 import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
 import { postgresPrograms } from "./requirements.ts";

@@ -37,7 +37,10 @@ export function patroni(settings: PatroniSettings): System {
   };
 }
 
-async function start(settings: PatroniSettings, { say, signal, roundTripMs = 0 }: Surroundings): Promise<RunningSystem> {
+async function start(
+  settings: PatroniSettings,
+  { say, signal, roundTripMs = 0 }: Surroundings,
+): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
   try {

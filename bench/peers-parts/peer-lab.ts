@@ -1,12 +1,12 @@
 /** The ground that peers stand on: the same networks as Holdfast's lab, a folder, processes, and their end. */
 import type { ChildProcess } from "node:child_process";
-import { linksWithRoundTrip, makeDistantNetwork } from "../../src/lab/net/hub.ts";
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
 import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 import { regionNames } from "../../src/lab/layout.ts";
+import { linksWithRoundTrip, makeDistantNetwork } from "../../src/lab/net/hub.ts";
 import {
   describeNetwork,
   makeNetwork,

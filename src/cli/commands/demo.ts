@@ -192,6 +192,10 @@ async function run(options: Options, command: Command): Promise<void> {
       isShown = true;
       return;
     }
+    if (options.profile === "fast")
+      say(
+        "the demo uses the lease profile fast; an installation uses fitted, which takes longer to fail over",
+      );
     demo = await startDemo({
       profile: options.profile,
       mode: options.mode,

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { leaseProfiles } from "../../core/model/profile.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
+import { packagedDrivers } from "../../lab/drivers/workload.ts";
 import { diskFaults } from "../../lab/net/disk.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { currentUserNamespace, enterCommand } from "../../lab/net/user-namespace.ts";
@@ -13,7 +14,6 @@ import { missingForScenario, whyNoDisks } from "../../lab/scenarios/requirements
 import { readScenario, type Scenario } from "../../lab/scenarios/scenario.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseRpo, parseSpan } from "../input/span.ts";
-import { packagedDrivers } from "../../lab/drivers/workload.ts";
 import { chaos } from "../lab/chaos.ts";
 import { distanceOption } from "../lab/distance-option.ts";
 import { enterOwnNamespaces, inLab, plain, requireLabTools } from "../lab/in-lab.ts";
@@ -86,7 +86,10 @@ export function register(program: Command): void {
     )
     .addOption(distanceOption("Default: 70ms with --installed, else none"))
     .addOption(
-      new Option("--drivers <names...>", "with --installed: SQL drivers to run; default: pg-simple and pg-extended, which need no other package").choices(packagedDrivers),
+      new Option(
+        "--drivers <names...>",
+        "with --installed: SQL drivers to run; default: pg-simple and pg-extended, which need no other package",
+      ).choices(packagedDrivers),
     )
     .option(
       "--rpo <span>",

@@ -36,13 +36,12 @@ for (const name of benches)
 
 test("a number that is none, and a file that is not there, are told with the flag that brought them", () => {
   for (const text of ["0.5", "-1", "abc", ""]) {
-    const { status, stderr } = bench("sim", `--hours=${text}`);
+    const { status, stderr } = bench("continuity", `--runs=${text}`);
     assert.equal(status, 2, stderr);
-    assert.ok(stderr.includes(`--hours takes a whole number from 1, not "${text}"`), stderr);
+    assert.ok(stderr.includes(`--runs takes a whole number from 1, not "${text}"`), stderr);
   }
   // Before anything is started that would be left behind.
   for (const [name, flag] of [
-    ["cores", "rounds"],
     ["fuzz", "minutes"],
     ["shift", "services"],
   ] as const) {
