@@ -272,7 +272,9 @@ export function untilRedundant(
           whole &&
           routed &&
           table?.table.stores[store.name]?.epoch === lease.epoch &&
-          published.length === others.length + (store.walCopy ? 1 : 0)
+          others.every(({ name }) => published.some(({ member }) => member === name)) &&
+          // Commits wait for a copy of the WAL only beside a single standby.
+          (!store.walCopy || 2 <= standbys.length)
         );
       }),
     signal,

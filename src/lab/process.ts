@@ -84,9 +84,9 @@ export class LabProcess {
         ...this.spec.args,
       ];
       const child = spawn(command ?? process.execPath, rest, {
-        // In a session of its own, as under a service manager, because its priority counts only within a session. Ctrl-C in a
-        // terminal reaches no command of users either: the lab ends it in order.
-        detached: ["agent", "fencer", "edge", "door"].includes(this.spec.role) || mark !== undefined,
+        // In a session of its own, as under a service manager, because Linux divides CPU time among sessions first: in the lab's
+        // session, etcd would starve the service and the clients. Ctrl-C in a terminal does not reach it: the lab stops it in order.
+        detached: true,
         stdio: ["ignore", log, log],
         ...(cwd !== undefined && { cwd }),
         env:

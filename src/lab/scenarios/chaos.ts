@@ -73,13 +73,15 @@ export function drawRound(
   if (chance() < secondFaultShare) drawn.push(drawBeside(drawn[0] as ScenarioFault, chance));
   if (chance() < plannedShare) drawn.push(drawPlanned(chance));
   const faults = isInstalled ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
+  // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
+  const rate = isInstalled ? 10 : 30;
   const overAfterMs = Math.max(...faults.map((fault) => fault.after + fault.for));
   return {
     name: `round-${round}`,
     about: faults.map(describe).join("; "),
     topology,
     links,
-    load: { ordersPerSecond: 30, readsPerSecond: 30 },
+    load: { ordersPerSecond: rate, readsPerSecond: rate },
     etcdLeader: null,
     faults,
     expect: {

@@ -132,7 +132,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       rpoMs: options.topology.replication === "asynchronous" ? options.topology.rpo : 0,
       withBackups: options.withBackups ?? false,
       ...(options.topology.archive && {
-        archive: archiveIn(root, regionNames.slice(installed.withZones ? 1 : 0)),
+        archive: archiveIn(root, regionNames.slice(0, options.topology.witness ? 2 : 3)),
       }),
       ...(hub ? { seedMegabytesPerSecondMax: seedThroughHubMegabytesPerSecond } : {}),
       networks: Object.fromEntries(places.map((place) => [place.name, place])),

@@ -50,6 +50,8 @@ const insideShare = 0.5;
 const historyClients = 12;
 const restingClients = 8;
 const historyThinkMs = 150;
+/** A login through a distant edge and gate takes ten round trips. Clients that gave up sooner would only keep PostgreSQL forking. */
+const distantConnectTimeoutMs = 5000;
 /** The clients normally stop on request. This limit is for a process that does not receive it. */
 const historyForAtMostMs = 3_600_000;
 
@@ -200,7 +202,7 @@ function startClients({ lab, scenario }: PlayOptions): Clients[] {
 }
 
 /** Starts sessions through the edges' TCP listeners, which use registers, lists and a bank. Their history is checked for consistency. */
-function startHistory({ lab: { world, network } }: PlayOptions): RunningWorkload {
+function startHistory({ lab: { world, network }, scenario }: PlayOptions): RunningWorkload {
   const run = randomUUID().slice(0, 8);
   return startWorkload(
     {
@@ -209,6 +211,7 @@ function startHistory({ lab: { world, network } }: PlayOptions): RunningWorkload
       clients: historyClients,
       resting: restingClients,
       thinkMs: historyThinkMs,
+      ...(scenario.links.delay > 0 && { connectTimeoutMs: distantConnectTimeoutMs }),
       forMs: historyForAtMostMs,
       historyFile: join(clientsDirectory(world.layout), `history-${run}.jsonl`),
     },
