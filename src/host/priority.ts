@@ -2,6 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 
+/** The priority before `raiseOwnPriority`, for the programs that this process starts. */
+export const initialPriority = getPriority();
+
 /**
  * Raises the priority of this process, if it is permitted (root, or systemd's `LimitNICE=`). In the second after a failover,
  * all clients open new sessions, and a standby that follows late delays every commit. `priority`: as for `nice`, where lower

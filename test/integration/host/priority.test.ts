@@ -6,17 +6,18 @@ import { existsSync } from "node:fs";
 import { getPriority } from "node:os";
 import { test } from "node:test";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
-import { runTool } from "../../../src/adapters/postgres/server/process/postmaster.ts";
 import { raiseOwnPriority } from "../../../src/host/priority.ts";
 
 const account = { ...findOsUser(undefined), switches: false };
-const binaries = { binDir: "/usr/bin" } as Parameters<typeof runTool>[0]["binaries"];
 
 test("an agent comes first where it may, and the PostgreSQL that it starts does not", async () => {
   const before = getPriority();
   raiseOwnPriority();
   // An unprivileged process stays where it was.
   assert.equal(getPriority(), process.getuid?.() === 0 ? Math.min(-10, before) : before);
+  // An agent that restarts raises its priority before it loads the adapter.
+  const { runTool } = await import("../../../src/adapters/postgres/server/process/postmaster.ts");
+  const binaries = { binDir: "/usr/bin" } as Parameters<typeof runTool>[0]["binaries"];
   const said = await runTool({
     binaries,
     account,

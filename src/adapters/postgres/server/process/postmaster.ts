@@ -12,9 +12,10 @@ import {
   statSync,
   truncateSync,
 } from "node:fs";
-import { getPriority, setPriority } from "node:os";
+import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { noInspector } from "../../../../host/exec.ts";
+import { initialPriority } from "../../../../host/priority.ts";
 import { programFile } from "../../../../host/program-file.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
@@ -32,12 +33,6 @@ import { type Access, hostSandbox } from "./sandbox.ts";
 
 /** The maximum size of the log. Older content moves to a file beside it. */
 const logMaxBytes = 8 * 1024 * 1024;
-
-/**
- * The priority of this process when the module was loaded. The agent raises its own priority later; the programs that it starts
- * keep this one.
- */
-const initialPriority = getPriority();
 
 function resetPriority({ pid }: ChildProcess): void {
   try {
