@@ -15,6 +15,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseDuration } from "../src/core/config/decoding/units.ts";
+import { version } from "../src/core/model/version.ts";
 import { describeMachine } from "../src/lab/report/report.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { type FaultName, faultTexts, isFault } from "./peers-parts/faults.ts";
@@ -114,8 +115,11 @@ setTimeout(() => process.exit(), 250).unref();
 
 function runsOf(file: string): readonly Figures[] {
   try {
-    const { runs, roundTripMs: measuredAt = 0 } = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
+    const saved = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
+    const { runs, roundTripMs: measuredAt = 0 } = saved;
     if (measuredAt !== roundTripMs) refuse(`--with ${file}: it was measured with --distance ${measuredAt}`);
+    if (runs && saved.versions?.Holdfast !== version)
+      refuse(`--with ${file}: it was not measured on ${version}`);
     return runs ?? refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
   } catch (error) {
     return refuse(`--with ${file}: ${error instanceof Error ? error.message : String(error)}`);

@@ -11,17 +11,19 @@ import type { RunningSystem, Surroundings, System, SystemRegion } from "./system
 interface HoldfastSettings {
   readonly profile: ProfileName;
   readonly replication: System["replication"];
+  /** With TLS and the default rules of a service, as after `holdfast init`. */
+  readonly withDefaults?: boolean;
 }
 
 /** Of asynchronous data: how much may be lost, and how old a copy may be that is promoted. */
 const asynchronousRpoMs = 2000;
 
 export function holdfast(settings: HoldfastSettings): System {
-  const { profile, replication } = settings;
+  const { profile, replication, withDefaults } = settings;
   const isSynchronous = replication === "synchronous";
   return {
-    name: `holdfast-${profile}-${isSynchronous ? "sync" : "async"}`,
-    settings: `${profile === "fitted" ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${asynchronousRpoMs / 1000} s`}`,
+    name: `holdfast-${withDefaults ? "default" : profile}-${isSynchronous ? "sync" : "async"}`,
+    settings: `${withDefaults ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${asynchronousRpoMs / 1000} s`}`,
     family: "holdfast",
     replication,
     rpoMs: isSynchronous ? 0 : asynchronousRpoMs,
@@ -31,7 +33,7 @@ export function holdfast(settings: HoldfastSettings): System {
 }
 
 async function start(
-  { profile, replication }: HoldfastSettings,
+  { profile, replication, withDefaults = false }: HoldfastSettings,
   { say, signal, roundTripMs = 0 }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
@@ -39,7 +41,7 @@ async function start(
   const lab = await startLab({
     topology: { profile, witness: false, replication, rpo: asynchronousRpoMs },
     links: linksWithRoundTrip(roundTripMs),
-    installed: { withDefaults: profile === "fitted" },
+    installed: { withDefaults },
     disks: null,
     withClocks: false,
     withNames: false,

@@ -47,6 +47,7 @@ export function dataOf({ runs, ...rest }: Report): string {
 /** `page`: its file's name, without the ending. */
 export function pageOf(report: Report, page: string): string {
   const rows = summarize(report.runs);
+  const { roundTripMs = 0 } = report;
   const names = [...new Set(rows.map(({ system }) => system))];
   const find = (system: string, fault: FaultName) =>
     rows.find((row) => row.system === system && row.fault === fault);
@@ -59,7 +60,7 @@ export function pageOf(report: Report, page: string): string {
 How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same three regions, with the same clients and the same faults. Written by \`npm run bench -- peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
 
 \`\`\`sh
-${commandOf(rows)}
+${commandOf(rows)}${roundTripMs > 0 ? ` --distance ${roundTripMs}` : ""}
 \`\`\`
 
 ${daysOf(report.runs)}; ${report.machine}; load average ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)} before the faults${beside === 0 ? "" : `, up to ${beside} other labs at the same time`}. ${Object.entries(
@@ -132,7 +133,7 @@ ${Object.entries(report.settings)
 
 \`patroni-fastest-*\` has a ttl of 20, the least that Patroni's versions from 3.2 on permit; 3.0.2 takes less, and had two writers for some seconds with a ttl of 5 in an earlier trial of ours.
 
-Three copies of the data, one a region. Holdfast is started as \`holdfast lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (\`holdfast-balanced-*\`: 1 s, its default).
+Each of three regions has one member. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only \`holdfast-default-sync\` uses TLS. Holdfast is started as \`holdfast lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
 
 The faults: ${faults.map((fault) => `*${fault}*: ${faultTexts[fault]}`).join("; ")}.
 `;

@@ -5,6 +5,7 @@ import { patroni } from "./patroni.ts";
 import type { System } from "./system.ts";
 
 export const systems: readonly System[] = [
+  holdfast({ profile: "fitted", replication: "synchronous", withDefaults: true }),
   ...(["fitted", "fast", "balanced"] as const).flatMap((profile) =>
     (["synchronous", "asynchronous"] as const).map((replication) => holdfast({ profile, replication })),
   ),
