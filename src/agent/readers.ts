@@ -91,7 +91,7 @@ export function createReaders(
         if (!(await order(member, epoch, { until: 0, leave: chosen.has(member) }))) {
           log(
             "warning",
-            "the gate has not confirmed that no session reads from the member: waiting until that is certain",
+            "the gate has not confirmed that no session reads from the member: the agent waits until the gate's permission to serve reads has expired",
             {
               member,
             },

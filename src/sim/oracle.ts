@@ -144,7 +144,7 @@ export class Oracle {
       if (this.#givenBack.size > perDayMax && !this.storeRestored)
         return this.#violate(
           "FAILBACK-3",
-          `${this.#givenBack.size} failbacks in a minute, at most ${perDayMax} a day`,
+          `${this.#givenBack.size} failbacks happened in a minute, but the limit is ${perDayMax} a day`,
         );
     }
     const epoch = Number(/is primary in epoch (\d+)/.exec(record?.detail ?? "")?.[1]);
@@ -327,7 +327,7 @@ export class Oracle {
     if (copies < acknowledgements && this.#wipes === 0)
       this.#violate(
         "PROOF-1",
-        `a write of epoch ${lease.epoch} at ${position} was acknowledged and is on ${copies} of ${standbys.length} published copies, ${acknowledgements} are promised (published up to ${lease.durable.position})`,
+        `a write of epoch ${lease.epoch} at ${position} was acknowledged and is on ${copies} of ${standbys.length} published copies, but ${acknowledgements} are required (published up to ${lease.durable.position})`,
       );
   }
 

@@ -497,7 +497,7 @@ export class Postgres {
     const { disk } = this;
     if (!from?.isStandby || !from.process.running || !this.#cluster.network.both(this.region, from.region))
       return "the copy of the WAL cannot be reached";
-    if (!this.couldTakeFrom(from)) return "its WAL does not go on in the copy of the WAL";
+    if (!this.couldTakeFrom(from)) return "the WAL copy does not continue this member's WAL";
     if (position <= disk.position) return "";
     disk.ownEnd ??= disk.position;
     disk.position = position;

@@ -107,7 +107,7 @@ function expectLocal({
   if (oracle.rpoEpoch > 0)
     kernel.violate("SURVIVE-4", `${holder} took over with a loss that could be avoided`);
   else if (store && regionOf(store, holder) !== store.members[0]?.region)
-    kernel.violate("CLAIM-3", `${holder} took over although a neighbour could`);
+    kernel.violate("CLAIM-3", `${holder} took over although a member in the primary's region could have`);
 }
 
 /** The liveness phase, in steps, so that a run ends soon after it has recovered. */

@@ -251,7 +251,7 @@ export class SharedStore {
       this.#kernel.tell(
         "part",
         "store",
-        `applies a write of ${region} to ${swap.key} that nobody waits for any more`,
+        `applies a write of ${region} to ${swap.key} after its caller stopped waiting`,
       );
       this.#apply(swap.key, swap.record);
     });

@@ -54,7 +54,7 @@ export class StorageOracle {
     }
     const ended = kernel.now - volume.faultEndedAt.stalled < staleMax ? volume.lastStall : 0;
     if (Math.max(stalledFor(volume), ended) < millis(policy.stalledAfterMs) * 0.98)
-      return ["STORAGE-2", "its volume had no fault for that long"];
+      return ["STORAGE-2", "its volume was not stalled for long enough"];
     const isStalled = (other: Postgres) => staleMax < stalledFor(other.volume);
     return others.every(isStalled) ? ["STORAGE-4", "all standbys are stalled too"] : null;
   }

@@ -33,5 +33,8 @@ export function checkSurvival(
   );
   if (was === undefined || is === undefined || is <= was) return;
   if (![...members.values()].some(({ name, disk }) => isRemote(name) && is <= disk.position))
-    kernel.violate("SURVIVE-3", `the RPO counts from ${is}, which no other region has`);
+    kernel.violate(
+      "SURVIVE-3",
+      `the RPO is measured from position ${is}, which no other region has received`,
+    );
 }

@@ -470,7 +470,7 @@ test("settings that wait for a start are named, with what brings them in", () =>
     viewStatus(stateWith({ west: { pending } }, committedLease), 1010).dataStores[0]?.members ?? [];
   assert.equal(
     west?.pending,
-    'takes effect at a restart: shared_buffers = 8GB (32MB now), wal_level = its default (logical now); "holdfast restart orders-db --rolling"',
+    'takes effect at a restart: shared_buffers = 8GB (32MB now), wal_level = its default (logical now); run "holdfast restart orders-db --rolling"',
   );
   assert.equal(central?.pending, undefined);
 });
@@ -549,13 +549,13 @@ const acts: readonly (readonly [
     "a table is made unlogged",
     { west: { remarks: [{ key: "unlogged", urgency: "note", text: "" }] } },
     committedLease,
-    /hold every acknowledged write but those to unlogged tables\);/,
+    /hold every acknowledged write except those to unlogged tables\);/,
   ],
   [
     "a standby's PostgreSQL is stopped",
     { central: { state: "stopped", streaming: false } },
     committedLease,
-    /no member can take over without an operator: 1 of 2 standbys .* are streaming, and it takes 2 to show that no write is lost$/,
+    /no member can take over without an operator: 1 of 2 standbys .* are streaming, but 2 must stream to prove that no write is lost$/,
   ],
   [
     "a standby's agent is stopped, and its PostgreSQL streams on",

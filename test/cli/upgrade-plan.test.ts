@@ -85,7 +85,7 @@ test("UPGRADE-2: the next region waits for copies and agents of the others, and 
   assert.deepEqual([waiting.next, waiting.waitsFor], ["central", ["orders-db would have no standby"]]);
   const regions = names.map((name) => region(name, { agentAlive: name !== "north" }));
   assert.deepEqual(plan(["0.1.0", "0.1.0", ""], viewOf({ regions })).waitsFor, [
-    "1 agent would be alive, and no member can take over without 2",
+    "1 agent would be alive, but a failover needs 2",
   ]);
   const two = plan(["0.1.0", "0.1.0", "0.1.0"], viewOf({}, members.slice(0, 2)));
   assert.deepEqual([two.waitsFor, two.lacks], [[], ["orders-db would have no standby"]]);

@@ -51,21 +51,21 @@ test("a member that is gone is passed over, and the result says so", () => {
   const { status, detail } = at(100);
   assert.equal(status, "succeeded", detail);
   assert.match(detail, /^pg-central, pg-east, pg-west have restarted/);
-  assert.match(detail, /pg-north was passed over, because .* silent/);
+  assert.match(detail, /pg-north was skipped, because .* silent/);
 });
 
 test("a member that is lost just before its turn is passed over, too", () => {
   const { at } = worldWith([fault("kill-region", 10.3, 1, lost), fault("restart", 10)], four);
   const { status, detail } = at(90);
   assert.equal(status, "succeeded", detail);
-  assert.match(detail, /pg-central was passed over/);
+  assert.match(detail, /pg-central was skipped/);
 });
 
 test("the primary's region is lost in the middle: the next primary's agent restarts the others", () => {
   const { at, lease } = worldWith([fault("restart", 10), fault("kill-region", 11, 0, lost)], four);
   const { status, detail } = at(120);
   assert.equal(status, "succeeded", detail);
-  assert.match(detail, /pg-west was passed over/);
+  assert.match(detail, /pg-west was skipped/);
   assert.notEqual(lease().holder, "pg-west");
 });
 

@@ -271,14 +271,14 @@ export const reviewRoutes = {
     ...readRoute,
     path: "/v1/drills",
     gives: drillsAnswer,
-    summary: "Drills that were filed, the newest first",
+    summary: "Recorded drills, the newest first",
     answers: { 200: "an array of DrillRecords" },
   },
   fileDrill: {
     ...writeRoute,
     path: "/v1/drills",
     gives: null,
-    summary: "File a drill, so that all regions know when this failure was rehearsed",
+    summary: "Record a drill, so that all regions know when this failure was tested",
     needs: ["review"],
     takes: drillBodySchema,
     answers: {

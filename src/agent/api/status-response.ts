@@ -54,7 +54,7 @@ const member = z.looseObject({
         isLostByChange: z
           .boolean()
           .optional()
-          .describe("a switchover would lose what this diagnostic is about"),
+          .describe("the diagnostic concerns data that a switchover would lose"),
       }),
     )
     .optional()
@@ -239,7 +239,7 @@ const service = z.looseObject({
       text,
     })
     .optional()
-    .describe("the regions beside the primary that edges try first, or why there are none"),
+    .describe("the regions near the primary that edges try first, or why there are none"),
   isDown: z.boolean().optional().describe("the service responds in no region"),
   down: z
     .array(
@@ -410,7 +410,7 @@ export const statusResponse = z.looseObject({
         proof: z
           .looseObject({ at: millis, problem: text })
           .nullable()
-          .describe("the last trial restore, and what was wrong"),
+          .describe("the last trial restore, and any problem that it found"),
       }),
     )
     .optional()

@@ -154,9 +154,13 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     try {
       renewEdgeConfigs({ topology: inForce.topology, region, stateDir });
     } catch (error) {
-      log("warning", "the edge of this host gets no new addresses for SQL clients before it is restarted", {
-        error: (error as Error).message,
-      });
+      log(
+        "warning",
+        "the edge of this host must be restarted before it listens on new addresses for SQL clients",
+        {
+          error: (error as Error).message,
+        },
+      );
     }
   }
 

@@ -97,7 +97,7 @@ function pendingText({ dataStore: { name }, report }: MemberFacts): string {
   const each = report.pending.map(
     ({ name, is, will }) => `${name} = ${will ?? "its default"} (${is || "nothing"} now)`,
   );
-  return `takes effect at a restart: ${each.join(", ")}; "holdfast restart ${name} --rolling"`;
+  return `takes effect at a restart: ${each.join(", ")}; run "holdfast restart ${name} --rolling"`;
 }
 
 /** Without a report, the agent could not open the member: only its log knows why. */

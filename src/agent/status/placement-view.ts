@@ -55,7 +55,7 @@ export function withLocalRegions(
   return services.map((view) => {
     const regions = fasterLocally.flatMap(({ service, region }) => (service === view.name ? region : []));
     if (view.placement?.reason !== "faster" || regions.length === 0) return view;
-    const text = `${view.placement.text}, but stay in ${[...new Set(regions)].join(", ")}, where that measured faster`;
+    const text = `${view.placement.text}, but stay in ${[...new Set(regions)].join(", ")}, where local responses were measured to be faster`;
     return { ...view, placement: { ...view.placement, text } };
   });
 }

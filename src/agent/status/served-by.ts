@@ -146,7 +146,9 @@ function standbyTakeoverOf(
   const isProvable =
     0 < acknowledgements && copiesNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
   if (dataStore.survive && !isProvable && !rpo)
-    return none("no member can take over without an operator: no other region follows within the RPO");
+    return none(
+      "no member can take over without an operator: no standby in another region is within the RPO",
+    );
   // SURVIVE-4
   const isByRpo = rpo !== undefined && !isProvable;
   const isAsynchronous = dataStore.replication === "asynchronous" || isByRpo;
@@ -184,7 +186,7 @@ function standbyTakeoverOf(
     return none(`${nobody}: no standby provably holds every acknowledged write`);
   if (streaming.length < needed)
     return none(
-      `${nobody}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, and it takes ${needed} to show that no write is lost`,
+      `${nobody}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, but ${needed} must stream to prove that no write is lost`,
     );
   if (tended.length < needed) {
     const silent = streaming.filter((one) => !tended.includes(one)).map(hostOf);
@@ -249,7 +251,7 @@ function standbyTakeoverOf(
     ? `, and loses at most the writes of the last ${describeSpan(dataStore.rpoMs)}`
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
-      : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " but those to unlogged tables" : ""})`;
+      : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " except those to unlogged tables" : ""})`;
   const text = `${who} takes over${loss}${replayText(heir)}${other}`;
   const isKnown = outcome.member && early.length === 0 && !remarks.some(({ key }) => key === unloggedKey);
   return {

@@ -98,7 +98,7 @@ export function agentMetrics(
     },
     {
       name: "holdfast_service_down_regions",
-      help: "In how many of its regions at least one agent sees the service down.",
+      help: "Number of regions in which at least one agent sees the service down.",
       type: "gauge",
       rows: view.services.map((service) => [{ service: service.name }, service.down?.length ?? 0]),
     },

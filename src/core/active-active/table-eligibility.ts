@@ -116,7 +116,7 @@ export function checkEligibility(
     const column = columns.find((one) => one.name === name);
     if (!column)
       refuse(
-        `it has no column ${name}, for which there is a rule`,
+        `it has no column ${name}, but the topology has a rule for that column`,
         `remove ${name} from "columns", or add the column`,
       );
     else if (key.includes(name) || column.isGenerated)

@@ -242,7 +242,7 @@ const indents: Correction = (lines, problems) => {
     .sort((a, b) => (b.own % 2) - (a.own % 2) || (a.each % 2) - (b.each % 2))
     .flatMap(({ at, own, each }) =>
       changed(lines, lines.with(at, " ".repeat(each) + (lines[at] as string).trimStart()), {
-        message: `this line is indented by ${own} space${own === 1 ? "" : "s"}, but the lines that it belongs to by ${each}`,
+        message: `this line is indented by ${own} space${own === 1 ? "" : "s"}, but the lines that it belongs to are indented by ${each}`,
         hint: "indent lines that belong together by the same number of spaces",
       }),
     );

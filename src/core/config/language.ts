@@ -67,7 +67,7 @@ const topology = object({
     object({
       collector: required(
         url("http://10.1.0.9:4318"),
-        "An OpenTelemetry collector (OTLP over HTTP), with a login and a path if it has them. Edges send spans of requests, agents those of changes of primary.",
+        "An OpenTelemetry collector (OTLP over HTTP), with a login and a path if it has them. Edges send spans of requests, and agents send spans of changes of primary.",
       ),
       share: byDefault(
         { kind: "share", example: "1%" },
@@ -162,7 +162,7 @@ const topology = object({
         "The drill begins when no primary has moved for this long, for whatever reason.",
       ),
     }),
-    "Holdfast moves every primary to another region and back by itself, and files the result as a drill. It does so in mode `auto` only, while all is well, no guardrail forbids it, and the loss of any one region would stop nothing. `{}` for the defaults. Absent: never.",
+    "Holdfast moves every primary to another region and back by itself, and records the result as a drill. It does so in mode `auto` only, while the installation is healthy, no guardrail forbids it, and the loss of any one region would stop nothing. `{}` for the defaults. Absent: never.",
   ),
 });
 
@@ -277,7 +277,7 @@ const dataStoreKind = object({
   ),
   readLagMax: optional(
     duration("15s", 2000),
-    "How old the data may be that clients read from a standby (`tcpReads` of an Edge). An older standby sends them to the next one, or to the primary. Absent: 15 seconds.",
+    "How old the data may be that clients read from a standby (`tcpReads` of an Edge). If a standby lags more, clients read from the next one, or from the primary. Absent: 15 seconds.",
   ),
   backups: optional(
     object({

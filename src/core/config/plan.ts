@@ -30,7 +30,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
     if (!votersOf(after).includes(region) && facts.alive.has(region))
       found.push(
         after.regions.some(({ name, hosts }) => name === region && hosts)
-          ? `the host ${region} runs, and is not among the hosts of its region: list it under the name ${region}, or stop its agent first`
+          ? `the host ${region} is running, but is not among the hosts of its region: list it under the name ${region}, or stop its agent first`
           : `${region} would lose its running agent: stop it first on that host: systemctl disable --now holdfast-agent`,
       );
   for (const store of before.dataStores) {

@@ -114,7 +114,7 @@ export function starterText(starter: Starter): string {
           ]
         : []),
       `  databases: [{ name: "${name}" }]`,
-      "  # settings: { shared_buffers: 1GB, max_connections: 200 } # by default, by the memory of the host",
+      "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
       "  members:",
       ...serving.flatMap(({ name: region, host }) => [
         `    - name: pg-${region}`,

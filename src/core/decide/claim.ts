@@ -156,7 +156,10 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     now < handoverUntil &&
     whyNotEligible(facts, handoverTarget) === ""
   )
-    return hold(`the planned change gives ${handoverTarget} the first turn`, handoverUntil);
+    return hold(
+      `waiting for ${handoverTarget}, the target of the planned change, to take over`,
+      handoverUntil,
+    );
 
   const replayReason = whyNotReplayed(facts, member);
   if (replayReason) return hold(replayReason);
@@ -167,12 +170,13 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     maxMs === undefined
       ? facts.leaseEndedAt + (isAcceptedLoss ? facts.patienceMs : 0)
       : Math.max(facts.rpoFrom, facts.evidenceAt + facts.patienceMs);
-  if (now < earliestAt) return hold("waiting for other copies that may have lost less", earliestAt);
+  if (now < earliestAt)
+    return hold("waiting for other members that may have more of the latest writes", earliestAt);
 
   const preferred = handoverTarget === member ? undefined : preferredCandidate(facts, trusted);
   const preferredUntil = facts.evidenceAt + 2 * facts.patienceMs;
   if (preferred && now < preferredUntil)
-    return hold(`${preferred} is in a better place, and has the first turn`, preferredUntil);
+    return hold(`waiting for ${preferred} to take over, because its location is preferred`, preferredUntil);
 
   const betterCandidates = rank(facts, copies, trusted).indexOf(member);
   const claimAt = earliestAt + betterCandidates * facts.patienceMs;
@@ -260,11 +264,11 @@ function adviceWithoutProof(
   const running = awaited.filter(({ state }) => state === "standby");
   const names = (copies: typeof awaited) => copies.map(({ member }) => member).join(" and ");
   const wait = (text: string) => ({ text, mayAccept: false });
-  if (isProvable(facts, trusted)) return wait("another copy has more, and may take over");
+  if (isProvable(facts, trusted)) return wait("another member has more WAL, and may take over");
   const walCopy = trusted.find((copy) => copy.member === dataStore.walCopy?.name);
   if (walCopy && facts.fetchedWal === null)
     return {
-      text: `${walCopy.member} has more, which ${facts.member} could not take over; if it never can, ${command}`,
+      text: `${walCopy.member} has newer WAL, which ${facts.member} could not fetch; if that remains impossible, ${command}`,
       mayAccept: true,
     };
   if (isProvable(facts, [...trusted, ...running]))

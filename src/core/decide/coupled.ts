@@ -39,7 +39,7 @@ export function findSettingShortfall(holder: MemberName, reports: Reports): Sett
     const needed = minimumSettingsFor(member, reports) ?? {};
     const low = Object.entries(coupled.has).find(([setting, value]) => value < (needed[setting] ?? 0));
     if (!low) continue;
-    const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may become primary with that`;
+    const because = `${member} has ${low[0]} = ${low[1]}, and needs ${needed[low[0]]} before another member may become primary with that value`;
     return { member, because };
   }
   return null;

@@ -143,14 +143,14 @@ export function prove(
     return {
       kind: "proven",
       copies: [candidateCopy],
-      because: `${candidate} has everything that the last primary wrote before it stopped in order`,
+      because: `${candidate} has everything that the last primary wrote before it shut down cleanly`,
     };
   const published = lease.durable.standbys;
   if (asynchronous && isPublished(lease, candidate))
     return {
       kind: "proven",
       copies: [candidateCopy],
-      because: `${candidate} lacks at most the writes that the RPO allows to lose`,
+      because: `${candidate} lacks at most the writes that the RPO allows to be lost`,
     };
   const compared = copies.filter(
     (copy) =>
@@ -161,14 +161,14 @@ export function prove(
     return {
       kind: "proven",
       copies: compared,
-      because: `${compared.length} of ${published.length} copies were compared, ${needed} are enough, and ${candidate} has the most`,
+      because: `${compared.length} of ${published.length} copies were compared, ${needed} are enough, and ${candidate} has the most WAL`,
     };
   return {
     kind: "unproven",
     because:
       lease.durable.acknowledgements === 0
         ? `no standby provably holds every acknowledged write; only ${lease.primary?.member ?? "no member"} may become primary again`
-        : `only ${compared.length} of ${published.length} copies could be compared with ${candidate}, ${needed} are needed`,
+        : `only ${compared.length} of ${published.length} copies could be compared with ${candidate}, but ${needed} are needed`,
   };
 }
 

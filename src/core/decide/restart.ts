@@ -113,7 +113,7 @@ function hasRestartLeft(progress: RestartProgress | null, member: MemberName | u
 export function describeSkipped({ dataStore, reports }: RestartFacts, done: readonly MemberName[]): string {
   return dataStore.members
     .filter(({ name }) => !done.includes(name))
-    .map(({ name }) => `${name} was passed over, because it is ${describeMember(reports.get(name))}`)
+    .map(({ name }) => `${name} was skipped, because it is ${describeMember(reports.get(name))}`)
     .join("; ");
 }
 

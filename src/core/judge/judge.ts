@@ -51,7 +51,7 @@ export function judgeBy(target: string, trusted: readonly Vantage[], existing: n
   if (accusers.length + doubters.length > 0)
     return {
       kind: credible.length < needed ? "unknown" : "suspected",
-      because: `${target} is suspected by ${names([...accusers, ...doubters])}; ${needed} of ${credible.length} must see it down`,
+      because: `${target} is suspected by ${names([...accusers, ...doubters])}; ${needed} of ${credible.length} regions must report it as down`,
     };
   return { kind: "up", because: `${target} is up for ${names(credible)}` };
 }

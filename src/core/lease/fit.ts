@@ -63,7 +63,7 @@ export function withDelay(delays: Delays, at: InstantMs, delayMs: SpanMs): Delay
 export function fit({ hours, longestMs, since }: Delays, at: InstantMs): Fit {
   const { fast, balanced, fitted } = leaseProfiles;
   if (hours.length === 0 && at < since + warmUpMs)
-    return { leaseMs: fitted.leaseMs, because: "delays are measured for ten minutes first" };
+    return { leaseMs: fitted.leaseMs, because: "the agent has not measured delays for ten minutes yet" };
   const worstMs = Math.max(longestMs, ...hours);
   const latelyMs = Math.max(longestMs, hours.at(-1) ?? 0);
   const shortest = fast.freezeMs - fast.renewMs;

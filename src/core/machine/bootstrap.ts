@@ -87,7 +87,7 @@ export function adoptAgain(context: TransitionContext, draft: DataStoreDraft, le
       `the adoption waits for the agents of all members; no report yet from ${silent.map(hostOf).join(", ")}`,
     );
   else if (context.state.topology.mode === "observe")
-    setWaitReason(draft, `${dataStore.name} has no primary, and in mode observe no agent makes one`);
+    setWaitReason(draft, `${dataStore.name} has no primary, and in mode observe no agent creates one`);
   else if (!draft.write && !local.op && !runningFencingOp(local)) {
     const floors = others.map(({ name }) => reports.get(name)?.floor ?? 0);
     note(context, "info", dataStore.name, `adopting the cluster of ${member} again`);
@@ -139,7 +139,7 @@ export function whyForeign({ state, incarnation, adoptable, follows, problem }: 
   // A standby of an external primary waits for the operator's handover (ADOPT-5).
   if (follows && !adoptable) return problem || `it follows ${follows.address}, which is still the primary`;
   if (state !== "stopped" || incarnation !== null || (adoptable && problem === "")) return "";
-  return problem || "its folder contains a cluster that Holdfast did not create";
+  return problem || "its directory contains a cluster that Holdfast did not create";
 }
 
 /** Returns why no first primary may be created, or an empty string. */

@@ -121,7 +121,7 @@ function fetchMissingWal(
   const region = hostOfCopy(dataStore, source.member) ?? "";
   const op = { kind: "take-wal", basis, from: source.member, region, position: source.position } as const;
   if (local.failures === 0)
-    note(context, "info", dataStore.name, `${member} takes over the end of the WAL from ${source.member}`);
+    note(context, "info", dataStore.name, `${member} is fetching the newest WAL from ${source.member}`);
   runOp(context, draft, op, context.state.timing.takeWalWithinMs);
   return true;
 }

@@ -66,7 +66,7 @@ export function dueFailback(
   if (failback.perDayMax <= failbackCount) {
     setWaitReason(
       draft,
-      `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks in 24 hours, at most ${failback.perDayMax}`,
+      `${preferred.name} gets its role back when an operator requests it: ${failbackCount} automatic failbacks ran in 24 hours, and the limit is ${failback.perDayMax}`,
     );
     return null;
   }
@@ -104,7 +104,7 @@ function whyDegraded(
 ): string {
   const { dataStores, levels, routing, topology } = context.state;
   // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
-  if (!everyAgentReads(context.state, "open-records")) return "not every agent is of this version";
+  if (!everyAgentReads(context.state, "open-records")) return "not every agent runs this version";
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;

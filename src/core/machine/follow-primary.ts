@@ -36,14 +36,14 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
   if (inspection.adoptable && inspection.follows) {
     setWaitReason(
       draft,
-      `${member} was to take over the writes of ${inspection.follows.address}, and ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`,
+      `${member} was set up to take over the writes of ${inspection.follows.address}, but ${draft.dataStore.name} has a primary already: run "holdfast adopt ${draft.dataStore.name} --cancel --member ${member}" on its host, and remove the copy`,
     );
     return;
   }
   if (inspection.adoptable) {
     setWaitReason(
       draft,
-      `${member} has a cluster that is to be adopted, and ${draft.dataStore.name} has a primary already: give it back (holdfast release ${draft.dataStore.name}), and let ${member} have an empty folder`,
+      `${member} has a cluster that is to be adopted, but ${draft.dataStore.name} has a primary already: release the cluster (holdfast release ${draft.dataStore.name}), and give ${member} an empty directory`,
     );
     return;
   }

@@ -79,7 +79,7 @@ export function advanceRemoteRpo(
         context,
         "alarm",
         dataStore.name,
-        "no other region follows: writes continue, and the loss of this region would exceed the RPO",
+        "no other region is replicating: writes continue, and the loss of this region would exceed the RPO",
       );
       publishRpo(context, draft, record, undefined);
     }

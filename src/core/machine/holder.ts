@@ -140,7 +140,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
     if (inspection.state === "standby" && inspection.position < provenPosition(draft))
       return giveUpLease(
         draft,
-        `the copy of ${draft.member} ends at ${inspection.position}, and it was claimed for what it had before: it was put back since`,
+        `the WAL of ${draft.member} ends at ${inspection.position}, earlier than when it claimed the lease: its disk was rolled back`,
       );
     const gone = inspection.state === "stopped" || inspection.state === "absent";
     if (gone && !local.op)
@@ -157,13 +157,13 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
     if (inspection.epoch !== holderState.epoch)
       return giveUpLease(
         draft,
-        `${draft.member} is primary in epoch ${inspection.epoch} by its own disk, the lease is for ${holderState.epoch}`,
+        `${draft.member} is primary in epoch ${inspection.epoch} according to its disk, but the lease is for epoch ${holderState.epoch}`,
       );
     const ahead = record.durable.standbys.find(({ flushed = 0 }) => 0 < inserted && inserted < flushed);
     if (ahead)
       return patchHolderState(draft, {
         ...givingUp(
-          `${draft.member} lacks writes that ${ahead.member} has from it: it was put back while it ran`,
+          `${draft.member} lacks writes that ${ahead.member} has received from it: it was rolled back while it was running`,
         ),
         unseenSince: holderState.unseenSince ?? context.at,
       });

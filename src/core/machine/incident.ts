@@ -150,7 +150,7 @@ function describeLostSlots(
   const slots = (reports.get(oldPrimary ?? "")?.slots ?? []).filter((slot) => !copies.includes(slot));
   if (oldPrimary === claimed.holder || slots.length === 0) return [];
   return [
-    `${slots.join(", ")} of ${oldPrimary} did not come along: their consumers must start from a new copy`,
+    `${slots.join(", ")} of ${oldPrimary} did not move to the new primary: their consumers must start from a new snapshot`,
   ];
 }
 

@@ -120,7 +120,9 @@ export function handleExtensionRequest(
   // A vote from before a restart is still in the store, and counts until the agent replaces it.
   const storedVote = context.state.agents[context.state.self]?.record.expired[draft.dataStore.name] ?? 0;
   if (Math.max(draft.voted ?? 0, storedVote) >= lease.revision || draft.write)
-    return void refuse(`this agent has called epoch ${lease.record.epoch} expired already`);
+    return void refuse(
+      `this agent has already voted that the lease of epoch ${lease.record.epoch} has expired`,
+    );
   draft.promisedUntil = context.at + observedMs(lease.record, profile);
   context.commands.push({
     kind: "answer-peer",

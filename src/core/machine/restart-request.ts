@@ -37,7 +37,7 @@ export function refuseOthers(context: TransitionContext, draft: DataStoreDraft, 
         record,
         revision,
         "refused",
-        `another rolling restart is under way (request ${runningId}): "holdfast status" shows how far it is`,
+        `another rolling restart is under way (request ${runningId}): "holdfast status" shows its progress`,
       );
 }
 
@@ -135,6 +135,6 @@ export function fail(context: TransitionContext, { record, revision }: SeenReque
   const remainingText =
     remaining.length === 0
       ? ""
-      : `; not restarted: ${remaining.join(", ")}, which will take new settings at the next start`;
+      : `; not restarted: ${remaining.join(", ")}, which will apply new settings at the next start`;
   writeRequest(context, record, revision, "failed", `${because}${remainingText}`);
 }

@@ -60,7 +60,7 @@ export function advanceRestart(
   else if (current.how === "unknown")
     setWaitReason(
       draft,
-      `the rolling restart waits: only a newer version knows how ${current.member} restarts now; upgrade this agent`,
+      `the rolling restart waits: the restart of ${current.member} is in a step that only a newer version knows; upgrade this agent`,
     );
   else if (current.member !== lease.holder) awaitReturn(context, draft, seen, lease, progress, current);
   // The member was to restart as a standby, but is the primary now, so it comes last.
@@ -131,7 +131,7 @@ function begin(
   if (decision.kind === "refuse") return refuse(`${decision.because}; bring it back first`);
   if (decision.kind === "wait") {
     if (waitFor(context, draft, seen, decision.because, beginWithinMs)) return;
-    return refuse(`${decision.because}; ask again when "holdfast status" no longer shows that`);
+    return refuse(`${decision.because}; try again when "holdfast status" no longer shows this problem`);
   }
   if (decision.kind === "finished")
     return refuse(isAfterUpdate ? "no member needs a restart" : "no member runs");

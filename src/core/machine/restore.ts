@@ -68,7 +68,7 @@ export function failRestore(
   because: string,
 ): void {
   const request = context.state.requests[lease?.record.restored?.request ?? ""];
-  const detail = `${member} did not begin with the restored data: ${because}`;
+  const detail = `${member} did not start with the restored data: ${because}`;
   if (request) writeRequest(context, request.record, request.revision, "failed", detail);
 }
 

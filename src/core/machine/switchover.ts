@@ -304,7 +304,7 @@ function pollStep(
     draft,
     "hold",
     "succeeded",
-    areEdgesHolding ? "all edges hold" : "not all edges answered in time",
+    areEdgesHolding ? "all edges hold requests" : "not all edges answered in time",
   );
   wakeBy(draft, context.at);
 }

@@ -423,7 +423,7 @@ export const errorCodes = {
     means: "The calling process has no certificate that this agent trusts.",
     retryable: false,
     advice:
-      'Run the command on a host that has the secrets directory, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that directory to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME moves it). "holdfast security tls" shows the certificates.',
+      'Run the command on a host that has the secrets directory, with --token-file in it, or with the token of an account. Elsewhere, first copy trust/authority.pem of that directory to ~/.config/holdfast/trust/ (XDG_CONFIG_HOME replaces ~/.config). "holdfast security tls" shows the certificates.',
   },
   HOLDFAST_REQUEST_TOO_LARGE: {
     means: "The request body is too large for this API.",
@@ -434,7 +434,7 @@ export const errorCodes = {
     means: "The request has no valid token.",
     retryable: false,
     advice:
-      'Log in with "holdfast auth login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets directory; if no admin is left, "holdfast auth break-glass" there. "holdfast auth logout" removes a saved login that is no longer valid.',
+      'Log in with "holdfast auth login", or name a valid token file with --token-file. On an agent\'s host, that is "token" in its secrets directory; if no admin is left, run "holdfast auth break-glass" there. "holdfast auth logout" removes a saved login that is no longer valid.',
   },
   HOLDFAST_REQUEST_UNAVAILABLE: {
     means: "The agent cannot do this now.",

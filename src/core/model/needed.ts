@@ -59,7 +59,7 @@ function votingBlockers(
   const plural = votes === 1 ? "" : "s";
   const remainingText =
     voters.length < hosts.length ? `region${plural} would vote` : `agent${plural} would be alive`;
-  const because = `${votes} ${remainingText}${maintenanceText}, and no member can take over without ${needed}`;
+  const because = `${votes} ${remainingText}${maintenanceText}, but a failover needs ${needed}`;
   return [{ because, isLasting: count(others) < needed }];
 }
 

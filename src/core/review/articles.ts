@@ -26,7 +26,7 @@ export const articles: readonly Article[] = [
   },
   {
     of: "DORA, article 13(2)",
-    asks: "a review after each major disruption: causes, promptness, improvements",
+    asks: "each major disruption is reviewed for its causes, the speed of the response, and improvements",
     kinds: ["incident"],
     see: "steps, findings",
   },
@@ -56,7 +56,7 @@ export const articles: readonly Article[] = [
   },
   {
     of: "ISO 22301:2019, 8.5",
-    asks: "a programme of exercises, with a report after each",
+    asks: "exercises follow a programme, and each one ends with a report",
     kinds: tests,
     see: "dates, scenario, outcome",
   },

@@ -201,9 +201,9 @@ export function outsideLosses(facts: ForecastFacts): readonly GradedForecast[] {
   const writes = facts.view.dataStores.every(({ primary }) => primary !== null)
     ? "writes continue"
     : "writes that have stopped do not resume";
-  const store = `the control store alone lost now: ${writes}, and no region takes over until it is back`;
+  const store = `if only the control store fails now: ${writes}, and no region takes over until it is back`;
   const domains = describeNames((facts.topology.dnsZones ?? []).map(({ domain }) => domain));
-  const names = `DNS servers lost now: hosts keep using cached addresses${domains && `, customers find ${domains} only until its TTL expires`}`;
+  const names = `if the DNS servers fail now: hosts keep using cached addresses${domains && `, customers find ${domains} only until its TTL expires`}`;
   return [
     judgedBy(facts, "control-store", drillProof(facts, "control-store", []), store),
     ...(usesNames(facts.topology)
@@ -230,7 +230,7 @@ function providerLoss({ people: { accounts }, now }: ForecastFacts): GradedForec
   );
   return {
     ...{ ...unmeasured, key: "identity-provider", provenAt: null },
-    text: `the identity provider lost now: sessions continue until they expire, and ${who} a token of their own`,
+    text: `if the identity provider fails now: sessions continue until they expire, and ${who} a token of their own`,
     findings: able.length === 0 ? [lack] : [],
   };
 }

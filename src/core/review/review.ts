@@ -338,7 +338,7 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
         const what = `- [${done ? "x" : " "}] ${escaped(text)} (${escaped(owner)}${due && `, until ${escaped(due)}`})`;
         return done ? `${what}: ${escaped(done.how)}` : what;
       }),
-      "None yet. What would have made this shorter, or impossible?",
+      "None yet. What would have shortened or prevented this incident?",
     ),
   ].join("\n");
 }

@@ -69,7 +69,7 @@ export function drillOfRun(
     at,
     failure: "switchover",
     isSimulated: false,
-    text: `every primary went to another region and back, as ${by} wanted`,
+    text: `every primary went to another region and back, as ${by} requested`,
     outcome: isDone && isMet ? "met" : "missed",
     problems: isDone ? [] : [ended?.because ?? "", ...failed],
     objectives: Number.isFinite(rtoMs)

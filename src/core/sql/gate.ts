@@ -41,7 +41,10 @@ export type GateOutcome =
 
 export function applyCommand(state: GateState, command: GateCommand): GateOutcome {
   if (command.epoch < state.epoch)
-    return { kind: "refused", because: `epoch ${command.epoch} is below ${state.epoch}, which was seen` };
+    return {
+      kind: "refused",
+      because: `epoch ${command.epoch} is below ${state.epoch}, which the gate has already seen`,
+    };
   const risen = state.epoch < command.epoch;
   return {
     kind: "obeyed",

@@ -72,7 +72,7 @@ export function decideMove(items: readonly StateItem[], user: string): MoveDecis
     bytes += name.length + (value?.length ?? 0);
     if (what === "setting") {
       if (value === null) continue;
-      if (!plainName.test(name)) return stays(`it has a setting of the name ${JSON.stringify(name)}`);
+      if (!plainName.test(name)) return stays(`it has a setting named ${JSON.stringify(name)}`);
       if (name === "search_path" && hidesCatalog(value))
         return stays("its search_path puts other schemas before pg_catalog");
       settings.push([name, value]);
@@ -86,7 +86,7 @@ export function decideMove(items: readonly StateItem[], user: string): MoveDecis
       statements.push({ name: "", text: `listen "${name.replaceAll('"', '""')}"`, types: [] });
     } else if (what === "user") {
       isComplete = true;
-      if (name !== user) return stays("it acts for another session user");
+      if (name !== user) return stays("it has changed its session user");
     } else return stays(Object.hasOwn(pins, what) ? `${pins[what]}: ${name}` : `it has a ${what}`);
   }
   if (!isComplete) return stays("its state report is incomplete");

@@ -75,7 +75,10 @@ function refuseContent(next: RoutingTable): Acceptance | null {
   }
   for (const [name, store] of Object.entries(next.stores)) {
     if (store.epoch > next.epoch)
-      return refuse("writer", `data store ${name} is in epoch ${store.epoch}, the table in ${next.epoch}`);
+      return refuse(
+        "writer",
+        `data store ${name} is in epoch ${store.epoch}, but the table is in epoch ${next.epoch}`,
+      );
     const state = store.writer && next.regions[store.writer.region];
     if (state === "forbidden" || state === "fenced")
       return refuse(

@@ -67,9 +67,7 @@ function explainServices(before: TableContent, after: TableContent): string[] {
       return [`service ${name}: level ${old.level ?? 0} -> ${service.level ?? 0}, ${service.mode}`];
     if (old.mode !== service.mode) return [`service ${name}: ${old.mode} -> ${service.mode}`];
     if (placesOf(old) !== placesOf(service))
-      return [
-        `service ${name} is served from ${placesOf(service) || "nowhere"}, before from ${placesOf(old)}`,
-      ];
+      return [`service ${name} is served from ${placesOf(service) || "nowhere"} instead of ${placesOf(old)}`];
     if (
       !isSameJson(old.prefer?.regions, service.prefer?.regions) ||
       old.prefer?.writesOnly !== service.prefer?.writesOnly

@@ -71,7 +71,7 @@ export async function claimsOf(
       : {};
   const claims: JWTPayload = { ...more, ...payload };
   if (!("groups" in claims) && (isLeftOut(claims) || claims.hasgroups === true))
-    unsure = `${issuer} leaves groups out of its token because there are too many: let it name only those that are assigned to the application`;
+    unsure = `${issuer} leaves groups out of its token because there are too many: configure it to send only the groups that are assigned to the application`;
   else if (!("groups" in claims))
     unsure ||= `groups are read only from the claim "groups", and ${issuer} sends ${Object.keys(claims).join(", ")}`;
   const name = claims[claim];

@@ -49,12 +49,15 @@ export function startRestoring(
             signal,
             say,
           );
-          runtime.log("info", `${member} has restored data of ${name} beside its own, and switches to it`);
+          runtime.log(
+            "info",
+            `${member} has restored ${name} into a separate directory, and is switching to the restored data`,
+          );
           return report(readyIn(member ?? ""));
         } catch (error) {
           if (signal.aborted) return;
           const home = place.to.kind === "folder" ? hostOf(place.to) : region;
-          const where = home === region ? "" : `, which is in ${home}, as ${region} sees it`;
+          const where = home === region ? "" : ` (located in ${home}, read from ${region})`;
           failures.push(`${to === null ? "" : `${place.name}${where}: `}${(error as Error).message}`);
         }
       }

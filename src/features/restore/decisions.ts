@@ -98,7 +98,8 @@ function placesFor({ state, dataStore, archives }: RestoreFacts, { restore }: Re
 
 /** Why a request for a restore is refused; empty: it is not. */
 export function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string {
-  if (shared) return `${name} is active-active: restore a copy beside it, and copy rows back`;
+  if (shared)
+    return `${name} is active-active: restore it to a separate directory, and copy the rows back from there`;
   if (!archive) return `${name} has no archive: add spec.archive to it`;
   if (!everyAgentReads(state, "archives"))
     return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';

@@ -44,7 +44,7 @@ export function beginRollout(
       `topology ${last.next.number} of ${last.by} is still being rolled out; wait until that finishes, or roll it back with "holdfast config apply --take-back"`,
     );
   if (body.after !== topology.digest)
-    return conflict(`the plan was made for another topology than the one that ${region} runs`);
+    return conflict(`the plan was made for a different topology from the one that ${region} runs`);
   if (!everyAgentReads(number === 0 ? state : withoutAwaited(state), "topologies"))
     return conflict(
       'an agent has never reported, or it or its fencer is too old to apply a topology while it runs: "holdfast status" shows which',

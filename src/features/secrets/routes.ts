@@ -44,7 +44,7 @@ const secretsAnswer = z.looseObject({
       by: text,
       at: millis.describe("since 1970"),
       sealed: text.describe("the secrets directory, encrypted with a key that only the regions have"),
-      adminSignature: text.optional().describe("by the key that only database hosts have"),
+      adminSignature: text.optional().describe("signature made with the key that only database hosts have"),
     })
     .nullable()
     .describe("the last change that the agent has received"),
@@ -124,7 +124,7 @@ export const secretsRoutes = {
     takes: z.strictObject({
       uri: z.string().max(1000).describe("the identity of the process"),
       publicKey: z.string().max(1000).describe("P-256, PEM"),
-      proof: z.string().max(64).describe("HMAC of both under the host's renewal key"),
+      proof: z.string().max(64).describe("HMAC of the other two fields, made with the host's renewal key"),
     }),
     answers: { 200: "the certificate", 422: "an invalid body", 503: "another certificate is being issued" },
   },

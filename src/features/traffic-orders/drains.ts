@@ -120,7 +120,7 @@ function whyNoTrial(
     );
   if (standing?.version !== undefined && standing.version !== version && standing.percent === 100)
     return refusal(
-      `all requests to ${service} in ${region} go to version ${standing.version}, and the others would go back to the one before it: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
+      `all requests to ${service} in ${region} go to version ${standing.version}, and this order would send the undrained requests back to the previous version: first make ${standing.version} the first endpoint of ${region} in holdfast.yaml, apply that, and run "holdfast traffic undrain ${region} --service ${service}"`,
     );
   const [router] = state.topology.routers ?? [];
   if (router) return refusal(`${router.name} cannot share requests between two versions`);

@@ -217,7 +217,7 @@ check(
   {
     code: "limit-unreachable",
     severity: "warning",
-    sentence: /no region may serve the requests of/,
+    sentence: /no region may serve the requests that match/,
     advice: /add an endpoint/,
   },
 );
@@ -432,7 +432,7 @@ check(
   {
     code: "members-together",
     severity: "warning",
-    sentence: /regions, so the loss of one region takes several/,
+    sentence: /regions, so the loss of one region stops several/,
   },
 );
 check("a data store without backups is told that standbys are none", three, {

@@ -102,7 +102,7 @@ test("one of two required seals is no proof, and the reason names the operator's
 test("accepted data loss is minimized: standbys get time to seal, and the most advanced goes first", () => {
   const nobody = { ...lease.durable, acknowledgements: 0, standbys: [] };
   const unpublished = { lease: { ...lease, durable: nobody }, approval: accepted };
-  check({ ...unpublished }, /waiting for other copies/);
+  check({ ...unpublished }, /waiting for other members/);
   check({ ...unpublished, now: later }, "claim");
   check({ ...unpublished, member: "pg-east", now: later }, /pg-central is a better candidate/);
   check({ ...unpublished, member: "pg-east", now: later + 2000 }, "claim");
@@ -306,7 +306,7 @@ test("data loss is not suggested while a running standby may still complete the 
   );
   check({ reports: with_(open), silent: new Set(["east"]) }, /needed; to accept the loss/);
   check({ reports: with_({ ...open, incarnation: "e#2" }) }, /needed; to accept the loss/);
-  check({ member: "pg-east" }, /another copy has more, and may take over$/);
+  check({ member: "pg-east" }, /another member has more WAL, and may take over$/);
 });
 
 test("a suggestion to accept data loss names the hosts whose return would avoid it", () => {
@@ -346,7 +346,7 @@ test("a standby with a replay backlog claims after replaying, and yields to an e
     ["pg-central", central],
     ["pg-east", sealed(150, "e#1")],
   ]);
-  check({ reports: alone, member: "pg-east" }, /another copy has more, and may take over/);
+  check({ reports: alone, member: "pg-east" }, /another member has more WAL, and may take over/);
 });
 
 test("a replay backlog only delays or reorders claims, and never enables one (CLAIM-2)", () => {
@@ -408,7 +408,7 @@ test("with accepted data loss, a member of the latest epoch ranks before one wit
 
 test("CLAIM-4: an unsuited region waits for a suited one, and then takes over", () => {
   const unsuited = new Set(["central"]);
-  check({ unsuited }, /pg-east is in a better place/);
+  check({ unsuited }, /pg-east to take over, because its location is preferred/);
   check({ unsuited, now: 4000 }, "claim");
   const reports = new Map([
     ["pg-central", sealed(150, "c#1")],

@@ -183,7 +183,7 @@ test("an unreachable member is skipped, unless it was lost during its own restar
   assert.equal(next(["pg-east", "pg-removed"], "pg-central"), "pg-west");
   const finished = facts({ done: ["pg-east", "pg-west"], gone: ["pg-central"] });
   assert.deepEqual(decideRestart(finished), { kind: "finished" });
-  assert.match(describeSkipped(finished, ["pg-east", "pg-west"]), /^pg-central was passed over/);
+  assert.match(describeSkipped(finished, ["pg-east", "pg-west"]), /^pg-central was skipped/);
 });
 
 test("with one setting lowered and another raised, a standby's low value is raised before the primary restarts", () => {

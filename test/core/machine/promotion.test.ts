@@ -97,7 +97,7 @@ test("the claim is abandoned if the standby was rolled back before its promotion
   const alarms = ordered.flatMap(({ command }) =>
     command.kind === "note" && command.level === "alarm" ? command.text : [],
   );
-  assert.match(alarms.join("\n"), /ends at 109, and it was claimed for what it had before: it was put back/);
+  assert.match(alarms.join("\n"), /ends at 109, earlier than when it claimed the lease/);
 });
 
 test("the table that names the new writer is sent with the commit, and after it", () => {

@@ -113,6 +113,6 @@ test("a failed in-place restart fails the request, which lists the members that 
   assert.equal(answer?.status, "failed");
   assert.equal(
     answer?.detail,
-    "the restart of pg-west failed: prepare failed: no room; not restarted: pg-west, which will take new settings at the next start",
+    "the restart of pg-west failed: prepare failed: no room; not restarted: pg-west, which will apply new settings at the next start",
   );
 });

@@ -38,12 +38,12 @@ test("hosts of another region in maintenance count as switched off", () => {
   assert.deepEqual(because(viewOf(three, ["c"]), "c"), []);
   assert.deepEqual(because(viewOf(three, ["b"]), "c"), [
     "shop-db would have no standby while b is in maintenance",
-    "2 agents would be alive while b is in maintenance, and no member can take over without 3",
+    "2 agents would be alive while b is in maintenance, but a failover needs 3",
   ]);
   assert.deepEqual(because(viewOf(["a", "b", "c", "d"], ["b"]), "c"), []);
   assert.deepEqual(because(viewOf(["a", "b"], ["witness"]), "b"), [
     "shop-db would have no standby",
-    "1 agent would be alive while witness is in maintenance, and no member can take over without 2",
+    "1 agent would be alive while witness is in maintenance, but a failover needs 2",
   ]);
   assert.match(because(viewOf(three, ["a"]), "witness").join(), /primary of shop-db is in a, which is in/);
 });
@@ -73,7 +73,7 @@ test("an agent that is known to be down does not count as a voter, despite a rec
   const regions = view.regions.map((one) => (one.name === "b" ? { ...one, isGone: true as const } : one));
   assert.deepEqual(because(view, "witness"), []);
   assert.deepEqual(because({ ...view, regions }, "witness"), [
-    "1 agent would be alive, and no member can take over without 2",
+    "1 agent would be alive, but a failover needs 2",
   ]);
 });
 

@@ -98,7 +98,7 @@ test("records of earlier versions are simulated, except their scheduled switchov
       id: "scheduled",
       at: 1,
       failure: "switchover",
-      text: "every primary went to another region and back, as ada wanted",
+      text: "every primary went to another region and back, as ada requested",
     },
   ];
   for (const one of stored) {

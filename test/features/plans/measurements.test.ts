@@ -226,7 +226,7 @@ test("of two versions in one region, the new one is compared with the old one, a
   assert.match(String(failing.told), /\d+ of \d+ requests failed, elsewhere 0 of/);
   assert.equal(failing.isHopeless, true);
   const slow = await runOf(0, 40);
-  assert.match(String(slow.told), /\d+ of \d+ responses took longer than 50 ms, elsewhere/);
+  assert.match(String(slow.told), /\d+ of \d+ responses took longer than 50 ms, compared with/);
   assert.equal(slow.isHopeless, true);
 });
 

@@ -38,7 +38,7 @@ function unwritten({ name, domain }: DnsZone, lost: RegionName): Diagnostic {
     `DnsZone/${name}`,
     "warning",
     `without ${lost} no edge updates the DNS records of ${domain}, so they keep pointing there`,
-    "add an edge of another region to edges",
+    "list an edge of another region in the field edges",
     { regions: 1 },
   );
 }

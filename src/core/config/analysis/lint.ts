@@ -210,7 +210,7 @@ function redundancy(topology: Topology, store: DataStore): readonly Diagnostic[]
     );
   }
   if (others > 0 && regions.size < store.members.length) {
-    const sentence = `its ${store.members.length} members are in only ${regions.size} regions, so the loss of one region takes several`;
+    const sentence = `its ${store.members.length} members are in only ${regions.size} regions, so the loss of one region stops several members`;
     add("members-together", "warning", sentence, "put each member into its own region");
   }
   if (store.backups === undefined && store.archive === undefined) {

@@ -55,7 +55,7 @@ function limited({ name, endpoints, traffic }: Service, lost: RegionName): reado
       "limit-unreachable",
       `Service/${name}`,
       "warning",
-      `without ${lost} no region may serve the requests of ${stranded.length} of its limits`,
+      `without ${lost} no region may serve the requests that match ${stranded.length} of its sovereignty limits`,
       "add an endpoint in another region that these limits allow, or accept that these requests get 503",
       { limits: stranded.length },
     ),

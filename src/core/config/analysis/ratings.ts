@@ -29,10 +29,14 @@ export function attemptMs(profile: LeaseProfile, store: ControlStore["kind"]): S
 /** Whether a renewal fits twice before the freeze at the measured 99th percentile. Half of the limit is left for worse days. */
 export function rateCommit(profile: LeaseProfile, store: ControlStore["kind"], commitP99Ms: SpanMs): Verdict {
   const limitMs = attemptMs(profile, store);
-  const fits = `99 % of writes take at most ${describeSpan(limitMs)}: profile ${profile.name} pauses writes ${describeSpan(profile.freezeMs - profile.renewMs)} after a missed renewal, which is enough for two attempts${store === "etcd" ? "; one etcd endpoint gets two thirds of each" : ""}`;
+  const fits = `99 % of writes take at most ${describeSpan(limitMs)}: profile ${profile.name} pauses writes ${describeSpan(profile.freezeMs - profile.renewMs)} after a missed renewal, which is enough for two attempts${store === "etcd" ? "; one etcd endpoint gets two thirds of each attempt's time" : ""}`;
   if (2 * commitP99Ms <= limitMs) return { fit: "ok", fits, advice: "" };
   if (commitP99Ms <= limitMs)
-    return { fit: "warning", fits, advice: "the margin is less than double: a slow day can pause writes" };
+    return {
+      fit: "warning",
+      fits,
+      advice: "the measurement is over half of the limit: a slowdown can pause writes",
+    };
   const better = shortestFitting(store, commitP99Ms);
   return {
     fit: "problem",
@@ -143,7 +147,7 @@ export function ratePeer(profile: LeaseProfile, p99Ms: SpanMs): Verdict {
   const limitMs = (profile.freezeMs - profile.renewMs) / 2;
   const fits = `at most ${describeSpan(limitMs)}, the time limit of a request to another region`;
   if (2 * p99Ms <= limitMs) return { fit: "ok", fits, advice: "" };
-  if (p99Ms <= limitMs) return { fit: "warning", fits, advice: "the margin is less than double" };
+  if (p99Ms <= limitMs) return { fit: "warning", fits, advice: "the measurement is over half of the limit" };
   return { fit: "problem", fits, advice: "check the link to that region, or choose a longer lease profile" };
 }
 

@@ -25,7 +25,7 @@ export const sharedFields = {
         rule: byDefault(
           choice("last-writer", "last-writer-per-column", "home-region", "keep-both"),
           "last-writer",
-          "Which of two concurrent writes to a row in different regions wins: the later one, of the whole row or of each column. `home-region`: only the region that the column `home` names may write a row. `keep-both`: the later one, and the other waits for a decision.",
+          "Which of two concurrent writes to a row in different regions wins: the later one, of the whole row or of each column. `home-region`: only the region that the column `home` names may write a row. `keep-both`: the later one wins, and the other waits for a decision.",
         ),
         home: optional(column("region"), "Column with the name of the region that a row belongs to."),
         columns: byDefault(

@@ -35,7 +35,7 @@ export const archiveKind = object({
               host: hostField,
               path: required(
                 path("archive"),
-                "Directory on that host, such as a mount of another one. Each data store has a subdirectory with its name.",
+                "Directory on that host, such as a network mount. Each data store has a subdirectory with its name.",
               ),
             }),
             s3: object({

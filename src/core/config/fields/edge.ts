@@ -37,7 +37,7 @@ const acme = optional(
         {
           kind: "text",
           pattern: "^(?!.*\\.[0-9]+$)([0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?\\.)+[0-9A-Za-z-]{1,63}$",
-          fits: "a full host name without a wildcard, which a CA would validate only by DNS",
+          fits: "a full host name without a wildcard, since a CA validates wildcards only by DNS",
           example: "shop.example.com",
         },
         1,

@@ -29,7 +29,7 @@ const identifier = (example: string) =>
   ({
     kind: "text",
     pattern: '^[^\\x00-\\x20\\x7f"/+][^\\x00-\\x1f\\x7f"]{0,62}$',
-    fits: "a name of PostgreSQL, 63 characters at most, without quotes",
+    fits: "a PostgreSQL identifier, 63 characters at most, without quotes",
     example,
   }) as const;
 

@@ -19,7 +19,7 @@ export const routesField = optional(
     }),
     1,
   ),
-  "The requests that the service receives ([guide](../guide/load-balancing.md#host-names-and-paths)). Absent: all if it is the only service, or else those with its name as the first label of the host or the first segment of the path.",
+  "The requests that the service receives ([guide](../guide/load-balancing.md#host-names-and-paths)). Absent: a single service receives all requests; each of several receives those with its name as the first label of the host or the first segment of the path.",
 );
 
 export function assembleRoute(route: {

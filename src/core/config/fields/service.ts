@@ -183,7 +183,7 @@ export const serviceKind = object({
         every: byDefault(
           duration("5s", 100),
           "5s",
-          "How often each region runs the synthetic check through its own edge. With the default, only if it does not write.",
+          "How often each region runs the synthetic check through its own edge. By default, a check runs periodically only if it does not write.",
         ),
         timeout: byDefault(duration("2s"), "2s", "Time limit for all steps together; at most `every`."),
         steps: required(

@@ -161,10 +161,10 @@ export const trafficFields = {
       shareMax: byDefault(
         share("50%"),
         "50%",
-        "Largest share of the service's upstreams that may be ejected at once; one always may.",
+        "Largest share of the service's upstreams that may be ejected at once; ejecting a single upstream is always allowed.",
       ),
     }),
-    "When failed requests eject an upstream. Absent: after 3 in a row without a response, any number of upstreams; and up to half of the instances of a region that fail more requests than the others.",
+    "When failed requests eject an upstream. Absent: any upstream is ejected after 3 requests in a row without a response. Instances that fail more requests than the others are ejected too, up to half of those in a region.",
   ),
   checks: optional(
     object({
@@ -247,7 +247,7 @@ export const trafficFields = {
       holdDown: byDefault(
         duration("2m", 5000),
         "2m",
-        "How long traffic stays away before it begins to return, and how long after a move the service leaves no other region.",
+        "How long traffic stays away before it begins to return, and the minimum time after a move before the service may leave another region.",
       ),
       movesPerDay: byDefault(
         integer(1, 100, 4),

@@ -134,7 +134,7 @@ export const planKind = object({
   afterFailover: byDefault(
     flag,
     "false",
-    "Whether the plan also starts automatically when a data store has failed over: for the region that lost the primary.",
+    "Whether the plan also starts automatically when a data store has failed over. It then runs for the region that lost the primary.",
   ),
   steps: required(
     list(

@@ -80,7 +80,7 @@ function rules(draft: Draft<"DataStore">): readonly Violation[] {
     const because = line === undefined ? "" : whyNoHbaRule(line);
     if (because === "") return [];
     const message = `${quote(line ?? "")} is not a rule of pg_hba.conf: ${because}`;
-    const hint = "write it as in host all reporting samehost scram-sha-256";
+    const hint = "write a line such as: host all reporting samehost scram-sha-256";
     return [{ draft, path: ["spec", "hba", index], message, hint }];
   });
 }

@@ -24,7 +24,7 @@ export function walCopyViolations(drafts: Drafts): readonly Violation[] {
     if (draft.spec.members?.some((member) => writtenHost(member) === writtenHost(walCopy)))
       tell(
         ["walCopy", "region"],
-        `${quote(walCopy.host ?? walCopy.region)} has a member, which has the newest WAL too`,
+        `${quote(walCopy.host ?? walCopy.region)} has a member, which already keeps the newest WAL`,
         "name a region that only votes",
       );
     if (at && lacksAgent(at))

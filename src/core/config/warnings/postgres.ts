@@ -27,7 +27,7 @@ export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[]
         draft,
         path: ["spec", "locale", "name"],
         message: `PostgreSQL has no builtin locale ${quote(name)}`,
-        hint: `to take it from the operating system, write { provider: libc, name: ${name} }; the same on every host: ${builtin.join(", ")}`,
+        hint: `to take it from the operating system, write { provider: libc, name: ${name} }; these locales are the same on every host: ${builtin.join(", ")}`,
       });
     for (const [at, role] of (roles ?? []).entries())
       if (role?.name !== undefined && reserved.includes(role.name))

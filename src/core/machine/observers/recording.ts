@@ -113,7 +113,7 @@ export function decodeEntry(line: string): Decoded {
     (entry?.kind === "state" && entry.schema === 1 && entry.state !== undefined) ||
     (entry?.kind === "step" && entry.event !== undefined && typeof entry.digest === "string");
   if (!complete)
-    return { kind: "malformed", because: "neither a start, nor a state, nor a step of schema 1" };
+    return { kind: "malformed", because: "the line is not a start, state or step record of schema 1" };
   if (entry.kind !== "state" || !entry.state) return { kind: "entry", entry: entry as RecordingEntry };
   const { keepers, ...rest } = entry.state as unknown as RecordedState;
   return { kind: "entry", entry: { ...entry, state: { ...rest, dataStores: keepers } } as RecordingEntry };

@@ -7,7 +7,9 @@ export type Lsn = number;
 export function parseLsn(text: string): Lsn {
   const match = /^([0-9A-Fa-f]{1,8})\/([0-9A-Fa-f]{1,8})$/.exec(text);
   if (!match)
-    throw new RangeError(`not a WAL position: ${JSON.stringify(text)} (expected such as 16/B374D848)`);
+    throw new RangeError(
+      `not a WAL position: ${JSON.stringify(text)} (expected a value such as 16/B374D848)`,
+    );
   return Number.parseInt(match[1] as string, 16) * 2 ** 32 + Number.parseInt(match[2] as string, 16);
 }
 

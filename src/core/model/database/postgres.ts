@@ -112,7 +112,7 @@ const managedSettings: Readonly<Record<string, string>> = {
   restart_after_crash: "the agent decides whether to restart after a crash",
   primary_conninfo: "a standby's upstream changes with the primary",
   primary_slot_name: "a standby's upstream changes with the primary",
-  wal_retrieve_retry_interval: "a change of primary waits for it",
+  wal_retrieve_retry_interval: "a longer interval would delay every change of primary",
   ...Object.fromEntries(
     ["", "_inclusive", "_lsn", "_name", "_time", "_timeline", "_xid", "_action"].map((suffix) => [
       `recovery_target${suffix}`,

@@ -104,7 +104,7 @@ function unreachedOf(view: StatusView): readonly (readonly [RegionName, RegionNa
 /** `agent`: URL of the agent. */
 export function adviceOnSilent(agent = ""): string {
   const host = hostIn(agent);
-  return `check that its host${host && `, ${host},`} runs and reaches the other regions; there: systemctl status holdfast-agent`;
+  return `check that its host${host && `, ${host},`} runs and reaches the other regions; on that host, run: systemctl status holdfast-agent`;
 }
 
 export function describeAwaited(region: RegionName, process: string, fields: readonly string[]): string {
@@ -161,7 +161,7 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
           hostIn(url),
           "warning",
           `the member of the control store at ${url} does not answer`,
-          'start it; if it has lost its data, and "holdfast init" or "join" has made it, stop the agent of its host, and run "holdfast invite REGION" on another',
+          'start it; if it was created by "holdfast init" or "join" and has lost its data, stop the agent of its host, and run "holdfast invite REGION" on another host',
         ),
       );
   if (unpublished)

@@ -161,7 +161,7 @@ export function dependencyConditions({ dependencies = [], region }: StatusView):
         "certificate-ends",
         `${service}/${name}`,
         "warning",
-        `${service} depexpires on ${name}, whose certificate ends in ${days === 1 ? "1 day" : `${days} days`}`,
+        `${service} depends on ${name}, whose certificate expires in ${days === 1 ? "1 day" : `${days} days`}`,
         "",
         { hurtsInMs: (certificateEndsAt ?? at) - at },
       ),

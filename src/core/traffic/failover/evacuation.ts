@@ -185,9 +185,10 @@ function brakeOn(
   const samples = calmSamplesOf(regionFacts);
   const { otherRegion, operatorOrder } = facts;
   const holdDown = describeSpan(rules.holdDownMs);
-  if (source === "one-client") return [source, "one client causes it, and the others are served well"];
+  if (source === "one-client")
+    return [source, "one client causes the problem, and other clients are served well"];
   if (source === "one-route")
-    return [source, "one rarely used route causes it, and the others are served well"];
+    return [source, "one rarely used route causes the problem, and other routes are served well"];
   if (databaseCalmMs < settleMs) return ["database", "a data store of the service is changing its primary"];
   if (mayHaveBacklog(samples, region, rules.slowdown))
     return [

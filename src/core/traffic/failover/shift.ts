@@ -111,7 +111,7 @@ function judgeTrial(facts: ShiftFacts, now: ShiftOutcome, memory: ShiftMemory): 
     return wait(isWorse(usual, now.elsewhere) ? { ...memory, usual: now.elsewhere } : memory);
   const done = { ...memory, before: null };
   const hasHarmed = isWorse(allOf(now), allOf(before.outcome));
-  const because = `the last step did not help: ${describe(allOf(now))}, and before it ${describe(allOf(before.outcome))}`;
+  const because = `the last step did not help: ${describe(allOf(now))}, and before that step ${describe(allOf(before.outcome))}`;
   if (before.percent < facts.percent) {
     if (!hasHarmed && !isWorse(now.elsewhere, before.outcome.elsewhere))
       return wait(allOf(now).total < enough.requests ? memory : done);
@@ -240,7 +240,7 @@ function decideReturn(facts: ShiftFacts, memory: ShiftMemory): ShiftDecision {
     const isRaiseOnTrial =
       memory.before !== null && memory.before.percent < percent && facts.idleMs < idleAfterMs;
     if (!doProbesPass || isRaiseOnTrial) return wait(memory);
-    if (isNoFaster(facts)) return next("clients fare no better in the other regions");
+    if (isNoFaster(facts)) return next("clients are served no better in the other regions");
     if (!hasHeld(facts, order.relapses)) return wait(memory);
     if (percent === 100) return next("the hold-down has passed, and the probes succeed");
   }
@@ -263,7 +263,9 @@ function decideReturn(facts: ShiftFacts, memory: ShiftMemory): ShiftDecision {
   const awaitsRequests = isLate && found.kind === "same" && facts.idleMs < idleAfterMs;
   // Requests that a cookie keeps in a region are never compared.
   const limitMs = awaitsRequests ? Math.min(holdDownMaxMs, idleAfterMs * (1 + found.compared)) : stepMaxMs;
-  return limitMs <= sinceMs ? next("the probes succeed, and no comparison blames the region") : wait(memory);
+  return limitMs <= sinceMs
+    ? next("the probes succeed, and no comparison shows that the region is worse")
+    : wait(memory);
 }
 
 /** With five failures expected, a lasting fault shows none in under 1 % of the returns. */

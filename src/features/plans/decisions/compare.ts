@@ -77,7 +77,7 @@ function judgeStatuses(
     { answered: here.answered, failed: mine },
     { answered: others.answered, failed: theirs },
     Math.max(worseBy, otherStatusShare),
-    `${mine} of ${here.answered} requests got a status ${kind === "rejected" ? "4xx" : "3xx"}, elsewhere ${theirs} of ${others.answered}`,
+    `${mine} of ${here.answered} requests got a status ${kind === "rejected" ? "4xx" : "3xx"}, compared with ${theirs} of ${others.answered} elsewhere`,
   );
 }
 
@@ -88,7 +88,7 @@ function judgeTimes(here: ResponseStats, others: ResponseStats): readonly Compar
   const [seconds, count] = usual;
   const slow = here.answered - (here.within?.find(([bound]) => bound === seconds)?.[1] ?? here.answered);
   const late = others.answered - count;
-  const because = `${slow} of ${here.answered} responses took longer than ${seconds * 1000} ms, elsewhere ${late} of ${others.answered}`;
+  const because = `${slow} of ${here.answered} responses took longer than ${seconds * 1000} ms, compared with ${late} of ${others.answered} elsewhere`;
   const [mine, theirs] = [
     { answered: here.answered, failed: slow },
     { answered: others.answered, failed: late },

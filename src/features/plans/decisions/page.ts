@@ -88,7 +88,7 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
 export function rescueSteps(view: PlansView): readonly string[] {
   const voters = view.places.filter(({ hasVote }) => hasVote).length;
   return [
-    "Log in on a host of any running region. Commands with `sudo` need no login at an identity provider there; if the shared token is for processes alone, run `sudo holdfast auth break-glass --reason 'REASON'` first.",
+    "Log in on a host of any running region. Commands with `sudo` need no login at an identity provider there; if the shared token is restricted to processes, run `sudo holdfast auth break-glass --reason 'REASON'` first.",
     "`sudo holdfast status` asks all agents. `--agent REGION` asks one.",
     `A failover needs ${view.majority} of ${voters} agents, and the control store. Start what can be started on each host: \`sudo systemctl start holdfast-etcd holdfast-agent holdfast-fencer holdfast-edge\`.`,
     "If a host is lost for good, give a new one its address. `sudo holdfast invite REGION` on a running host prints what to type there. Never run two agents for one region.",

@@ -49,7 +49,7 @@ function actWords(act: StepAct, reason: string): StepDescription {
         ? {
             text: `Route ${what} out of ${region}`,
             command: drain,
-            until: `edges and DNS records send ${share === "" ? "no requests" : "correspondingly fewer"} there`,
+            until: `edges and DNS records send ${share === "" ? "no requests" : "correspondingly fewer requests"} there`,
             undo: undrain,
             who: who("drain"),
           }
@@ -138,7 +138,7 @@ function actWords(act: StepAct, reason: string): StepDescription {
 }
 
 function ledText(dataStore: string, to: string | null, from: string | null): string {
-  return `${to ?? (from === null ? "a region" : `another region than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
+  return `${to ?? (from === null ? "a region" : `a region other than ${from}`)} has the primary of ${dataStore}, and accepts writes`;
 }
 
 function outsideText(act: ExternalAction): string {
@@ -184,7 +184,7 @@ function lookCommand(condition: Condition): string {
 function waitText(condition: Condition): string {
   switch (condition.kind) {
     case "led-elsewhere":
-      return `Wait until another region has taken ${condition.dataStore} over, by itself`;
+      return `Wait until another region has taken ${condition.dataStore} over automatically`;
     case "back":
       return `Wait until ${condition.region} is healthy again`;
     case "served":

@@ -46,7 +46,7 @@ export function caseOf(view: StatusView, region: string | null): PlanCase {
 /** `majority`: of the agents that vote. Empty: orders are taken, and a region could take over. */
 export function whyStuck(view: StatusView, majority: number): string {
   if (view.isStoreLost)
-    return `the agent of ${view.region} does not reach the control store, so no step may work`;
+    return `the agent of ${view.region} does not reach the control store, so any step may fail`;
   const alive = view.regions.filter(({ agentAlive }) => agentAlive).length;
   return alive < majority ? `only ${alive} of the agents respond, so no region may take over` : "";
 }
