@@ -34,7 +34,7 @@ export function requireHost(topology: Topology, name: string, file: string): voi
 export function requireStore({ dataStores }: Topology, name: string, file: string): DataStore {
   const names = dataStores.map((one) => one.name).join(", ") || "none";
   const store = dataStores.find((one) => one.name === name);
-  return store ?? fail(`no data store ${name} in ${file}; there is: ${names}`, exit.invalid);
+  return store ?? fail(`no data store ${name} in ${file}; known data stores: ${names}`, exit.invalid);
 }
 
 export const defaultCommandsFile = "/etc/holdfast/commands.yaml";

@@ -70,7 +70,7 @@ export async function beginMaintenance(asked: Maintenance): Promise<void> {
       if (failure !== "") fail(because, exit.refused);
     } else {
       const late = await finish(step);
-      const because = `${region} is to be drained, but ${late}; then run the same command again`;
+      const because = `the drain of ${region} is ordered, but ${late}; then run the same command again`;
       if (late !== "") fail(because, exit.unknown);
       drainedAt = performance.now();
       if (!servesNobody) print(`${region} gets no new requests`);
@@ -133,7 +133,7 @@ export async function awaitProtection(asked: Maintenance): Promise<void> {
   const left = await waitOut(asked, (view) => recoveryNeeds(view, region).map(passing));
   if (left.length > 0)
     fail(
-      `the maintenance of ${region} has ended, but ${left.map(({ because }) => because).join("; ")}: check "holdfast status" before you take another host out`,
+      `the maintenance of ${region} has ended, but ${left.map(({ because }) => because).join("; ")}: check "holdfast status" before you take another host out of service`,
       exit.objectivesNotMet,
     );
   // What remains has another cause, such as a second maintenance or too few regions.

@@ -26,5 +26,5 @@ export function describeCertificate({ state, shows, because }: ProcessCertificat
   const leftMs = shows.endsAt - Date.now();
   if (leftMs < 0) return `EXPIRED ${describeSpan(-leftMs)} ago; the process is still running`;
   const until = `until ${new Date(shows.endsAt).toISOString().slice(0, 10)}`;
-  return leftMs < lateMs ? `${until}: its renewal is late, see the log of its agent` : until;
+  return leftMs < lateMs ? `${until}: its renewal is overdue; see the log of its agent` : until;
 }

@@ -111,7 +111,7 @@ async function targetOf(
 
 /** Refuses 0, which means "any epoch" in a request: an empty shell variable must not disable the check. */
 export function parseEpoch(text: string): number {
-  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError("must be a whole number from 1");
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError("must be a whole number of at least 1");
   return Number(text);
 }
 

@@ -51,7 +51,7 @@ async function onThisHost(name: string, { file, topology, secretsDir }: RevokeOp
   const because = await revokeLocally(secretsDir, [found], Date.now());
   if (because !== "") return reportError(`nothing changed: ${because}`, exit.refused);
   process.stdout.write(
-    `certificate ${found.serial} of ${found.process} is refused on this host and by its edges within seconds. Run the same on the other hosts; when the control store answers again, all regions have it.\n`,
+    `certificate ${found.serial} of ${found.process} is refused on this host and by its edges within seconds. Run the same command on the other hosts; when the control store answers again, the revocation reaches all regions.\n`,
   );
 }
 

@@ -92,7 +92,11 @@ function problemLine(measured: string): Diagnostic {
 }
 
 function laterLine(lacks: string): Diagnostic {
-  return { ...problemLine(lacks), severity: "warning", advice: "in a terminal join offers to install it" };
+  return {
+    ...problemLine(lacks),
+    severity: "warning",
+    advice: "holdfast join offers to install it when run in a terminal",
+  };
 }
 
 /** `perSecond`: bytes that arrived from the host that invited. */

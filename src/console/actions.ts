@@ -55,7 +55,7 @@ export function approval(store: DataStoreView): Action {
   const { name } = store;
   return {
     title: `Approve the failover of ${name}`,
-    effect: html`<p>The best standby that holds every write for which commits waited takes over. The old primary is fenced, and becomes a standby if it comes back.</p>`,
+    effect: html`<p>The best standby that has all synchronously replicated writes takes over. The old primary is fenced, and becomes a standby if it comes back.</p>`,
     verb: "Approve",
     ...requested(store, "approve", `holdfast approve ${name}`),
   };
@@ -145,7 +145,7 @@ function named(services: readonly ServiceView[]): readonly string[] {
 export function undrain(region: string): Action {
   return {
     title: `Route requests to ${region} again`,
-    effect: html`<p>${region} gets requests again to all services that answer there.</p>`,
+    effect: html`<p>${region} receives requests again for all services that respond there.</p>`,
     verb: "Undrain",
     isReasonNeeded: false,
     command: () => `holdfast traffic undrain ${region}`,

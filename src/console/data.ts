@@ -83,7 +83,8 @@ function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
 }
 
 function whyNobody(phase: DataStoreView["phase"], isStoreLost: boolean): string {
-  if (isStoreLost) return "This agent has lost the control store, and does not know who accepts writes.";
+  if (isStoreLost)
+    return "This agent cannot reach the control store, and does not know which member accepts writes.";
   if (phase === "none") return "It has had no primary yet.";
   return phase === "released"
     ? "It was released: Holdfast does not run it any more."

@@ -34,7 +34,7 @@ export function Drills({ focus }: { readonly focus: string }): VNode {
       </table>
     <//>
     <${Card} title="Drills">
-      ${answer.length === 0 && html`<p class="quiet">None was filed yet. Begin with the first one above.</p>`}
+      ${answer.length === 0 && html`<p class="quiet">No drill has been recorded yet. Begin with the first one above.</p>`}
       ${answer.length > 0 && html`<${List} drills=${answer} />`}
     <//>`;
 }

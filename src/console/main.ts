@@ -99,7 +99,7 @@ function Isolation({ feed }: { readonly feed: Feed }): VNode | null {
     ? `The agent of ${view.region} does not respond. This page shows its last report.`
     : isAlone
       ? `${view.region} reaches no other region: it is cut off, or all others have failed.`
-      : `The control store does not answer the agent of ${view.region}, so this page may be old.`;
+      : `The control store does not answer the agent of ${view.region}, so this page may be out of date.`;
   const places = consolesIn(view);
   return html`<section class="isolation" role="alert"><${StatusIcon} tone="bad" /><div><b>${why}</b>
     ${places.length > 0 && html`<br /><${OtherConsoles} places=${places} withToken=${true} />`}</div></section>`;

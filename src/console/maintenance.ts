@@ -58,7 +58,7 @@ export function allowAloneAction(view: StatusView, region: string, drain: DrainV
       await runPlan({ direction: "leave", region, alone: true }, by, why);
       for (let tries = 1; tries <= triesMax; tries++) {
         if (quorumStandbysIn(await apiGet<StatusView>("/v1/status"), region).length === 0)
-          return `Writes wait for no standby in ${region}: its hosts may be switched off.`;
+          return `Writes no longer wait for a standby in ${region}: its hosts may be switched off.`;
         await pause(1_000);
       }
       throw new Error(`commits may still wait for a standby in ${region}: leave its hosts on`);

@@ -108,7 +108,7 @@ function agentText(region: RegionView, oldMs: number): { readonly tone: Tone; re
   const life = livenessOf(region);
   const age = `${isAgeUnknown ? "at least " : ""}${ageOf((beatMsAgo ?? 0) + oldMs)}`;
   if (life === "none") return { tone: "quiet", text: "serves without an agent" };
-  if (life === "hidden") return { tone: "quiet", text: "not known while the control store is silent" };
+  if (life === "hidden") return { tone: "quiet", text: "not known while the control store does not respond" };
   if (life === "new") return { tone: "quiet", text: "its agent has never started" };
   if (life === "silent") return { tone: "bad", text: `silent for ${age}` };
   // A figure that goes up and down between two heartbeats says nothing.

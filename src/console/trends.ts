@@ -16,7 +16,7 @@ export function Trends(): VNode | null {
       <thead><tr><th>Month</th><th>Incidents</th><th>Detected</th><th>Acknowledged</th><th>Recovered</th><th>Budget used</th><th>Drills</th></tr></thead>
       <tbody>${months.map((month) => html`<${Month} key=${month.month} month=${month} />`)}</tbody>
     </table>
-    <p class="quiet">Medians, and the worst where there are more than two.${objective && ` The error budget is the downtime allowed at ${objective}, the strictest objective.`}</p>
+    <p class="quiet">Times are medians, with the worst value where there are more than two.${objective && ` The error budget is the downtime allowed at ${objective}, the strictest objective.`}</p>
     <${Command} line="holdfast incident review --trends" />
   <//>`;
 }

@@ -8,7 +8,7 @@ const filesPerClient = 2;
 export function openFilesWarning(connectionsMax: number, limits = readProcessLimits()): string {
   const files = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   if (filesPerClient * connectionsMax <= files) return "";
-  return `the edge may have ${files} files open, which is enough for some ${Math.floor(files / filesPerClient)} clients, and not for ${connectionsMax} (connectionsMax): beyond that the system refuses connections without a line in any log; raise the limit (LimitNOFILE in a unit, "ulimit -Hn" in a shell)`;
+  return `the edge may have ${files} files open, which is enough for about ${Math.floor(files / filesPerClient)} clients, and not for ${connectionsMax} (connectionsMax): beyond that the system refuses connections without logging it; raise the limit (LimitNOFILE in a unit, "ulimit -Hn" in a shell)`;
 }
 
 function readProcessLimits(): string {

@@ -166,7 +166,7 @@ async function handleRequest(
       if (!armed || epoch !== request.epoch)
         return { done: false, because: `the fencer is not armed for epoch ${request.epoch}` };
       const because =
-        "the fencer cannot see its process: run the fencer as the same user as the agent, in the same PID namespace";
+        "the fencer cannot see the singleton's process: run the fencer as the same user as the agent, in the same PID namespace";
       return { done: isSeen, because: isSeen ? "" : because };
     }
     case "state":
@@ -174,7 +174,7 @@ async function handleRequest(
     case "unknown":
       return {
         done: false,
-        because: `this fencer has version ${version}, which does not support this request; run the same version as the agent`,
+        because: `this fencer has version ${version}, which does not support the agent's request; install the same version as the agent, and restart the fencer while its member is a standby`,
       };
     default:
       return request satisfies never;

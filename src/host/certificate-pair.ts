@@ -93,7 +93,7 @@ function keyIn(file: Uint8Array): { readonly key: KeyObject; readonly pem: strin
   }
   if (/BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(pem))
     throw new Error(
-      "the key has a passphrase, which a service cannot type: remove it with: openssl pkey -in KEY -out NEW-KEY",
+      "the key has a passphrase, which a service cannot enter; remove it with: openssl pkey -in KEY -out NEW-KEY",
     );
   return { key: createPrivateKey(pem), pem };
 }

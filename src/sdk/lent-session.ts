@@ -22,7 +22,7 @@ export interface LentSession<Session> {
 
 const savepoint = "holdfast_work";
 const undo = `ROLLBACK TO SAVEPOINT ${savepoint}; RELEASE SAVEPOINT ${savepoint}`;
-const late = "the handler has already returned: await each statement before that";
+const late = "the handler has already returned: await each statement before it returns";
 const ours = "leave COMMIT and ROLLBACK to the SDK";
 
 type Callback = (error: unknown, result?: unknown) => void;
@@ -43,7 +43,7 @@ export function lend<Session extends SqlSession>(session: Session, waitMs: numbe
     while (open !== null)
       if ((await withinOrNull(open.ended, waitMs)) === null)
         throw new Error(
-          "another transaction of this handler is open: use that one within it, or await its end",
+          "another transaction of this handler is open: run the statement in that transaction, or wait until it ends",
         );
     // LENT-3
     if (isOver) throw new Error(late);

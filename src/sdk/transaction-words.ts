@@ -54,7 +54,10 @@ function wordsOf(statement: string): TransactionWords {
     /^(?:commit|end|rollback|abort)\b.*\band chain$/.test(statement) ||
     /^prepare transaction\b/.test(statement)
   )
-    return { kind: "refused", because: "it would begin another transaction, or leave this one to others" };
+    return {
+      kind: "refused",
+      because: "it would begin another transaction, or prepare this one for a two-phase commit",
+    };
   if (/^(?:commit|end)\b(?! prepared)/.test(statement)) return { kind: "commit" };
   if (/^(?:rollback|abort)\b(?! prepared| to | (?:work|transaction) to )/.test(statement))
     return { kind: "rollback" };

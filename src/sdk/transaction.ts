@@ -70,7 +70,7 @@ export async function runOnce<Session extends SqlSession>(
   } catch (error) {
     // No outage, and no other try would end otherwise.
     if (error instanceof TypeError)
-      throw new TypeError("`connect` failed: it is a function such as () => pool.connect()", {
+      throw new TypeError("`connect` failed: it must be a function such as () => pool.connect()", {
         cause: error,
       });
     // A role, its password or a database that is not there.

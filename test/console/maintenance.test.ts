@@ -82,7 +82,7 @@ test("writes go on without the last copy only once a person allows it, and commi
   const act = allowAloneAction(waiting(["pg-west"]), "west", drain);
   assert.match(
     String(await act?.run({ by: "lead", why: "new memory", key: "k" })),
-    /wait for no standby in west/,
+    /no longer wait for a standby in west/,
   );
   assert.deepEqual([sent, answers], [[true], []]);
 

@@ -9,7 +9,7 @@ const limits = (files: string) =>
 test("an open file limit too low for connectionsMax produces a warning", () => {
   assert.match(
     openFilesWarning(20_000, limits("4096")),
-    /4096 files open.* some 2048 clients, and not for 20000/,
+    /4096 files open.* about 2048 clients, and not for 20000/,
   );
   assert.equal(openFilesWarning(20_000, limits("65536")), "");
   assert.equal(openFilesWarning(20_000, limits("unlimited")), "");

@@ -33,7 +33,7 @@ const abilities: Capabilities = {
   classes: yes("rejects the least important class first, and applies degradation levels"),
   stale: yes("serves cached content when every target is unhealthy"),
   tcp: yes("connects clients to the gate of the current primary"),
-  gates: yes("beside each member of its region"),
+  gates: yes("runs a gate beside each member of its region"),
 };
 
 export class EdgeRouter implements Router {

@@ -64,7 +64,7 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
   ["revision of auth store is old", authenticateAgain()],
   [
     "invalid user ID or password",
-    denied("give the right user name and password (etcd-user.json in the secrets directory)"),
+    denied("configure the correct user name and password (etcd-user.json in the secrets directory)"),
   ],
   // This also happens if authentication was enabled after the store found it off.
   [
@@ -105,12 +105,12 @@ export function toFailure(error: unknown, url = ""): Failure {
     };
   if (text.includes("before secure TLS connection was established"))
     return {
-      ...unreachable("check that it runs, and write http:// if it speaks no TLS", false),
+      ...unreachable("check that it runs, and use http:// if it does not serve TLS", false),
       problem: text,
     };
   // So does a member that waits for a handshake.
   const hasHungUp = url.startsWith("http:") && /error code CANCEL|ECONNRESET|EPIPE|Protocol error/.test(text);
-  const advice = `check that its members run and are reachable${hasHungUp ? ", and write https:// if they speak TLS" : ""}`;
+  const advice = `check that its members run and are reachable${hasHungUp ? ", and use https:// if they serve TLS" : ""}`;
   return { ...unreachable(advice, false), problem: text };
 }
 
@@ -120,11 +120,11 @@ function whyNoHandshake(text: string): readonly [problem: string, advice: string
   if (alert !== undefined)
     return [`it refuses this client (${alert})`, `give a client certificate that it trusts: ${files}`];
   if (/wrong version number|packet length too long/.test(text))
-    return ["it speaks no TLS", "write http://, or let it speak TLS"];
+    return ["it does not serve TLS", "use http://, or enable TLS on it"];
   if (text.includes("altnames"))
     return [
       "its certificate is not valid for the host in this address",
-      "write a name or an address that the certificate has (subjectAltName), or have a new one issued",
+      "use a name or an address that the certificate lists (subjectAltName), or have a new one issued",
     ];
   if (/expired|not yet valid/.test(text))
     return [`its ${text}`, "renew the certificate of that member, and check the clock of this host"];

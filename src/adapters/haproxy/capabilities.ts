@@ -9,7 +9,7 @@ export const haproxyCapabilities: Capabilities = {
   shift: yes("through the runtime socket, without a reload"),
   restart: yes("starts with its last map and server states"),
   fence: yes("sessions to a fenced or forbidden region are closed"),
-  modes: partly("rw, ro and off; static is answered as off, with 503"),
+  modes: partly("supports rw, ro and off; static is treated as off, and returns 503"),
   repeat: partly("retries idempotent requests three times, without a retry budget"),
   breaker: partly("health checks every 500 ms (fewer beyond 200 targets): down after three, up after two"),
   hold: no("while the primary changes, requests get the service's own 503"),

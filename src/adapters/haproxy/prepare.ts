@@ -39,7 +39,7 @@ export async function prepareFiles(layout: HaproxyLayout): Promise<"written" | "
   const socket = socketPathOf(layout);
   if (socketPathMaxBytes < Buffer.byteLength(socket))
     throw new Error(
-      `${layout.name}: the runtime socket ${socket} has a longer path than ${socketPathMaxBytes} bytes: choose a shorter stateDir`,
+      `${layout.name}: the runtime socket ${socket} has a path longer than ${socketPathMaxBytes} bytes: choose a shorter stateDir`,
     );
   if (/[\s#"'\\$]/.test(layout.folder))
     throw new Error(

@@ -78,7 +78,7 @@ export class PeersClient implements Peers {
     } catch (error) {
       throw new HoldfastError(
         "HOLDFAST_PEER_UNREACHABLE",
-        `${tried} at ${url}: ${describeNetworkError(error, null)}; it made no promise`,
+        `${tried} at ${url}: ${describeNetworkError(error, null)}; it made no promise to extend the lease`,
         error,
       );
     }
@@ -86,7 +86,7 @@ export class PeersClient implements Peers {
     if (answer !== null) return answer;
     throw new HoldfastError(
       "HOLDFAST_PEER_ANSWER",
-      `${tried} at ${url}: status ${status}, ${text.slice(0, 300)}; it made no promise`,
+      `${tried} at ${url}: status ${status}, ${text.slice(0, 300)}; it made no promise to extend the lease`,
     );
   }
 

@@ -132,7 +132,7 @@ export async function undo(
       kind: "refused",
       because:
         mark?.state === "left"
-          ? `${options.from.name} has given its leases to ${mark.other}: move them back from there`
+          ? `${options.from.name} has already transferred its leases to ${mark.other}: move them back from there`
           : `there is no unfinished move from ${options.from.name}`,
     };
   // MOVE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
@@ -230,7 +230,7 @@ async function takeLeases(from: Store, plan: MovePlan, say: (text: string) => vo
     if (!standing) continue;
     const taken = await swap(from, recordKeys.lease(dataStore), revision, null);
     if (taken === null)
-      return `the lease of ${dataStore} was written meanwhile: an agent acts on it, or the migration was rolled back`;
+      return `the lease of ${dataStore} changed during the migration: an agent is using it, or the migration was rolled back`;
     say(`removed from the old store: ${dataStore}, epoch ${epoch}, ${holder}`);
   }
   return null;
@@ -266,7 +266,7 @@ async function verify(place: MigrationStore, wanted: ReadonlyMap<string, string>
   if (wrong.length === 0 && extra.length === 0) return;
   throw new HoldfastError(
     "HOLDFAST_STORE_MOVE_FAILED",
-    `${place.name} does not read back what was written: ${[...wrong, ...extra].slice(0, 5).join(", ")}; another process writes there`,
+    `${place.name} returns records that differ from those written: ${[...wrong, ...extra].slice(0, 5).join(", ")}; another process writes there`,
   );
 }
 

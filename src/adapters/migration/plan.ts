@@ -252,7 +252,7 @@ function whyNotOver(
     const ours = leases.get(name)?.epoch ?? 0;
     if (ours < epoch)
       because.push(
-        `${to.place} knows epoch ${epoch} of ${name}, ${from.place} knows ${ours === 0 ? "none" : `epoch ${ours}`}: an epoch never goes down; the newer records are in ${to.place}`,
+        `${to.place} knows epoch ${epoch} of ${name}, ${from.place} knows ${ours === 0 ? "none" : `epoch ${ours}`}: an epoch must never decrease; the newer records are in ${to.place}`,
       );
   }
   if (arriving !== null || because.length > 0) return because;

@@ -218,7 +218,8 @@ export class Inspector {
       const problem =
         state.unfinished === ""
           ? activity
-          : activity || `its data is incomplete (${state.unfinished}): the primary must be copied again`;
+          : activity ||
+            `its data is incomplete (${state.unfinished}): it must be cloned from the primary again`;
       return {
         ...this.#blank(),
         incarnation: null,

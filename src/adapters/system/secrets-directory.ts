@@ -373,7 +373,7 @@ export class SecretsDirectory implements Secrets {
     else if (!isTlsRequired(trustDirectoryOf(this.folder)))
       throw new HoldfastError(
         code,
-        'hosts are told apart by their certificates: run "holdfast security tls upgrade" first',
+        'this needs TLS, because certificates identify the hosts: run "holdfast security tls upgrade" first',
       );
     if (!hasKey) loadOrMakeToken(join(this.folder, pendingKeyFile));
   }

@@ -76,7 +76,7 @@ async function findObstacles(
   const silent = view?.regions.filter(({ agentAlive, hasAgent }) => !agentAlive && hasAgent !== false) ?? [];
   for (const { name } of silent)
     found.push({
-      what: `the agent of ${name} is silent, and the first primary needs all agents`,
+      what: `the agent of ${name} does not respond, and all agents must run to create the first primary`,
       command: `ssh ${hostOf(name)} systemctl start holdfast-agent`,
     });
   if (view === null)

@@ -40,7 +40,7 @@ function socketLine(
   { socketDir, port }: ClusterInspection["adoption"]["former"],
   { address, dataDir }: Member,
 ): string {
-  return `${socketDir}, port ${port} -> ${dataDir}.holdfast/socket, port ${address.port}, for the user of the data only: change jobs that use it, such as pg_dump by cron`;
+  return `${socketDir}, port ${port} -> ${dataDir}.holdfast/socket, port ${address.port}, accessible only to the owner of the data directory: change jobs that use it, such as pg_dump by cron`;
 }
 
 /** The same for a primary on another host, which the member copies first. */
@@ -74,7 +74,7 @@ export function copyReportLines(
 
 export function obstacleLines(obstacles: readonly Obstacle[], what: string, paint: Paint): readonly string[] {
   if (obstacles.length === 0)
-    return ["", paint("green", `nothing prevents ${what}: the same command without --dry-run begins it`)];
+    return ["", paint("green", `nothing prevents ${what}: to begin, run the same command without --dry-run`)];
   return [
     "",
     paint("red", `to resolve first, on ${hostname()}`),

@@ -50,10 +50,10 @@ export function register(program: Command): void {
         .conflicts(["dataDir", "superuser", "finish"]),
     )
     .addOption(
-      new Option("--finish", "hand the writes of that primary over, and stop it").conflicts([
-        "dataDir",
-        "cancel",
-      ]),
+      new Option(
+        "--finish",
+        "stop the primary that was named with --from, and take over its writes",
+      ).conflicts(["dataDir", "cancel"]),
     )
     .addOption(
       new Option(

@@ -48,7 +48,7 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--pg-setting <name=value>",
-        "a setting of PostgreSQL for this host, such as shared_buffers=16GB; may be repeated. It wins over spec.settings of the topology. Settings that Holdfast itself needs, or that the installed PostgreSQL does not know, are refused",
+        "a setting of PostgreSQL for this host, such as shared_buffers=16GB; may be repeated. It overrides spec.settings of the topology. Settings that Holdfast itself needs, or that the installed PostgreSQL does not know, are refused",
       )
         .argParser(collectSetting)
         .default({}, "none"),

@@ -67,7 +67,7 @@ export function register(program: Command): void {
       const isAnswer = options.confirm || options.takeBack;
       if (isAnswer && file !== undefined)
         return reportError(
-          "--confirm and --take-back concern the topology that is being rolled out: name no file",
+          "--confirm and --take-back apply to the topology that is being rolled out: omit the file",
           exit.usage,
         );
       await (isAnswer ? answer(options) : apply(file ?? defaultFile, options));
@@ -134,13 +134,13 @@ async function apply(file: string, options: Options): Promise<void> {
     return say(
       silent.length === 0
         ? "Every region runs this topology already."
-        : `Every region that answers runs this topology already, and ${silent.join(", ")} applies it on return.`,
+        : `Every region that answers runs this topology already, and ${silent.join(", ")} applies it when it is back.`,
     );
   }
   say(describePlan(plan, paintFor(process.stdout), loaded.text));
   for (const { region } of others)
     say(
-      `\n${region} runs another topology than ${running.region}: see "holdfast config diff ${file} --running"`,
+      `\n${region} runs a different topology than ${running.region}: see "holdfast config diff ${file} --running"`,
     );
   if (plan.refused.length > 0) return reportError("\nnothing was changed", exit.refused);
   if (options.dryRun) return;

@@ -46,7 +46,7 @@ export function register(program: Command): void {
       // It is saved in the folder of root then.
       const how = process.env.SUDO_USER ? " Run them with sudo too." : "";
       process.stdout.write(
-        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands may do everything, without a second user.${how} All users see that in "holdfast status". When you are done: holdfast auth break-glass --end\n`,
+        `for ${formatDuration(options.for)} (until ${new Date(until).toISOString()}) your commands have admin rights, and need no confirmation by a second user.${how} All users see that in "holdfast status". When you are done: holdfast auth break-glass --end\n`,
       );
     });
 }

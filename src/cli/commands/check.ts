@@ -103,7 +103,7 @@ function report(
     worstOf(findings) === "error"
       ? paint("red", `${file} cannot meet its objectives: ${countOf(findings, "error")}, ${warnings}`)
       : paint("green", `${file} can meet its objectives: ${warnings}`);
-  const assumed = `assumes that a write to the ${topology.store.kind} store is visible in other regions after ${describeSpan(assumptions.roundTripMs)},\n  and that hosts have CPU time to spare. Busy ones take longer: "holdfast readiness" has what was measured`;
+  const assumed = `assumes that a write to the ${topology.store.kind} store is visible in other regions after ${describeSpan(assumptions.roundTripMs)},\n  and that hosts have CPU time to spare. Busy ones take longer: "holdfast readiness" shows the measured times`;
   return [
     ...blocks,
     ...(topology.dataStores.length === 0 ? [] : [table(recovery, paint), paint("dim", `  ${assumed}`), ""]),

@@ -28,7 +28,7 @@ export function register(program: Command): void {
     .option("--off", "the same as --level 0")
     .option(
       "--for <duration>",
-      "return to level 0 automatically after this time, such as 30m. Default: stay until the next order",
+      "return to level 0 automatically after this time, such as 30m. Default: keep the level until it is changed",
       parseSpan,
     )
     .option("--reason <text>", "reason, recorded with the order")

@@ -51,7 +51,7 @@ export function register(program: Command): void {
       "run your own service in three regions on this machine, and see what the loss of one does to it",
     )
     .argument("[command...]", "the command that starts your service, after --")
-    .option("--once", "lose a region once, print the verdict and exit")
+    .option("--once", "inject one regional fault, print the verdict and exit")
     .option("--check", "like --once, and also check the service against all requirements for failover")
     .addOption(
       new Option(
@@ -68,12 +68,12 @@ export function register(program: Command): void {
     )
     .option(
       "--request <text>",
-      "a request to send meanwhile, such as GET /todos; repeat it for each. Default: those that OpenAPI, links and forms show",
+      "a request to send during the test, such as GET /todos; may be repeated. Default: the requests found in your service's OpenAPI document, links and forms",
       (text, others?: readonly RequestTemplate[]) => [...(others ?? []), requestFrom(text)],
     )
     .option(
       "--header <text>",
-      "a header of each request, such as a login; repeat it for each",
+      "a header to send with every request, such as Authorization; may be repeated",
       (text, others?: object) => ({ ...others, ...headerFrom(text) }),
     )
     .option(
@@ -87,7 +87,7 @@ export function register(program: Command): void {
     )
     .addOption(
       distanceOption(
-        "Prints the time of each route from each region, and delays their queries during faults",
+        "Prints the response time of each route from each region, and delays their queries during faults",
       ),
     )
     .option("--rate <number>", "requests per second; slow routes get fewer", parseRate, 15)
@@ -221,7 +221,8 @@ async function live(dev: Dev, say: (text: string) => void, stop: AbortController
 async function tellRoutes(dev: Dev, say: (text: string) => void): Promise<void> {
   const { routes, refused } = await dev.routes();
   if (routes.length > 0) say(`requests for a drill: ${routes.map(({ name }) => name).join(", ")}`);
-  if (refused.length > 0) say(`not sent, since your service refused them: ${refused.join(", ")}`);
+  if (refused.length > 0)
+    say(`these requests are skipped, because your service refused them: ${refused.join(", ")}`);
   if (!routes.some(({ shape }) => shape.method !== "GET"))
     say(`note: no request that writes was found. Name one: --request 'POST /todos {"title":"tea"}'`);
 }

@@ -29,7 +29,7 @@ export function register(program: Command): void {
         return await compareRunning(beforeFile ?? options.topology ?? defaultFile, options);
       if (beforeFile === undefined || afterFile === undefined || options.running)
         return reportError(
-          'name two files, or one with --running; "holdfast config diff --running" takes the file of this host',
+          'name two files, or one with --running; "holdfast config diff --running" uses the file of this host',
           exit.usage,
         );
       // One folder for both: the same relative path is the same path, wherever the two versions lie.
@@ -93,7 +93,7 @@ function describeDrift(
   if (because !== "") return `${name} runs ${from}, which this version cannot read: ${because}`;
   if (changes.length === 0) return `${name} runs ${from}: the same as ${file}`;
   const first = all.find((one) => JSON.stringify(one.changes) === JSON.stringify(changes))?.region;
-  if (first !== region) return `${name} runs ${from}. ${file} would change it as in ${first}`;
+  if (first !== region) return `${name} runs ${from}. ${file} would change it in the same way as in ${first}`;
   const lines = changeLines(changes, paint, text).map((line) => (line === "" ? line : `  ${line}`));
   return [`${name} runs ${from}. ${file} would change it:`, ...lines].join("\n");
 }

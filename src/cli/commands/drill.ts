@@ -41,7 +41,10 @@ export function register(program: Command): void {
     .description("inject a fault into this installation; the agents stop it, even if this command is killed")
     .addArgument(new Argument("<fault>", "fault to inject").choices(liveFaults))
     .requiredOption("--reason <text>", "reason, shown in the status and the audit")
-    .option("--data-store <name>", "primary-crash: whose primary is killed; default: the only data store")
+    .option(
+      "--data-store <name>",
+      "primary-crash: data store whose primary is killed; default: the only data store",
+    )
     .option("--region <name>", "region whose edges fail or delay requests; primary-crash: expected region")
     .option("--service <name>", "service whose requests are affected; default: the only service")
     .option("--percent <n>", "share of those requests, 1 to 100; default: 100", parsePercent)
@@ -84,7 +87,7 @@ export function register(program: Command): void {
     .action(record);
   agentCommand(drill, "history")
     .description("print how long ago each kind of failure was rehearsed")
-    .option("--json", "print all filed drills as JSON")
+    .option("--json", "print all recorded drills as JSON")
     .action(history);
 }
 

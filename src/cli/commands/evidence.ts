@@ -41,7 +41,7 @@ async function run(folder: string, options: Options): Promise<void> {
   try {
     mkdirSync(folder, { recursive: true });
     if (readdirSync(folder).length > 0)
-      return reportError(`${folder} has files already: name a new directory`, exit.invalid);
+      return reportError(`${folder} is not empty: name a new directory`, exit.invalid);
   } catch (error) {
     return reportError(`cannot use ${folder}: ${(error as Error).message}`, exit.invalid);
   }

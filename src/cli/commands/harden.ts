@@ -36,7 +36,10 @@ export function register(program: Command): void {
       "directory for data and state (default: that of the installed units, else /var/lib/holdfast)",
       absolutePath,
     )
-    .option("--undo", "go back to one account and no sandbox, as before a downgrade; stop the edge first")
+    .option(
+      "--undo",
+      "go back to one account and no sandbox, for example before a downgrade; stop the edge first",
+    )
     .action(run);
 }
 
@@ -111,7 +114,7 @@ async function run({ configDir, undo, ...given }: Options): Promise<void> {
   if (pending === "holdfast" || pending === "unknown")
     printStep("next", `on one host at a time, while it has no primary: ${restart}`);
   if (pending === "holdfast")
-    printStep("next", `run this command again, to close the secrets to the account ${user}`);
+    printStep("next", `run this command again, so that the account ${user} can no longer read the secrets`);
   else if (pending === "nothing") printStep("found", "no process needs a restart");
   else printStep("next", 'after the last host, restart PostgreSQL with "holdfast restart"');
 }

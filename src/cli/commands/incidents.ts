@@ -46,7 +46,8 @@ export function register(program: Command): void {
 function list(incidents: readonly Summary[]): string {
   if (incidents.length === 0) return "no incidents\n";
   const lines = incidents.map(({ id, title, beganAt, status }) => {
-    const until = id.startsWith("alarm-") && status === "stands" ? " until all is well for two minutes" : "";
+    const until =
+      id.startsWith("alarm-") && status === "stands" ? " until two minutes pass without a problem" : "";
     return `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)}${until})\n`;
   });
   return lines.join("");

@@ -24,7 +24,7 @@ export function register(program: Command): void {
     )
     .option(
       "--witness <name=address>",
-      "region without a database, and the address of its host. It votes, and beside two databases keeps the newest WAL. At least three regions are needed in all, two of them with a database",
+      "region without a database, and the address of its host. It votes, and if only two regions have a database, it also stores the newest WAL. At least three regions are needed in all, two of them with a database",
       collectRegion(true),
     )
     .option("--here <region>", "region of this host; default: the one whose address this host has")

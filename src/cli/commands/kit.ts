@@ -62,6 +62,6 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
     );
   else if (places.every(({ to }) => to.kind === "folder"))
     process.stderr.write(
-      "note: the archive is in directories of the hosts. Unless one outlives its host, the kit restores no data: add a bucket\n",
+      "note: the archive is in directories of the hosts. Unless one of them survives the loss of its host, the kit restores no data: add a bucket\n",
     );
 }

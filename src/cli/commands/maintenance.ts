@@ -32,7 +32,7 @@ export function register(program: Command): void {
     .option("--reason <text>", "needed with --begin: reason, shown in the status")
     .option(
       "--alone",
-      "with --begin: a primary elsewhere continues without a standby if its last one is in this region. Writes do not pause when the hosts are switched off, and no member can take over until they are back",
+      "with --begin: let a primary in another region continue alone if its last standby is in this region. Writes do not pause when the hosts are switched off, and no member can take over until they are back",
     )
     .option("--keep-primaries", "with --end: leave the primaries where they are now")
     .addOption(

@@ -105,10 +105,10 @@ export function register(program: Command): void {
       });
     });
 
-  add("shared-token", "restrict the regions' shared token to processes, or allow it everything again")
+  add("shared-token", "restrict the regions' shared token to processes, or give it admin rights again")
     .argument(
       "<for>",
-      '"processes": users can only read with it, and open an emergency access ("holdfast auth break-glass"); "admin": it allows everything, as at first',
+      '"processes": users can only read with it, and open an emergency access ("holdfast auth break-glass"); "admin": it allows everything, which is the default',
     )
     .action(async (use: string, options: ConnectOptions) => {
       if (use !== "processes" && use !== "admin")

@@ -20,7 +20,7 @@ import { beginSession } from "../lab/session.ts";
 export function register(program: Command): void {
   program
     .command("practice")
-    .description("play an outage in a demo: you see what customers notice, find out why, and resolve it")
+    .description("simulate an outage in a demo: you see what customers notice, find out why, and resolve it")
     .addArgument(
       new Argument("[number]", "outage to practise; default: a random one").choices(
         outages.map((_, index) => String(index + 1)),
@@ -68,7 +68,7 @@ async function run(number: string | undefined, options: { readonly json?: string
         "  command line   in this directory, in another terminal: holdfast status",
         `  names          customers ask 127.0.0.1:${layout.names?.resolverPort} for ${layout.names?.domain}`,
         ...callable.map((who, index) => `  ${index + 1} and Enter    call ${who}`),
-        "  Ctrl-C         give up, and read what it was",
+        "  Ctrl-C         give up, and show the cause",
         "",
         "",
       ].join("\n"),

@@ -47,11 +47,11 @@ export function register(program: Command): void {
     .option("--database <name>", "copy this database from the restored copy to the primary")
     .option(
       "--as <name>",
-      "with one --table or --database: its name there; default: its own, or for a table with _restored if that is taken",
+      "with one --table or --database: the name of the copy on the primary; default: the original name, with _restored appended if a table of that name exists",
     )
     .option(
       "--into <url>",
-      "with --table, --schema or --database: postgres://… of the primary; default: as the owner, through an edge",
+      "with --table, --schema or --database: the postgres:// URL of the primary; default: connect as the owner, through an edge",
     )
     .option("--end", "stop the restored copy and remove it")
     .option(
@@ -80,7 +80,7 @@ export function register(program: Command): void {
     )
     .option(
       "--from <destination>",
-      "archive destination; default: the first that can serve the restore, and with --verify each",
+      "archive destination; default: the first that can serve the restore, or all of them with --verify",
     )
     .option(
       "--folder <dir>",

@@ -93,7 +93,7 @@ async function printTrends(id: string | undefined, options: Options): Promise<vo
   const trends = await connection.ask((client) => client.trends());
   if (options.json) return void process.stdout.write(`${JSON.stringify(trends, null, 2)}\n`);
   if (trends.months.length === 0)
-    return void process.stdout.write("there was no incident yet, and no drill was filed\n");
+    return void process.stdout.write("no incident or drill has been recorded yet\n");
   const head = [
     "",
     "incidents",

@@ -64,7 +64,9 @@ export function register(program: Command): void {
     .option("--force", "retire it even if clients still use it. Open sessions stay; the next login fails")
     .action((name: string, options: ChangeOptions) => change("retire", secretOf(name), options));
   agentCommand(secrets, "restrict")
-    .description("take the CA keys, and the right to sign topologies and users, from witnesses")
+    .description(
+      "remove the CA keys from witnesses, and revoke their right to sign changes to the topology and users",
+    )
     .action(async (options: ConnectOptions) => {
       const obstacles = await restrictSecrets(options);
       if (obstacles.length > 0) reportError(`${obstacles.join("\n")}\nNothing was changed.`, exit.refused);
@@ -224,7 +226,7 @@ function whatNow(act: SecretsBody["act"], name: SecretName, survey: Survey): str
     if (act === "retire") return `agents and edges now refuse the old ${name}`;
     const others =
       name === "token"
-        ? `Give scripts that call agents the new one, from ${join(folder, "token")}. On hosts without an agent run "holdfast security secrets fetch".`
+        ? `Update scripts that call agents with the new token in ${join(folder, "token")}. On hosts without an agent run "holdfast security secrets fetch".`
         : 'On hosts that have the secrets directory but no agent, run "holdfast security secrets fetch".';
     return `all agents and edges use the new ${name}, and still accept the old one.\n\n${others} Then:\n  holdfast security secrets retire ${name}`;
   }

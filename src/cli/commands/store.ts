@@ -37,7 +37,7 @@ export function register(program: Command): void {
     .option("--dry-run", "check both stores and print what would be moved, without writing records")
     .option(
       "--undo",
-      "undo a move that was interrupted before the leases were in the new store. Later it is refused: then move back",
+      "undo a move that was interrupted before the leases were in the new store. After that point, migrate back instead",
     )
     .option("--json", "print the outcome as JSON")
     .action(run);
@@ -60,7 +60,7 @@ async function run(fromFile: string, toFile: string, options: Options): Promise<
   if (options.undo) {
     const store = await places.open(to).catch((error: Error) => {
       process.stderr.write(
-        `${error.message}\nundoing the move without it: its migration marker stays until the next move to it\n`,
+        `${error.message}\nundoing the move without the new store, which keeps its migration marker until the next move there\n`,
       );
       return null;
     });

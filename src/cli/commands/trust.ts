@@ -32,7 +32,9 @@ export function register(program: Command): void {
     );
   trust
     .command("status", { isDefault: true })
-    .description("ask each agent and edge for its certificate, and report which has expired or will soon")
+    .description(
+      "ask each agent and edge for its certificate, and report those that have expired or expire soon",
+    )
     .argument("[file]", "topology file", defaultFile)
     .option("--json", "print all certificates as JSON")
     .action(status);

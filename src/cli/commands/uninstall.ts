@@ -22,7 +22,7 @@ export function register(program: Command): void {
     .option("--dry-run", "print what would be stopped, removed and kept; change nothing")
     .option(
       "--purge-list <file>",
-      "for package managers, which remove the rest when the program is gone: write what --purge would remove to a file",
+      "write the paths that --purge would remove to this file, so that a package manager can remove them later",
     )
     .action(async (options: UninstallArguments) => {
       const { uninstall } = await import("../setup/uninstall.ts");

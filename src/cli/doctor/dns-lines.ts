@@ -155,7 +155,7 @@ function serverLine(
   if (closed.length > 0)
     return warning(
       `serial ${serial} at ${place}, but no answer at ${closed.map(formatAddress).join(", ")}`,
-      "resolvers query that address: open UDP and TCP port 53, and forward it to the edge. Behind the same NAT as the edge that address may not work: then run this elsewhere",
+      "resolvers query that address: open UDP and TCP port 53, and forward it to the edge. Behind the same NAT as the edge that address may not work: in that case, run this command from another network",
     );
   return measurement(
     "dns-server",
@@ -197,7 +197,7 @@ export function secondarySerialLine(
   const fits = "the serial number of our edges within a second or two";
   if (typeof serial === "string") {
     const advice =
-      "see its log for the transfer: the key, and the addresses of our edges as primaries. REFUSED: its configuration lacks this domain";
+      "look for the zone transfer in its log, and check its key and that it lists the edges as primaries. REFUSED means that its configuration lacks this domain";
     return measurement("dns-secondary", what, `no copy: ${serial}`, { fit: "problem", fits, advice });
   }
   const numbers = { serial };

@@ -37,7 +37,7 @@ export async function nameLines(topology: Topology): Promise<readonly Diagnostic
     measurement("host-name", "names: this host", `${host} resolves to ${address} here`, {
       fit: "warning",
       fits: "an address that other hosts reach",
-      advice: `give ${host} the address of its network in /etc/hosts, or write that address in holdfast.yaml`,
+      advice: `map ${host} to an address that other hosts reach in /etc/hosts, or write that address in holdfast.yaml`,
     }),
   );
 }

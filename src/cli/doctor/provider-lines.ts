@@ -28,7 +28,7 @@ export async function providerLines(topology: Topology, zone: DnsZone): Promise<
         : "no edge has written there yet";
       if (changes.length === 0)
         return measurement("dns-provider", what, `nothing to change, ${by}`, { fit: "ok", fits, advice: "" });
-      const advice = `nothing was changed now: ${provider.edges.join(" or ")} updates the records with the next routing table, unless a region is failing or drained`;
+      const advice = `this check changed nothing: ${provider.edges.join(" or ")} updates the records with the next routing table, unless a region is failing or drained`;
       return measurement("dns-provider", what, `would change ${changes.join("; ")} (${by})`, {
         fit: "warning",
         fits,

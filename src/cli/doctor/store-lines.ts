@@ -98,7 +98,7 @@ async function commitLines({
       "lease profile",
       best === "fitted" && profile.name === best
         ? "fitted; commits take at most half of the time that it allows, and would take more with fast"
-        : `${profile.name}; the shortest profile that leaves a margin of half is ${best ?? "none"}`,
+        : `${profile.name}; the shortest profile with a 50 % safety margin is ${best ?? "none"}`,
       {
         fit: verdict.fit,
         fits: verdict.fits,

@@ -35,7 +35,7 @@ async function updateLine(
   if (mark && aliases.flat().length > 0)
     return problem(
       `${aliases.flat().join(", ")} has a CNAME record`,
-      "the server ignores addresses beside it: remove the CNAME record, and edges write the addresses",
+      "the server ignores addresses beside a CNAME: remove the CNAME record, so that edges can write the addresses",
     );
   if (mark) {
     const { generation, epoch } = mark;

@@ -121,7 +121,7 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
   if (backup.major !== (plan.latestMajor ?? backup.major))
     printProgress(`${store.name} ran PostgreSQL ${backup.major} at that moment`);
   if (plan.isLeft) {
-    const end = `; the archive has it up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
+    const end = `; the archive has that timeline up to ${stop.lastCommitAt ?? "its base backup"}, and may lack its last seconds`;
     printProgress(
       `the target time is on a timeline that ${store.name} has since left${plan.isProven ? "" : end}`,
     );

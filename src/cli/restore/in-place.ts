@@ -35,7 +35,7 @@ export async function planInPlace(job: RestoreJob): Promise<void> {
   printPlan(store, chosen, "the host of the primary");
   checkVersion(job, chosen.plan, status);
   printProgress(
-    `${store.name} keeps serving during the restore. Then writes pause for some seconds, and all regions continue from the target time; until a standby streams, commits wait for none. Later writes are saved beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" restores them or you remove them`,
+    `${store.name} keeps serving during the restore. Then writes pause for some seconds, and all regions continue from the target time; commits are not replicated until a standby streams. Writes made after the target time are saved beside the data of the primary, until "holdfast restore ${store.name} --back --reason REASON" restores them or you remove them`,
   );
 }
 

@@ -91,17 +91,17 @@ export async function init(given: InitArguments): Promise<void> {
     return reportError(
       kit
         ? `${given.kit} ${other}. Nothing was changed.`
-        : `${files.topology} exists already, and ${other}. To change a running topology, edit what "holdfast config apply --print" prints, and apply that. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
+        : `${files.topology} exists already, and ${other}. To change a running topology, edit the output of "holdfast config apply --print", and apply it. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
   if (given.mode !== "auto" && given.mode !== topology.mode)
     process.stderr.write(
-      `warning: the topology keeps its mode ${topology.mode}; to change it, edit what "holdfast config apply --print" prints, and apply that\n`,
+      `warning: the topology keeps its mode ${topology.mode}; to change it, edit the output of "holdfast config apply --print", and apply it\n`,
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || ![...topology.regions, ...hostsOf(topology)].some(({ name }) => name === region))
     return reportError(
-      `none of the regions is this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here, or behind NAT add --listen ADVERTISED=LOCAL`,
+      `no region has an address of this host, which has ${ownAddresses().join(", ") || "no address"}: name its region with --here, or behind NAT add --listen ADVERTISED=LOCAL`,
       exit.usage,
     );
   const isOurEtcd = kit

@@ -99,7 +99,7 @@ function whyNobody(topology: Topology, region: string): string {
   const known = [...new Set([...topology.regions.map(({ name }) => name), ...votersOf(topology)])];
   const what = known.includes(region)
     ? `${region} has no agent, so it cannot vote: set its listen address in spec.agent`
-    : `no region ${region}; known regions and hosts: ${known.join(", ")}. For a new one add a Region with its agent, or an entry to the hosts of a Region, and its member and edge if it has a database`;
+    : `no region ${region}; known regions and hosts: ${known.join(", ")}. To add one, define a Region with its agent, or extend the hosts of a Region. If it has a database, also add its member and edge`;
   return [
     what,
     "  1. holdfast config apply --print > next.yaml, and add it to that file",

@@ -18,7 +18,7 @@ export function nextSteps({ store, clusters, invitations, isStarted, until }: Ne
   const joining = invitations.map(({ region, command }) => `  ${region}\n    ${command}\n`);
   const starting = isStarted
     ? ""
-    : "\nStart this host first, since the others join through it: the same command without --no-start.\n";
+    : "\nStart this host first, since the others join through it: run the same command without --no-start.\n";
   return `${starting}${store === null ? "" : beforeJoining(store, clusters)}
 Now type this as root on the other hosts, where Holdfast is installed:
 

@@ -94,7 +94,7 @@ export function remedyFor(need: Need, packages: Packages | null): Remedy {
   if (other !== undefined) return { kind: "install", packages: [other], because: has };
   const because =
     installed.length === 0
-      ? `this host's distribution offers ${title} ${offered}, and it needs ${wantedBy(need)}`
+      ? `this host's distribution offers ${title} ${offered}, but Holdfast needs ${wantedBy(need)}`
       : has;
   return { kind: "manual", because, steps: stepsFor(need, packages.manager) };
 }

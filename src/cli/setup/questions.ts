@@ -115,14 +115,14 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
         const host = await askHost("  address of its host");
         const votes =
           which === "third" &&
-          (await question("  a database there too? yes, or no: it is a witness", "yes", yesOrNo));
+          (await question("  should it have a database? (no makes it a witness)", "yes", yesOrNo));
         regions.push({ name: next, host, votesOnly: votes !== false && /^n/i.test(votes) });
       }
     }
     const port =
       given.servicePort === undefined
         ? await question("Port of your HTTP service on these hosts, or none", "none", (answer) =>
-            answer === "none" || isPort(answer) ? "" : "a port such as 8080, or none",
+            answer === "none" || isPort(answer) ? "" : "enter a port such as 8080, or none",
           )
         : given.servicePort;
     return { name, regions, servicePort: port === "none" || port === null ? null : Number(port) };

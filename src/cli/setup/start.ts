@@ -76,7 +76,7 @@ function systemctl(...args: readonly string[]): void {
   } catch (error) {
     throw new HoldfastError(
       "HOLDFAST_PROCESS_NOT_STARTED",
-      `${(error as Error).message.trim()}\njournalctl -u "holdfast-*" says more; then run this command again`,
+      `${(error as Error).message.trim()}\nFor details, see journalctl -u "holdfast-*"; then run this command again`,
       error,
     );
   }

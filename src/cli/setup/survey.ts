@@ -105,7 +105,7 @@ export async function surveyHost(
     const freeMb = Math.floor((bavail * bsize) / 1e6);
     if (freeMb < neededMb)
       obstacles.push(
-        `${stateDir} has ${freeMb} MB free, and needs ${neededMb} MB before any data of yours: free some, or mount a disk there`,
+        `${stateDir} has ${freeMb} MB free, and needs ${neededMb} MB in addition to your data: free some space, or mount a disk there`,
       );
   }
   return { found, obstacles, lacks, clusters: hasData ? findClusters() : [], installer };
@@ -160,7 +160,7 @@ function whyElsewhere(topology: Topology, hostName: string, host: string): strin
   const here = hostsOf(topology).find(({ agent }) => own.includes(agent.host));
   return here === undefined
     ? `${host} is not an address of this host, which has ${own.join(", ") || "none"}: run this command on the host of ${hostName}, or give ${hostName} another address. Behind NAT, add --listen ${host}=${own[0] ?? "0.0.0.0"}`
-    : `this command is for the host of ${hostName}, ${host}; this is the host of ${here.name}, ${here.agent.host}, which has a command of its own`;
+    : `this command is for the host of ${hostName}, ${host}; this is the host of ${here.name}, ${here.agent.host}, which needs its own invitation`;
 }
 
 function whyUnusable({ host, port }: Address): Promise<string> {

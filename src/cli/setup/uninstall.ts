@@ -111,8 +111,8 @@ function whatIsLeft({ name, regions }: Topology, region: string, view: StatusVie
   if (others.length === 0) return `This was the last host of ${name} that ran.`;
   const who = others.map((one) => one.name).join(" and ");
   if (!isVoteQuorum(electorateOf({ regions }), (host) => others.some((one) => one.name === host)))
-    return `Of ${name} only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
-  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently: "holdfast config apply" there, with a topology without it (a takeover needs three regions that vote). To replace it with another host: "holdfast invite ${region}".`;
+    return `In ${name}, only ${who} ${others.length === 1 ? "is" : "are"} left, too few to agree on a primary or on a change. If the control store runs on its hosts, writes stop.`;
+  return `${who} of ${name} ${others.length === 1 ? "waits" : "wait"} for ${region}. To remove it permanently, delete it from the topology and run "holdfast config apply" on a remaining host (a takeover needs three regions that vote). To replace it with another host, run "holdfast invite ${region}".`;
 }
 
 /** What `handOver` would do. */

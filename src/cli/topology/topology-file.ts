@@ -164,7 +164,7 @@ function complaint(loaded: Exclude<LoadedTopology, { kind: "valid" }>): string {
   if (loaded.kind === "unreadable") {
     const hint =
       loaded.file === defaultFile && loaded.because === absent
-        ? `go to the directory that has it, or name another file. "holdfast init" writes a first one, and there are examples in ${join(packageDirectory, "examples", "topologies")}`
+        ? `go to the directory that has it, or name another file. "holdfast init" creates one, and there are examples in ${join(packageDirectory, "examples", "topologies")}`
         : loaded.isUndecodable
           ? "open it in an editor that saves it as UTF-8, or copy it from another host"
           : loaded.because === folder

@@ -78,7 +78,7 @@ export function zoneFileLine(domain: string, survey: ZoneFileSurvey): Diagnostic
       });
     }
     case "redirect-above-ours": {
-      const advice = `edges ignore the DNAME record, or no resolver would find ${survey.below}: write a CNAME for each other name below ${survey.name}`;
+      const advice = `edges ignore the DNAME record, because it would hide ${survey.below}: write a CNAME for each other name below ${survey.name}`;
       const measured = `${survey.name} has a DNAME record, and ${survey.below} is below it`;
       return measurement("zone-file", what, measured, { fit: "warning", fits, advice });
     }

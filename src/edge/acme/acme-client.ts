@@ -183,7 +183,7 @@ class AcmeClient {
       const waitMs = Math.max(pauseMs, response.retryAfterMs);
       if (this.#deadline < performance.now() + waitMs)
         throw new AcmeError(
-          `the CA has not decided within ${orderTimeoutMs / 1000} s`,
+          `the CA has not completed the order within ${orderTimeoutMs / 1000} s`,
           hintFor("connection"),
         );
       await pause(waitMs, undefined, { signal: this.#signal });
@@ -217,7 +217,7 @@ class AcmeClient {
   async #send(method: "GET" | "HEAD" | "POST", url: string, body?: string): Promise<AcmeResponse> {
     if (!URL.canParse(url) || new URL(url).origin !== new URL(this.#options.directory).origin)
       throw new AcmeError(
-        `the CA points to another host than that of its directory: ${JSON.stringify(url)}`,
+        `the CA returned a URL on a different host from its directory: ${JSON.stringify(url)}`,
         "",
       );
     const response = await request(url, {

@@ -62,7 +62,7 @@ export class DynamicUpdates implements UpdateTarget {
     if (cnames.length === 0) return;
     const nameList = cnames.map((name) => formatName(name).slice(0, -1)).join(", ");
     throw new Error(
-      `${nameList} has a CNAME record at ${this.server}, which ignores addresses beside it: remove it, and edges write them`,
+      `${nameList} has a CNAME record at ${this.server}, which ignores addresses beside it: remove it, so that edges can write the addresses`,
     );
   }
 

@@ -290,7 +290,9 @@ export class Exchange implements AttemptListener {
     if (this.#isFinished || this.#tries.isInFlight) return;
     if (isLost && !isCausedByPrimary && next.kind === "repeat" && this.#tries.isPoisonRequest(current)) {
       this.#fail(
-        outcomeUnknown("its connection ended without an answer each time, while others were answered"),
+        outcomeUnknown(
+          "every attempt at this request ended with a closed connection, while other requests got responses",
+        ),
       );
       return;
     }

@@ -84,7 +84,7 @@ export const noAllowedRegion: Problem = {
   code: "HOLDFAST_JURISDICTION_NONE",
   title: "No region may serve this request",
   detail:
-    "The service's sovereignty rules allow no region for this request, or no rule matches it and one must.",
+    "The service's sovereignty rules allow no region for this request, or they require a matching rule and none matches.",
   retryAfterS: 0,
 };
 

@@ -158,13 +158,15 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_hedges_total: "Hedged requests, sent because the first attempt took longer than usual.",
   holdfast_edge_held: "Requests held now.",
   holdfast_edge_held_total: "Requests that were held, by reason.",
-  holdfast_edge_hold_refused_total: "Requests refused because they could not be held, or not any longer.",
+  holdfast_edge_hold_refused_total:
+    "Requests refused because they could not be held, or had been held for too long.",
   holdfast_edge_level: "Degradation level of the service on this edge; 0: everything is on.",
   holdfast_edge_level_automatic: "Degradation level that this edge has set by itself.",
   holdfast_edge_level_changes_total: "Automatic changes of the degradation level by this edge.",
   holdfast_edge_offered_per_second:
-    "Requests per second, including refused ones: a mean over some three seconds.",
-  holdfast_edge_stale_total: "Old cached responses served because the service gave no new one, by reason.",
+    "Requests per second, including refused ones: averaged over about three seconds.",
+  holdfast_edge_stale_total:
+    "Stale cached responses served because the service returned no fresh one, by reason.",
   holdfast_edge_reused_total: "Cached responses served while they were fresh.",
   holdfast_edge_stale_bytes: "Memory used by cached responses.",
   holdfast_edge_breaker_open: "1: the upstream is ejected.",

@@ -65,7 +65,7 @@ class Chunks {
     if (bytes <= this.#mostBytes) return;
     const mb = (count: number) => Math.ceil(count / 1e6);
     throw new TooLarge(
-      `the file has ${mb(bytes)} MB or more, and at most ${mb(this.#mostBytes)} MB are read: is it the right one?`,
+      `the file has ${mb(bytes)} MB or more, but the limit is ${mb(this.#mostBytes)} MB: check that it is the right file`,
     );
   }
 }

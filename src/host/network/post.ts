@@ -40,7 +40,7 @@ export async function post(
     const { location } = answer.headers;
     const said =
       typeof location === "string" && URL.canParse(location, way.url)
-        ? `it redirects to ${new URL(location, way.url).origin}, and notifications follow no redirect: configure that address`
+        ? `it redirects to ${new URL(location, way.url).origin}, and notifications do not follow redirects: configure that address`
         : text.replace(/\s+/g, " ").trim().slice(0, 200);
     const refusal = `${hostOf(url)}${by} answered ${answer.statusCode}${said && `: ${said}`}`;
     const pauseMs = Math.min(pauseMaxMs, retryAfterMsIn(String(answer.headers["retry-after"]), Date.now()));

@@ -6,7 +6,7 @@ const mends: readonly (readonly [RegExp, (command: string) => string])[] = [
   [
     /EADDRINUSE|address already in use|port \d+ is (already )?in use/i,
     (command) =>
-      `All regions share this machine, so each instance needs a port of its own: that of the variable PORT. Name it in the command if the code does not read it: holdfast dev -- '${command} --port $PORT'`,
+      `All regions share this machine, so each instance must listen on the port in the variable PORT. Pass it in the command if the code does not read it: holdfast dev -- '${command} --port $PORT'`,
   ],
   [
     /authentication (response|method):? 10\b|SCRAM/,

@@ -73,7 +73,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
     ...(health === null
       ? [
           hurt(
-            "the service has no health check path (GET /healthz is the usual one): edges notice an instance that hangs only by requests that fail",
+            "the service has no health check path (GET /healthz is the usual one): edges detect a hung instance only when requests fail",
           ),
         ]
       : []),
@@ -123,7 +123,7 @@ function judgeRoute({ name, firstMs, isEndless, keepsKeys }: Route): readonly Fi
       ? [
           note(
             name,
-            `${name} does not support Idempotency-Keys: a request that is retried is executed again, or refused. Without a key edges retry no such request, so those that are in progress when a region is lost fail`,
+            `${name} does not support Idempotency-Keys: a request that is retried is executed again, or refused. Edges do not retry such requests without a key, so those that are in progress when a region is lost fail`,
           ),
         ]
       : []),
@@ -267,7 +267,7 @@ async function sessions(dev: Dev, routes: readonly Route[]): Promise<readonly Fi
       ? [sessionsUnchecked]
       : [
           hurt(
-            `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: users are logged out when theirs is lost. Keep sessions in the database, or in a signed cookie`,
+            `the cookie ${lost.map(([name]) => name).join(", ")} of one region is unknown in another: users are logged out when their region is lost. Keep sessions in the database, or in a signed cookie`,
           ),
         ];
   } finally {

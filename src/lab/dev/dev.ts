@@ -350,7 +350,9 @@ export class Dev {
     if (own === null) return false;
     this.#withFolders.add(region);
     this.#apart.set(region, [...(this.#apart.get(region) ?? []), ...own]);
-    say(`note: your command locks ${names.join(" and ")}. In ${region} it gets a directory of its own there`);
+    say(
+      `note: your command locks ${names.join(" and ")}. In ${region} it gets a private directory at that path`,
+    );
     return true;
   }
 

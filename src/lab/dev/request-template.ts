@@ -20,7 +20,7 @@ export function parseRequest(text: string): RequestTemplate | string {
   const [, method = "GET", path = "", body = null] =
     /^(?:([A-Za-z]+)\s+)?(\/\S*)(?:\s+([\s\S]+))?$/.exec(text.trim()) ?? [];
   if (path === "")
-    return `"${text}" is no request: write it as in GET /todos, or POST /todos {"title":"tea"}`;
+    return `"${text}" is not a valid request: use a form such as GET /todos, or POST /todos {"title":"tea"}`;
   const type = body === null ? {} : { "content-type": isJson(body) ? "application/json" : formType };
   return { method: method.toUpperCase(), path, headers: type, body };
 }

@@ -253,7 +253,7 @@ function farAway(
   if (near === null || far === null || roundTripMs === 0) return [];
   const waits = Math.round((far - near) / roundTripMs);
   if (waits < 1) return [];
-  const text = `${route} takes ${seconds(far)} instead of ${seconds(near)} where the database is ${roundTripMs} ms away: it waits for it ${times(waits)}`;
+  const text = `${route} takes ${seconds(far)} instead of ${seconds(near)} where the database is ${roundTripMs} ms away: it waits for the database ${times(waits)}`;
   return [
     waits < 4 && far < 1000
       ? { kind: "good", route, text }
@@ -288,14 +288,14 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
       ([route, group]): Finding => ({
         kind: "hurt",
         route,
-        text: `${route}: what ${group.length} of ${totalOf(route)} requests wrote is lost, although they were acknowledged`,
+        text: `${route}: the writes of ${group.length} of ${totalOf(route)} requests are lost, although they were acknowledged`,
       }),
     ),
     ...by(doubled).map(
       ([route, group]): Finding => ({
         kind: "hurt",
         route,
-        text: `${route}: ${group.length} of ${totalOf(route)} requests were done twice. Store the Idempotency-Key in the transaction of the row`,
+        text: `${route}: ${group.length} of ${totalOf(route)} requests were done twice. Store the Idempotency-Key in the transaction that writes the row`,
       }),
     ),
   ];
@@ -309,7 +309,7 @@ function rowFindings(during: readonly Visit[], { rows, routes, visits }: Story):
     found.push({
       kind: "note",
       route: null,
-      text: `no write was sent, so this holds for reads only. Name one: --request 'POST /todos {"title":"tea"}'`,
+      text: `no write was sent, so this result covers reads only. Name a request that writes: --request 'POST /todos {"title":"tea"}'`,
     });
   const blind = routes.filter(({ shape, rows: each }) => each === null && shape.method === "POST");
   if (during.length > 0 && blind.length > 0)

@@ -79,7 +79,7 @@ export function ownUserId(): number {
 /** Why an enclosure cannot be created, with advice; null: it can. */
 export function userNamespaceProblem(): string | null {
   if (!execve)
-    return `Node ${process.versions.node} cannot: use Node 22.15 or later, or run the lab as root ("sudo")`;
+    return `Node ${process.versions.node} cannot run the lab without root: use Node 22.15 or later, or run the lab as root ("sudo")`;
   const [command = "", ...args] = enclosing(["sh", "-c", probe]);
   const told = tryTool(command, args, { env: environment() });
   return told.kind === "done" ? null : `${told.why}; ${adviceOn(readSetting)}`;

@@ -86,7 +86,7 @@ export const outages: readonly Outage[] = [
     says: [
       "Your DNS records are unchanged.",
       "Every server runs.",
-      "A new holdfast.yaml went to all hosts at once, just before. I put the old one back now.",
+      "A new holdfast.yaml went to all hosts at once, just before the errors began. I am restoring the old one now.",
     ],
     async begin({ world, signal }) {
       const { topologyFile } = world.layout;

@@ -23,7 +23,7 @@ export function missingForNetworks(): readonly string[] {
     ];
   const missing: string[] = [];
   if (!isRoot())
-    missing.push('only root may make network namespaces: try "sudo"; "holdfast demo" runs without');
+    missing.push('only root may make network namespaces: try "sudo"; "holdfast demo" runs without root');
   missing.push(...withoutTools(tools));
   if (!existsSync("/proc/self/ns/net")) missing.push("this kernel has no network namespaces");
   return missing;

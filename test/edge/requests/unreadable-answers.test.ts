@@ -75,7 +75,7 @@ test("the edge stops retrying a request that always breaks its connection while 
   await edge.apply(signed(table(1, { services: { orders } })));
   const answer = await fetch(`${edge.http}/crash`);
   assert.equal(answer.status, 502);
-  assert.match(await answer.text(), /HOLDFAST_OUTCOME_UNKNOWN.*while others were answered/);
+  assert.match(await answer.text(), /HOLDFAST_OUTCOME_UNKNOWN.*while other requests got responses/);
   assert.ok(asked <= 8, `it was asked ${asked} times`);
   assert.equal(await (await fetch(edge.http)).text(), "ok");
 });

@@ -65,7 +65,7 @@ test("on etcd it measures each endpoint, commits, the leader and elections, and 
   for (const endpoint of cluster.endpoints) assert.ok((line(`etcd: ${endpoint}`).numbers.samples ?? 0) > 1);
   const commits = line("store: commits");
   assert.ok((commits.numbers.samples ?? 0) > 1 && commits.numbers.limitMs === 276, JSON.stringify(commits));
-  assert.match(line("lease profile").measured, /^fast; the shortest profile that leaves a margin of half is/);
+  assert.match(line("lease profile").measured, /^fast; the shortest profile with a 50 % safety margin is/);
   assert.match(line("etcd: elections").measured, new RegExp(`led by ${(await cluster.leader()).url}.*3\\.`));
   // Two seconds of election do not fit into fast, whatever was measured.
   assert.equal(line("etcd: an election").fit, "warning");

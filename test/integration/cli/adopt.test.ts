@@ -29,7 +29,7 @@ test("a data store or a member that is not in the topology is refused with those
   for (const command of ["adopt", "release"]) {
     const { code, stderr } = await holdfast([command, "nope"], { cwd });
     assert.equal(code, exit.invalid);
-    assert.match(stderr, /no data store nope in holdfast\.yaml; there is: shop-db/);
+    assert.match(stderr, /no data store nope in holdfast\.yaml; known data stores: shop-db/);
   }
   const { code, stderr } = await holdfast(["adopt", "shop-db", "--member", "pg-east"], { cwd });
   assert.equal(code, exit.invalid);

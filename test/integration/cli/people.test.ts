@@ -154,7 +154,7 @@ test("an emergency access works while the identity provider is gone, and everybo
   assert.match(gone.stderr, /holdfast auth break-glass/);
   const opened = await run(null, "break-glass", "--reason", "nobody can log in", "--for", "30m");
   assert.equal(opened.code, exit.ok, opened.stderr);
-  assert.match(opened.stdout, /^for 30m \(until .*\) your commands may do everything/);
+  assert.match(opened.stdout, /^for 30m \(until .*\) your commands have admin rights/);
   const seen = await run("on-call", "status");
   assert.match(seen.stdout, /\(emergency access\) has emergency admin access until \S+: nobody can log in/);
   const own = await runHere(["whoami", "--topology", join(home, "holdfast.yaml")], envOf(null));

@@ -118,7 +118,7 @@ test("neither 0 nor an empty text is an epoch: they would stand for any", async 
   ] as const) {
     const run = await holdfast([command, "orders-db", "--if-epoch", epoch]);
     assert.equal(run.code, exit.usage, run.stderr);
-    assert.match(run.stderr, /--if-epoch .* must be a whole number from 1/);
+    assert.match(run.stderr, /--if-epoch .* must be a whole number of at least 1/);
   }
 });
 

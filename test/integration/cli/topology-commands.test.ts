@@ -32,7 +32,7 @@ test("without a file it says where a first one comes from, and that place is the
   const empty = mkdtempSync(join(folder, "empty-"));
   const { code, stderr } = await holdfast(["validate"], { cwd: empty });
   assert.equal(code, exit.invalid);
-  const [, examples = ""] = /"holdfast init" writes a first one, .* examples in (\S+)$/m.exec(stderr) ?? [];
+  const [, examples = ""] = /"holdfast init" creates one, .* examples in (\S+)$/m.exec(stderr) ?? [];
   assert.ok(existsSync(join(examples, "three-regions.yaml")), stderr);
 });
 

@@ -25,7 +25,7 @@ test("a request is read as people write it, and a mistake says what fits", () =>
   });
   const mistake = parseRequest("todos");
   assert.ok(typeof mistake === "string");
-  assert.match(mistake, /^"todos" is no request: write it as in GET \/todos/);
+  assert.match(mistake, /^"todos" is not a valid request: use a form such as GET \/todos/);
 });
 
 test("the most texts are marked first, and what means something stays", () => {

@@ -86,7 +86,7 @@ test("a request that is as slow as its route always is has not waited", () => {
 
 test("a verdict without a write says so", () => {
   const [first] = judge(story([visit("GET /todos", 1100)])).findings;
-  assert.match(first?.text ?? "", /^no write was sent, so this holds for reads only/);
+  assert.match(first?.text ?? "", /^no write was sent, so this result covers reads only/);
 });
 
 test("each way to fail is told apart, with its route", () => {
@@ -168,10 +168,10 @@ test("acknowledged writes without a row are lost, and with two they were done tw
   const written = (word: string) => visit("POST /todos", 1100, { status: 201, word });
   const found = hurts(story([written("w1"), written("w2")], { rows: new Map([...rows, ["w2", 2]]) }));
   assert.deepEqual(found, [
-    ["POST /todos", "POST /todos: what 1 of 3 requests wrote is lost, although they were acknowledged"],
+    ["POST /todos", "POST /todos: the writes of 1 of 3 requests are lost, although they were acknowledged"],
     [
       "POST /todos",
-      "POST /todos: 1 of 3 requests were done twice. Store the Idempotency-Key in the transaction of the row",
+      "POST /todos: 1 of 3 requests were done twice. Store the Idempotency-Key in the transaction that writes the row",
     ],
   ]);
 });
@@ -193,7 +193,7 @@ test("over a slow link, a route that asks its database again and again is named 
   assert.equal(survived, true);
   assert.match(
     findings[0]?.text ?? "",
-    /^GET \/todos takes 810 ms instead of 10 ms where .* it waits for it 10 times, one after/,
+    /^GET \/todos takes 810 ms instead of 10 ms where .* it waits for the database 10 times, one after/,
   );
 });
 

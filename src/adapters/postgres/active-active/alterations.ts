@@ -67,7 +67,7 @@ export const alterationSetupSql = `
         if ${rowsWritten} <= before then return; end if;
       end if;
       raise exception 'only the definition of % can be changed everywhere, not its rows', altered using errcode = 'feature_not_supported',
-        hint = 'Begin with alter, create, drop, comment, grant or revoke. Write rows in one region: they reach the others by themselves.';
+        hint = 'The statement must begin with alter, create, drop, comment, grant or revoke. Write rows in one region: they reach the others by themselves.';
     end`)};`;
 
 export interface Alteration {

@@ -362,7 +362,7 @@ function partsOf(table: SharedTable): string {
 
 const refusal = (table: SharedTable, home: string) => `
           raise exception 'a row of % belongs to region %, and is written there only', ${quoteText(table.name)}, ${home}
-            using errcode = 'read_only_sql_transaction', hint = 'Write it in its home region, or let that region hand it over by its column.';`;
+            using errcode = 'read_only_sql_transaction', hint = 'Write it in its home region, or update its home column there to move it to this region.';`;
 
 function homeGuard({ rule, ...rest }: SharedTable, region: string): string {
   if (rule.home === undefined) return "";

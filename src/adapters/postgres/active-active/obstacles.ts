@@ -64,7 +64,7 @@ export const obstaclesOf = (table: string, rule: string) => {
       `${ofTable} and not exists (select from pg_attribute where attrelid = c.oid and attname = '${stateColumn}')`,
     ),
     obstacle(
-      "without Holdfast's %s triggers, writes would not reach them",
+      "without Holdfast's %s triggers, writes would not reach the other regions",
       "5",
       "Disable or drop your own triggers by name, not with ALL or USER.",
       `${ofTable} and 5 <> (select count(*) from pg_trigger where tgrelid = c.oid and tgname like '%holdfast%' and tgenabled in ('O', 'A') and ${isOwnTrigger})`,

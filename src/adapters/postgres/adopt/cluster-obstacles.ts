@@ -40,7 +40,7 @@ export function findObstacles(
     });
   if (!fsync && !isElsewhere)
     found.push({
-      what: "its fsync is off: what it has written may be in memory only, and a power cut would destroy it, under Holdfast too",
+      what: "its fsync is off: what it has written may be in memory only, and a power cut would destroy it, even with Holdfast",
       command: `${place.psql} -c 'alter system set fsync = on' -c 'select pg_reload_conf()' && sync`,
     });
   // Patroni calls its own role replicator too. Nobody needs that role when the old primary has ended.
@@ -87,7 +87,7 @@ export async function findConfigErrors(
      from pg_file_settings where error is not null and sourcefile is not null and error <> 'setting could not be applied' order by 1, 2`,
   );
   return rows.map(({ file, line, error }) => ({
-    what: `PostgreSQL cannot read line ${line} of ${file} (${error}), and still uses what it had read before`,
+    what: `PostgreSQL cannot read line ${line} of ${file} (${error}), and still uses its previous configuration`,
     command: `correct that line, and run: ${commandFor(place, "select pg_reload_conf()")}`,
   }));
 }

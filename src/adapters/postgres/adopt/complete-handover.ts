@@ -262,7 +262,7 @@ async function awaitNear(server: Server, { from }: Handover, signal: AbortSignal
         if (giveUpAt < performance.now())
           throw new DatabaseError(
             "HOLDFAST_PG_UPSTREAM",
-            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; at most ${nearBytes} can be caught up within the pause`,
+            `the standby is ${rows[0]?.bytes} bytes behind ${addressesOf(from)}${isFollowing ? "" : ", and does not follow it"}; the handover needs a lag of at most ${nearBytes} bytes`,
             { retryable: true },
           );
         return undefined;

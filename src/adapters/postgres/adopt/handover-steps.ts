@@ -172,7 +172,7 @@ export async function cancelCopy(member: Member): Promise<string> {
     return "";
   } catch (error) {
     const because = error instanceof Error ? error.message : error;
-    return `slot ${slotOf(member.name)} and the roles ${watchRoleOf(member.name)} and holdfast may still be there (${because}): repeat the command to remove them`;
+    return `slot ${slotOf(member.name)} and the roles ${watchRoleOf(member.name)} and holdfast may still exist on the old primary (${because}): repeat the command to remove them`;
   }
 }
 

@@ -310,7 +310,7 @@ async function findLocalObstacles(
   const freeBytes = await freeIn(dataDir);
   if (freeBytes !== null && freeBytes < bytes * spareRatio)
     found.push({
-      what: `its data has ${describeSize(bytes)}, and the disk of ${dataDir} has free space for ${describeSize(freeBytes)}`,
+      what: `its data takes ${describeSize(bytes)}, and the disk of ${dataDir} has free space for ${describeSize(freeBytes)}`,
       command: `df -h ${dirname(dataDir)}`,
     });
   return found;

@@ -38,7 +38,7 @@ export function notesOn(
       notes.push("its replication slots are not carried over: their consumers have to start again");
   } else if (0 < standbys)
     notes.push(
-      `its current standbys (${standbys}) are disconnected: Holdfast makes its own. Stop them, and what would promote them, such as repmgrd`,
+      `its current standbys (${standbys}) are disconnected: Holdfast makes its own. Stop them, and any tool that would promote them, such as repmgrd`,
     );
   if (slots !== null && !isElsewhere)
     notes.push(

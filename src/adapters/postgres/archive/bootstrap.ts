@@ -27,7 +27,7 @@ export async function requireEmpty(member: Member): Promise<void> {
     await readFile(join(state, "member.json"), "utf8").catch(() => "{}"),
   ) as Partial<MemberFileState>;
   const because = await requireNoForeignFiles(member.dataDir, member.name).then(
-    () => (floor > 0 || incarnation !== null ? `it has been part of epoch ${floor}` : ""),
+    () => (floor > 0 || incarnation !== null ? `it has already taken part in epoch ${floor}` : ""),
     (error: Error) => error.message,
   );
   if (because !== "")

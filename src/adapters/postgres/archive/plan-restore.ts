@@ -98,7 +98,7 @@ function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: Re
   if (after === undefined) return;
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: use another archive destination, or "--to ${new Date(knownAt).toISOString()}" for what came before`,
+    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: use another archive destination, or "--to ${new Date(knownAt).toISOString()}" to restore to a time before that gap`,
   );
 }
 
@@ -147,7 +147,7 @@ async function planOnWay(
     );
   throw new HoldfastError(
     "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${place.title} can restore from ${new Date(first.endedAt).toISOString()} on, but not to ${new Date(to ?? 0).toISOString()}`,
+    `${place.title} can restore to ${new Date(first.endedAt).toISOString()} or later, but not to ${new Date(to ?? 0).toISOString()}`,
   );
 }
 

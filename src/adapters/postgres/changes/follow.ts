@@ -88,7 +88,7 @@ export function refuseOldEpoch(file: MemberFile, upstream: Upstream): void {
   if (known <= upstream.epoch) return;
   throw new DatabaseError(
     "HOLDFAST_PG_EPOCH",
-    `${member} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it knows of epoch ${known}`,
+    `${member} cannot follow ${upstream.member} of epoch ${upstream.epoch}: it has already seen epoch ${known}`,
   );
 }
 

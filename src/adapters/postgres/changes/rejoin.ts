@@ -119,7 +119,7 @@ export async function rejoinMember(
     const start = await startForInspection(deps, onProgress, signal);
     if (start.kind === "unreadable") {
       onProgress(
-        `PostgreSQL cannot start with its data (${start.because}): the data is moved aside, and the primary is copied again`,
+        `PostgreSQL cannot start with its data (${start.because}): the data is moved aside, and the member is cloned from the primary again`,
       );
       return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
     }
@@ -251,7 +251,7 @@ async function rejoinDiverged(
     signal.throwIfAborted();
     // The member is already rewound; only its upstream is gone.
     if (!(error instanceof DatabaseError) || error.code === "HOLDFAST_PG_UPSTREAM") throw error;
-    onProgress(`rewinding failed, so the primary is copied again: ${error.message}`);
+    onProgress(`rewinding failed, so the member is cloned from the primary again: ${error.message}`);
   } finally {
     connection.close();
   }

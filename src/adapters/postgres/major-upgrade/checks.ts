@@ -157,7 +157,7 @@ export async function checkLosses(
   const subscriptionLoss =
     action === "upgrade"
       ? "will be disabled and lose their position, so create them again"
-      : "will never receive the changes since the upgrade again, so empty their tables and create them again";
+      : "will permanently miss the changes that they received since the upgrade, so empty their tables and create them again";
   const archivers = await names(
     "select name from pg_settings where name in ('archive_command', 'archive_library') and setting <> '' and current_setting('archive_mode') <> 'off'",
   );

@@ -231,7 +231,7 @@ export class ScratchCopy {
       );
     });
     if (findTablespaceEdits(bytes, this.#next, { before: this.#lastPage, after: Buffer.alloc(0) }).length > 0)
-      throw new Error("a tablespace was created during the upgrade: start it again");
+      throw new Error("a tablespace was created during the upgrade: start the upgrade again");
     return bytes;
   }
 

@@ -33,7 +33,7 @@ export async function initializeMember(
   if (epoch < file.state.floor)
     throw new DatabaseError(
       "HOLDFAST_PG_EPOCH",
-      `cannot initialize ${conf.member.name} in epoch ${epoch}: its floor is ${file.state.floor}`,
+      `cannot initialize ${conf.member.name} in epoch ${epoch}: it has already seen epoch ${file.state.floor}`,
     );
   const staging = await openStaging(file, dataDir, account);
   if (file.state.unfinished !== "") await dropUnfinished(file, dataDir, staging, null);

@@ -38,7 +38,7 @@ export async function createDatabase(
   const refusal = (error: unknown) =>
     new HoldfastError(
       "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${(error as Error).message}\nIf the primary has no database ${quoted}, add it to spec.databases and apply the topology, which also lets its owner log in. Or give --into a role with CREATEDB, or run this as a superuser first: ${[create, ...rights].join("; ")}`,
+      `${(error as Error).message}\nIf the primary has no database ${quoted}, add it to spec.databases and apply the topology, which also lets its owner log in. Or name a role with CREATEDB in --into, or run this as a superuser first: ${[create, ...rights].join("; ")}`,
       error,
     );
   using client = await openPrimary(from, signal).catch(() => {

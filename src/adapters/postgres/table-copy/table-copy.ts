@@ -285,7 +285,8 @@ async function countOn(work: Work, made: readonly Prerequisite[]): Promise<void>
         `It uses an existing sequence. Before you drop the old table: alter sequence ${name} owned by ${path}.${quoteIdentifier(column)}`,
       );
       const statement = await advanceStatement(target, name, path, column);
-      if (statement !== null) reportFailed(work, `New rows would repeat its numbers until: ${statement}`);
+      if (statement !== null)
+        reportFailed(work, `New rows would get duplicate sequence values until you run: ${statement}`);
     }
 }
 
@@ -352,7 +353,7 @@ async function tellTheRest(work: Work, copies: readonly Work[]): Promise<void> {
     );
   if (!isOwnName) {
     remarks.push(
-      "It is a plain table to compare and merge, without partitions, foreign keys, triggers, policies and grants",
+      "It is a plain table for comparing and merging rows, without partitions, foreign keys, triggers, policies and grants",
     );
     return;
   }

@@ -46,7 +46,7 @@ export interface Obstacle {
 }
 
 const unknownEffects = { because: "it has run a statement with unknown effects" };
-const commitWithoutTicket = { because: "a commit without a ticket was in flight" };
+const commitWithoutTicket = { because: "a commit was in flight, and the edge cannot look up its outcome" };
 
 export function assess(tracker: Tracker): Interruption | Obstacle {
   const { state, transaction } = tracker.execution;

@@ -115,7 +115,7 @@ export class Recovery {
     if (transaction.settings.length > 0) {
       const commands = transaction.settings.map(([, command]) => command).join("");
       if (transaction.hasRolledBack || (yield* this.#exchange(commands + sync)) === null)
-        return closed("the settings of its transaction cannot be made again");
+        return closed("the settings of its transaction cannot be restored");
     }
     if (!(yield* this.#restorePrepared([]))) return notPrepared;
     // CONTINUITY-7.

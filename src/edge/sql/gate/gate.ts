@@ -191,7 +191,8 @@ export class MemberGate implements GateControl {
       return "";
     }
     const { state } = this.writers;
-    if (epoch < state.epoch) return `epoch ${epoch} is below ${state.epoch}, which was seen`;
+    if (epoch < state.epoch)
+      return `epoch ${epoch} is below ${state.epoch}, which this gate has already seen`;
     if (this.writers.verdict() !== "cut")
       return "clients write through this gate, because its member is the primary";
     this.#readers.order({ epoch: 0, mode: leave ? "hold" : "open", holdAt: until, cutAt: until });

@@ -214,7 +214,7 @@ for (const { name, binDir } of places)
         await server[Symbol.asyncDispose]();
       }
     }
-    await assert.rejects(planRestore(place, base.takenAt - 1000, within(5000)), /can restore from .* on/);
+    await assert.rejects(planRestore(place, base.takenAt - 1000, within(5000)), /can restore to .* or later/);
   });
 
 test("a trial restore finds what must be there and what must not, and each altered, cut, swapped or missing object is named", {

@@ -46,7 +46,7 @@ test("a member that demands client certificates serves who has one, and nobody e
     await worksWith({ ...options, ...shown({ tls: pem }), openTimeoutMs: 20_000 });
     await isDenied({ ...options, ...shown({ tls: { ca: pem.ca } }) }, /refuses this client.*etcd-cert\.pem/);
     const plain = cluster.endpoints.map((url) => url.replace("https:", "http:"));
-    await assert.rejects(openEtcdStore({ ...options, endpoints: plain, openTimeoutMs: 500 }), /write https:/);
+    await assert.rejects(openEtcdStore({ ...options, endpoints: plain, openTimeoutMs: 500 }), /use https:/);
     await isDenied({ ...options, ...shown({ tls: { ...pem, ca: other.ca } }) }, /right CA/);
     await isDenied({ ...options, ...shown({ tls: { ...other, ca: pem.ca } }) }, /client certificate/);
     await isDenied(options, /right CA/);
@@ -77,7 +77,7 @@ test("a cluster with authentication serves the user whose role has the prefix, a
     await cluster.control(command);
   const options = { endpoints: cluster.endpoints, topology: "t", openTimeoutMs: 20_000 };
   const secure = cluster.endpoints.map((url) => url.replace("http:", "https:"));
-  await assert.rejects(openEtcdStore({ ...options, endpoints: secure, openTimeoutMs: 500 }), /write http:/);
+  await assert.rejects(openEtcdStore({ ...options, endpoints: secure, openTimeoutMs: 500 }), /use http:/);
   const agent = { user: "agent", password: "hold fast" };
   await worksWith({ ...options, ...shown({ credentials: [agent] }) });
   await logsInFromAfar({ ...options, ...shown({ credentials: [agent] }) });
@@ -87,7 +87,7 @@ test("a cluster with authentication serves the user whose role has the prefix, a
   );
   await isDenied(
     { ...options, ...shown({ credentials: [{ user: "agent", password: "wrong" }] }) },
-    /right user name and password/,
+    /correct user name and password/,
   );
   await isDenied(
     { ...options, ...shown({ credentials: [{ user: "guest", password: "guest" }] }) },

@@ -104,7 +104,7 @@ test("killed anywhere before the leases are given, it can be taken back, also by
     await undo(optionsOf(mortal(from, second), mortal(to, second))).catch(() => null);
     await noLeaseTwiceOrLost(from, to, `${writes} writes, then an interrupted undo`);
     const { kind, because } = await undo(optionsOf(from, to));
-    if (kind === "refused" && /has given its leases/.test(because)) continue;
+    if (kind === "refused" && /has already transferred its leases/.test(because)) continue;
     assert.deepEqual(await contents(from), usual, `${writes} writes: ${because}`);
     assert.deepEqual(await contents(to), {}, `${writes} writes: ${because}`);
   }
@@ -215,7 +215,9 @@ test("a lease that is renewed after it was copied is not taken: the move is take
     },
   };
   const outcome = await migrate(optionsOf(watched, to));
-  assert.ok(outcome.kind === "refused" && /users-db was written meanwhile/.test(outcome.because.join()));
+  assert.ok(
+    outcome.kind === "refused" && /users-db changed during the migration/.test(outcome.because.join()),
+  );
   assert.deepEqual(await contents(from), { ...usual, "lease/users-db": renewed });
   assert.deepEqual(await contents(to), {});
 });

@@ -177,7 +177,7 @@ test("what a copy has of another cluster is set aside whole, and it begins with 
   const ahead = await openCopy(lab, walCopy);
   const refused = await ahead.rejoin({ upstream, onProgress: () => undefined }, within(30_000));
   assert.ok(refused.kind === "failed");
-  assert.match(refused.because, /it knows of epoch 5, so the control store is outdated/);
+  assert.match(refused.because, /it has already seen epoch 5, so the control store is outdated/);
   await ahead.close();
 });
 

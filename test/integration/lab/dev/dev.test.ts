@@ -105,7 +105,11 @@ test("what cannot work is said before anything is started, with its mend", async
     [[], 2, /name the command that starts your service: holdfast dev -- npm start/],
     [["--", "no-such-program"], 1, /there is no command "no-such-program" here/],
     [["--port", String(port), "--", "node"], 5, /is in use: .* choose another one with --port/],
-    [["--request", "todos", "--", "node"], 2, /"todos" is no request: write it as in GET \/todos/],
+    [
+      ["--request", "todos", "--", "node"],
+      2,
+      /"todos" is not a valid request: use a form such as GET \/todos/,
+    ],
     [["--dump", "no.sql", "--", "node"], 3, /there is no file .*no\.sql/],
   ] as const;
   for (const [args, code, told] of cases) {

@@ -110,7 +110,7 @@ export class UnloggedTables {
 
 export function unloggedDiagnostic(tables: readonly string[]): MemberDiagnostic {
   const [noun, pronoun] = tables.length === 1 ? ["table", "it"] : ["tables", "them"];
-  const text = `unlogged ${noun} ${describeNames(tables)}: no standby has the rows, and each change of primary empties ${pronoun}, also a planned one; "alter table ... set logged" keeps the rows`;
+  const text = `unlogged ${noun} ${describeNames(tables)}: no standby has the rows, and each change of primary empties ${pronoun}, even a planned one; "alter table ... set logged" keeps the rows`;
   return { key: unloggedKey, urgency: "note", text, isLostByChange: true };
 }
 

@@ -70,7 +70,10 @@ test("a copy that is cancelled again says what is left on the old primary, and n
     writeHandover(stateDirectoryOf(member), { ...handover, ...change }, old.account);
 
   await write({ from: { ...from, password: "changed since" } });
-  assert.match(await cancelCopy(member), /may still be there \(.*password.*\): repeat the command/);
+  assert.match(
+    await cancelCopy(member),
+    /may still exist on the old primary \(.*password.*\): repeat the command/,
+  );
   assert.equal(await leftThere(), 2);
   await write({ phase: "cancelled" });
   assert.equal(await cancelCopy(member), "");
