@@ -321,7 +321,8 @@ function handleWriteOutcome(context: TransitionContext, id: number, outcome: Wri
         const write = handleLeaseOutcome(context, draft, outcome);
         if (write) applyConfirmedWrite(context, draft, write, before);
         // A conflict is retried too: it is usually with an earlier write of this agent that timed out. A lost lease ends the change.
-        else if (purpose === "announce") handleStepOutcome(context, draft, "announce", "unknown", outcome.kind);
+        else if (purpose === "announce")
+          handleStepOutcome(context, draft, "announce", "unknown", outcome.kind);
       });
     if (current.incident?.pending === id)
       return forOne(context, current, (draft) => handleIncidentOutcome(context, draft, outcome));

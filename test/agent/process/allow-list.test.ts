@@ -7,7 +7,7 @@ import { sandboxFileIn } from "../../../src/adapters/postgres/server/process/san
 import { AllowList, allowListIn } from "../../../src/agent/process/allow-list.ts";
 import { writeSandboxPolicy } from "../../../src/cli/setup/postgres-policy.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
-import { permissionsFor } from "../../../src/core/model/host-permissions.ts";
+import { permissionsFor } from "../../../src/core/model/access/host-permissions.ts";
 import { topologyOf } from "../../core/config/text.ts";
 import { folder } from "../../edge/parts/edges.ts";
 
