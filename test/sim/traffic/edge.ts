@@ -156,7 +156,7 @@ export class SimulatedEdge {
 
 function sharesOf({ levels }: Arrangement<number>, length: number): Float64Array {
   const shares = new Float64Array(length);
-  for (const [at, { upTo, who }] of levels.entries())
-    for (const one of who) shares[one] = (upTo - (levels[at - 1]?.upTo ?? 0)) / who.length;
+  for (const [at, { upTo, upstreams }] of levels.entries())
+    for (const one of upstreams) shares[one] = (upTo - (levels[at - 1]?.upTo ?? 0)) / upstreams.length;
   return shares;
 }
