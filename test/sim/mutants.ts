@@ -119,7 +119,7 @@ export const mutants: readonly Mutant[] = [
     trap: 0,
     file: "machine/relinquish.ts",
     find: "  if (!holderState.ended) {\n",
-    replace: "  if (!holderState.ended && holderState.failures < 0) {\n",
+    replace: "  if (false) {\n",
   },
   {
     name: "a fence without an answer is taken for confirmed",

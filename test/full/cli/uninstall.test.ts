@@ -135,7 +135,7 @@ test("a host that leads what no other region can take over ends only by force", 
   const forced = await runHere(["uninstall", "--force", ...folders], { HOME: home });
   assert.equal(forced.code, exit.ok, forced.stderr);
   assert.match(forced.stdout, /This was the last host of last that ran/);
-  assert.doesNotMatch(forced.stdout, /wait for west/);
+  assert.doesNotMatch(forced.stdout, /waits? for west/);
   // The package manager asks again afterwards, and the agent of another host answers.
   await new Promise((closed) => agent.close(closed));
   await once(agent.listen(7400, "127.0.25.5"), "listening");

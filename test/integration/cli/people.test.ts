@@ -207,6 +207,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "secrets fetch": ["--secrets-dir", join(home, "secrets")],
   "secrets rotate": ["app"],
   "secrets retire": ["app"],
+  "secrets restrict": [],
   "trust upgrade": ["--no-wait"],
   "trust rotate": ["--no-wait"],
   "trust retire": ["--no-wait"],

@@ -20,6 +20,7 @@ import {
 } from "../../../src/adapters/adapters.ts";
 import { statusOf } from "../../../src/cli/fetch-status.ts";
 import { compileTopology } from "../../../src/core/config/spec.ts";
+import { readyIn } from "../../../src/features/restore/decisions.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { startDemo } from "../../../src/lab/demo.ts";
 import { inject } from "../../../src/lab/faults.ts";
@@ -418,7 +419,7 @@ thoroughTest(
       const lost = await inject(world, "region-kill", "eu-west", 10_000);
       const [code] = await ended;
       assert.equal(code, 0, said);
-      assert.doesNotMatch(said, /pg-eu-west begins|pg-west begins/, "it was lost before it was ready");
+      assert.ok(!said.includes(readyIn("pg-west").detail), "it was lost before it was ready");
       assert.equal((await ask("select n from kept")).rowCount, 1);
       await lost.end(signal);
     } finally {
