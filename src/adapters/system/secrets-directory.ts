@@ -138,7 +138,8 @@ export class SecretsDirectory implements Secrets {
   get hasSurplusKeys(): boolean {
     if (!this.isRestricted || !this.isWitness()) return false;
     const has = (name: string) => existsSync(join(this.folder, name));
-    return has(passwordsKeyFile) ? has(giveUpKeysFile) : !has(renewalKeyFile);
+    if (has(passwordsKeyFile)) return has(giveUpKeysFile);
+    return !has(renewalKeyFile) || [trustKeyFile, "etcd-ca.key"].some(has);
   }
 
   /** Installations from before 0.4.0 get `passwords.key` when they become restricted. */

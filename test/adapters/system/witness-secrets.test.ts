@@ -1,6 +1,6 @@
 /** What a witness gets of the secrets: when it joins, and after each change. */
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -242,4 +242,21 @@ test("an edge pod keeps the CA's key only while its installation has no renewal 
       [expected],
     );
   }
+});
+
+test("a witness reports the CA's key until it is deleted, which an unreadable certificate does not prevent", async () => {
+  const { north } = await restrictedInstallation("unreadable");
+  north.isWitness = () => true;
+  const keys = { "trust/authority.key": "key of the CA" };
+  writeSecretsBundle(north.folder, keys);
+  // Even root cannot read this.
+  const certificate = join(north.folder, "trust/operator-north.pem");
+  symlinkSync(root, certificate);
+  assert.ok(north.hasSurplusKeys);
+  applyAllowList(topologyWith("/archive.key"), "north", north.folder, {
+    number: 0,
+    files: {},
+    withheld: keys,
+  });
+  assert.deepEqual([north.hasSurplusKeys, existsSync(certificate)], [false, false]);
 });

@@ -11,7 +11,7 @@ import {
 import type { HostSecrets } from "../../../core/model/secrets.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 import { digest } from "../../../host/digest.ts";
-import { namesIn } from "../../../host/files/best-effort.ts";
+import { namesIn, textIn } from "../../../host/files/best-effort.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import {
@@ -93,7 +93,8 @@ export function applyAllowList(
   secretsDir: string,
   { files, withheld }: HostSecrets,
 ): readonly string[] {
-  const read = (name: string) => readTextIfAny(join(secretsDir, name));
+  // Root owns some files, such as its operator certificate. The agent can delete those, but not read them.
+  const read = (name: string) => textIn(join(secretsDir, name));
   const changed = [...requestedFiles, "etcd-ca.pem", "etcd-cert.pem"].filter(
     (name) => read(name) !== files[name],
   );
@@ -103,14 +104,14 @@ export function applyAllowList(
   const issued = "trust/authority.key" in withheld ? namesIn(trustDirectoryOf(secretsDir)) : [];
   const surplus = [
     // A different archive key may be the only one that decrypts some backups.
-    ...archiveFilesIn(topology, [secretsDir]).filter((name) => withheld[name] === digest(read(name) ?? "")),
+    ...archiveFilesIn(topology, [secretsDir]).filter((name) => withheld[name] === digest(read(name))),
     ...databaseKeyFiles.filter((name) => name in withheld),
     ...issued
       .filter((name) => /^(agent|edge|member|operator)-.*\.pem$/.test(name) && !own.includes(name))
       .map((name) => `trust/${name}`),
     rolesFile,
     sealedPasswordsFile,
-  ].filter((name) => read(name) !== null);
+  ].filter((name) => existsSync(join(secretsDir, name)));
   for (const name of [...surplus, giveUpKeysFile]) rmSync(join(secretsDir, name), { force: true });
   return surplus;
 }
