@@ -113,7 +113,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     whyNoStore: (next) => unusableStoreReason(inForce.topology, next, options.secretsDir),
     lacks: async (next) => {
       const forbidden = await allowList.refusals(next, inForce.topology);
-      if (forbidden.length > 0) return { refused: forbidden, missing: [] };
+      // This check loads no library and runs no command, so it is safe for forbidden settings too.
       const refused = await findRefusedSettings(next, region, {
         binDir: options.pgBin,
         runAs: options.pgUser,
@@ -126,7 +126,10 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         runsEtcd: false,
       };
       const unmet = await findUnmetRequirements(next, requirements(next), host);
-      return { refused: [...refused, ...lackingPasswords(next)], missing: unmet.map(withAdvice) };
+      return {
+        refused: [...forbidden, ...refused, ...lackingPasswords(next)],
+        missing: unmet.map(withAdvice),
+      };
     },
     healthProblems: () => life.agent.healthProblems,
     runningSteps: () => life.agent.planning.runs?.runningSteps() ?? "",

@@ -53,7 +53,7 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
     const isCertificate =
       /^trust\/(agent|edge|member)-/.test(name) || (managedEtcdFile in mounted && name.startsWith("etcd-"));
     if (!isNew && own !== null && isCertificate) continue;
-    const isCopied = isNew || !hasAgent || mayReplace(name, own, before?.[name]);
+    const isCopied = isNew || !hasAgent || mayReplace(target, name, text, before?.[name]);
     if (isCopied) writeSecretsBundle(target, { [name]: text });
     notes.push(
       isCopied
@@ -69,13 +69,24 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
   return isNew ? [] : notes;
 }
 
-/** `own`: the volume's text. `lastMounted`: a digest. */
-function mayReplace(name: string, own: string | null, lastMounted: string | undefined): boolean {
+/** `lastMounted`: a digest. */
+function mayReplace(volume: string, name: string, mounted: string, lastMounted: string | undefined): boolean {
+  const own = readTextIfAny(join(volume, name));
   if (agentState.includes(name)) return false;
   if (own === null) return true;
   if (managedByAgents.test(name)) return false;
   const isAlsoChangedByAgents = [passwordsFile, rolesFile].includes(name) || name.startsWith("etcd-");
-  return isAlsoChangedByAgents ? lastMounted === digest(own) : lastMounted !== undefined;
+  if (isAlsoChangedByAgents) return lastMounted === digest(own);
+  if (lastMounted !== undefined) return true;
+  // Without a record, the mount is newer unless somebody has edited the volume's copy. A wrong guess must not lose an archive key.
+  const archiveKeys = own.match(/\b(AGE-SECRET-KEY-|age1)\S+/g) ?? [];
+  return !wasEdited(join(volume, name)) && archiveKeys.every((key) => mounted.includes(key));
+}
+
+/** Also true if the file system has no creation times. */
+function wasEdited(file: string): boolean {
+  const { mtimeMs, birthtimeMs } = statSync(file);
+  return Math.abs(mtimeMs - birthtimeMs) > 1000;
 }
 
 /** Without hidden entries, in which the kubelet keeps the versions of a volume. */

@@ -101,9 +101,8 @@ export async function generate(directory: string, options: GenerateOptions): Pro
     );
   const edgeOnly = releases.flatMap(({ pods }) => pods).find(({ values }) => !values.ports.agent);
   if (edgeOnly && !isNew && !hasPasswordsKey(files.secrets))
-    return reportError(
-      `the edge of ${edgeOnly.name} could not renew its certificate: run "holdfast security secrets restrict" on a database host, and copy its secrets to ${files.secrets} again`,
-      exit.refused,
+    process.stderr.write(
+      `warning: the edge of ${edgeOnly.name} gets the CA's key, to renew its certificate. To avoid that, run "holdfast security secrets restrict" on a database host, and copy its secrets to ${files.secrets} again\n`,
     );
   const updated = [];
   for (const release of releases) {

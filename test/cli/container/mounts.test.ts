@@ -1,6 +1,6 @@
 /** What a container does with changed mounted files. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -39,13 +39,14 @@ test("an operator's secrets follow the mount, and what agents have rotated or de
   );
 });
 
-test("a key that was replaced on a volume of 0.4.0 stays until the mount changes", () => {
+test("a volume of 0.4.0 takes the mounted secrets, but keeps edited files and archive keys until the mount changes", () => {
   const { volume, mount } = newPod(true);
-  writeSecretsBundle(volume, { token: "1", key: "by hand" });
-  assert.deepEqual(
-    ["1", "1", "2"].map((key) => mount({ token: "1", key }).key),
-    ["by hand", "by hand", "2"],
-  );
+  const kept = { token: "1", edited: "by hand", key: "AGE-SECRET-KEY-1A" };
+  writeSecretsBundle(volume, { ...kept, s3: "old" });
+  utimesSync(join(volume, "edited"), 0, new Date(Date.now() + 60_000));
+  const mounted = (text: string) => ({ token: "1", edited: text, key: text, s3: text });
+  for (const text of ["1", "1"]) assert.deepEqual(mount(mounted(text)), { ...kept, s3: text });
+  assert.deepEqual(mount(mounted("2")), mounted("2"));
 });
 
 test("a pod without an agent takes the mounted token, and gives up the CA's key", () => {

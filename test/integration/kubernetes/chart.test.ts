@@ -135,7 +135,7 @@ test("each host of a region gets a pod in its zone, and only one may be evicted"
   assert.equal(all["Service/db"].spec.publishNotReadyAddresses, undefined);
 });
 
-test("an edge without an agent gets no CA key, and is refused if it could not renew its certificate", async () => {
+test("an edge without an agent gets the CA's key only if its installation has no renewal keys", async () => {
   const directory = copyOfShop();
   const edge =
     '{ region: apps, tcp: { shop-db: "10.200.0.9:7432" }, admin: "10.200.0.9:7401", stateDir: /var/lib/holdfast/edge }';
@@ -147,14 +147,14 @@ test("an edge without an agent gets no CA key, and is refused if it could not re
       join(directory, "holdfast.yaml"),
       `---\n{ apiVersion: holdfast/v1, kind: ${kind}, metadata: { name: apps }, spec: ${spec} }\n`,
     );
-  await holdfast("kubernetes", directory, "--only", "apps", "--image", "holdfast");
-  const { secrets } = parse(read(directory, "apps.secrets.yaml"));
-  assert.deepEqual(
-    ["renewal.key", "trust__authority.key"].map((name) => name in secrets),
-    [true, false],
-  );
-  rmSync(join(directory, "secrets/passwords.key"));
-  await assert.rejects(holdfast("kubernetes", directory, "--only", "apps"), { code: 5 });
+  const keys = async () => {
+    await holdfast("kubernetes", directory, "--only", "apps", "--image", "holdfast");
+    const { secrets } = parse(read(directory, "apps.secrets.yaml"));
+    return ["renewal.key", "trust__authority.key"].filter((name) => name in secrets);
+  };
+  assert.deepEqual(await keys(), ["renewal.key"]);
+  for (const name of ["passwords.key", "admin.pub"]) rmSync(join(directory, "secrets", name));
+  assert.deepEqual(await keys(), ["trust__authority.key"]);
 });
 
 test("options add the shipped alert rules, and the permission to scale one Deployment", { skip }, () => {
