@@ -82,6 +82,7 @@ export { testBackup } from "./postgres/backup/restore-test.ts";
 export { pruneBackups, takeBackup } from "./postgres/backup/take-backup.ts";
 export { inspectPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
 export { findRefusedSettings } from "./postgres/server/checks/refused-settings.ts";
+export { predictSandboxConflicts } from "./postgres/server/checks/sandbox-conflicts.ts";
 export { findExtensions, lacksExtension } from "./postgres/server/checks/used-extensions.ts";
 export { findOsUser } from "./postgres/server/os-user.ts";
 export {
@@ -93,9 +94,15 @@ export {
 } from "./postgres/server/process/binaries.ts";
 export { hasSandbox } from "./postgres/server/process/landlock.ts";
 export { findTree, killTree } from "./postgres/server/process/process-tree.ts";
-export { type SandboxPolicy, sandboxFileIn, useSandboxOf } from "./postgres/server/process/sandbox.ts";
+export {
+  readSandboxPolicy,
+  type SandboxPolicy,
+  sandboxFileIn,
+  useSandboxOf,
+} from "./postgres/server/process/sandbox.ts";
 export { terminateServer } from "./postgres/server/process/terminate.ts";
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
+export { mergeUserSettings } from "./postgres/server/settings/user-settings.ts";
 export { readAdoptedSettings } from "./postgres/server/storage/adopted-settings.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";

@@ -9,6 +9,7 @@ import {
   chmodSync,
   chownSync,
   existsSync,
+  lchownSync,
   lstatSync,
   mkdirSync,
   readdirSync,
@@ -19,7 +20,7 @@ import {
   symlinkSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { findGroupId } from "../host/accounts.ts";
+import { type Account, findGroupId } from "../host/accounts.ts";
 import { commandLineOf, textIn } from "../host/files/best-effort.ts";
 import { makeId } from "../host/random.ts";
 
@@ -41,7 +42,7 @@ export function isMovable(secrets: string): boolean {
 }
 
 /** Running processes keep their access until `closeVault`. */
-export function moveIntoVault(secrets: string): void {
+export function moveIntoVault(secrets: string, owner: Pick<Account, "uid" | "gid">): void {
   execFileSync("groupadd", ["--system", "--force", secretsGroup]);
   mkdirSync(vaultDirectory, { recursive: true });
   chownSync(vaultDirectory, 0, findGroupId(secretsGroup) ?? 0);
@@ -50,6 +51,8 @@ export function moveIntoVault(secrets: string): void {
   const target = join(vaultDirectory, makeId());
   copyDurably(secrets, target);
   replace(secrets, (next) => symlinkSync(target, next));
+  // Scripts find Holdfast's account with `stat` on this path.
+  lchownSync(secrets, owner.uid, owner.gid);
 }
 
 export function closeVault(): void {

@@ -1,6 +1,6 @@
 /** Least privilege for a host: a separate account for the edge, and sandboxes for the units and PostgreSQL. Each step can be repeated. */
 import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import {
   hasSandbox,
@@ -8,11 +8,9 @@ import {
   readAuthority,
   readTrust,
   requestsCertificates,
-  sandboxFileIn,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import { filesReadBy, sharingRefusal } from "../../agent/prepared-edge.ts";
-import { allowListIn } from "../../agent/process/allow-list.ts";
 import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Edge, Topology } from "../../core/model/topology.ts";
@@ -36,7 +34,12 @@ import {
   type HostDirectories,
   serviceUserOf,
 } from "./host.ts";
-import { noSandboxWarning, writeAllowList, writeSandboxPolicy } from "./postgres-policy.ts";
+import {
+  deactivatePolicies,
+  noSandboxWarning,
+  writeAllowList,
+  writeSandboxPolicy,
+} from "./postgres-policy.ts";
 import { printStep } from "./print-step.ts";
 
 const lacksSetpriv = "this host lacks the program setpriv: install the package util-linux";
@@ -54,7 +57,7 @@ export function hardenNewHost(topology: Topology, hostName: string, host: HostDi
     );
 }
 
-/** Takes effect when the processes next start. Returns the obstacles, each with its fix; then only the account may have been created. */
+/** Takes effect when the processes next start. Returns the obstacles, each with its fix; then the host runs as before. */
 export function harden(topology: Topology, hostName: string, host: HostDirectories): readonly string[] {
   const edges = topology.edges.filter((edge) => hostOf(edge) === hostName);
   const obstacles = edges.flatMap((edge) => findObstacles(topology, edge, host));
@@ -86,8 +89,11 @@ function restrictPostgres(topology: Topology, hostName: string, host: HostDirect
   if (obstacles.length > 0) return obstacles;
   writeAllowList(host.configDir);
   if (isInEtc) {
-    moveIntoVault(secrets);
-    printStep("moved", `the secrets to ${realpathSync(secrets)}; ${secrets} links to them`);
+    moveIntoVault(secrets, statSync(host.stateDir));
+    printStep(
+      "moved",
+      `the secrets to ${realpathSync(secrets)}; ${secrets} is now a link, so scripts must copy "${secrets}/."`,
+    );
   }
   if (!hasSandbox() && membersIn(topology, hostName).length > 0)
     process.stderr.write(`warning: ${noSandboxWarning}\n`);
@@ -117,8 +123,8 @@ export function undoHardening(topology: Topology, hostName: string, host: HostDi
     for (const edge of topology.edges.filter((one) => hostOf(one) === hostName))
       chownTree(`${edge.stateDir}/.`, runner, account.uid);
   const { hardened, secrets } = filesIn(host.configDir);
-  for (const file of [hardened, sandboxFileIn(host.configDir), allowListIn(host.configDir)])
-    rmSync(file, { force: true });
+  rmSync(hardened, { force: true });
+  deactivatePolicies(host.configDir);
   if (isInVault(secrets)) moveOutOfVault(secrets);
 }
 

@@ -5,8 +5,6 @@
  */
 import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { sandboxFileIn } from "../../adapters/adapters.ts";
-import { allowListIn } from "../../agent/process/allow-list.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
@@ -15,6 +13,7 @@ import { loginFiles } from "../login/login-file.ts";
 import { isInVault, vaultDirectory } from "../secrets-vault.ts";
 import { installedUnits, needrestartFile, unitDirectory } from "../systemd-units.ts";
 import { defaultConfigDir, filesIn, type HostDirectories } from "./host.ts";
+import { inactive, policyFilesIn } from "./postgres-policy.ts";
 
 export interface PreservedItem {
   readonly path: string;
@@ -32,8 +31,8 @@ export interface InstalledFiles {
 
 /** Names in the state folders of each kind, and in the secrets folder. Each folder may hold more: the topology can name any. */
 const names = {
-  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
-  edge: /^(tables|evacuate|(names|trust|certificate)\.json|(own|acme-(https|sql))\.pem)$/,
+  host: /^(audit|etcd|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays)\.json|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
+  edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
     /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|(acme|renewal)\.key|admin\.pub|etcd-managed|give-up-keys|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
@@ -109,8 +108,7 @@ export function installedFilesOf(
     files.region,
     files.etcd,
     files.hardened,
-    allowListIn(configDir),
-    sandboxFileIn(configDir),
+    ...policyFilesIn(configDir).flatMap((file) => [file, inactive(file)]),
     files.network,
     join(configDir, "joining"),
     // The certificates of another etcd are a person's.

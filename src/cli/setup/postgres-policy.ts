@@ -1,9 +1,12 @@
 /** Writes the two files that restrict PostgreSQL on a host: its allow list and its sandbox policy. Existing files stay as they are. */
-import { existsSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { existsSync, readdirSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import {
   hasSandbox,
+  mergeUserSettings,
+  predictSandboxConflicts,
   readAdoptedSettings,
+  readSandboxPolicy,
   type SandboxPolicy,
   sandboxFileIn,
 } from "../../adapters/adapters.ts";
@@ -33,9 +36,20 @@ extension uuid-ossp
 export const noSandboxWarning =
   "PostgreSQL can read this host's secrets, because its sandbox needs Linux 5.19 with Landlock, Node 22.15 and the package koffi";
 
+/** A file with this name has no effect. It holds the operator's edits until the host is hardened. */
+export const inactive = (file: string) => `${file}.inactive`;
+
+export const policyFilesIn = (configDir: string) => [allowListIn(configDir), sandboxFileIn(configDir)];
+
+export function deactivatePolicies(configDir: string): void {
+  for (const file of policyFilesIn(configDir).filter(existsSync)) renameSync(file, inactive(file));
+}
+
 export function writeAllowList(configDir: string, more = ""): void {
   const file = allowListIn(configDir);
-  if (!existsSync(file)) replaceFile(file, defaultAllowList + more, 0o644);
+  if (existsSync(file)) return;
+  if (existsSync(inactive(file))) renameSync(inactive(file), file);
+  else replaceFile(file, defaultAllowList + more, 0o644);
 }
 
 /** For each start of a container. `from` is its mounted directory. Returns warnings. */
@@ -57,7 +71,7 @@ export function restrictContainer(
   }
 }
 
-/** Writes nothing if the sandbox would break a setting, and returns those obstacles. */
+/** If the sandbox would break a setting, leaves the policy inactive and returns those obstacles. */
 export function writeSandboxPolicy(
   topology: Topology,
   hostName: string,
@@ -67,36 +81,39 @@ export function writeSandboxPolicy(
   const file = sandboxFileIn(configDir);
   if (existsSync(file)) return [];
   const isLocal = (placed: Placed) => hostOf(placed) === hostName;
-  const members = topology.dataStores.flatMap(({ members, settings }) =>
-    members.filter(isLocal).map((member) => ({ ...member, settings })),
+  const members = topology.dataStores.flatMap((store) =>
+    store.members.filter(isLocal).map((member) => ({ ...member, settings: mergeUserSettings(store, {}) })),
   );
   const proxies = [...topology.edges, ...(topology.routers ?? [])].filter(isLocal).map((one) => one.stateDir);
-  const hidden = [filesIn(configDir).secrets, vaultDirectory, stateDir, ...alsoHidden];
-  // In a container, /etc/holdfast is a link to `configDir`.
-  const spellings = new Set([...hidden, "/etc/holdfast/secrets"]);
-  const obstacles = members.flatMap(({ dataDir, settings }) =>
-    Object.entries({ ...readAdoptedSettings(dataDir)?.settings, ...settings }).flatMap(([name, value]) => {
-      const path = [...spellings].find((one) =>
-        `${value}/`.replaceAll(`${dataDir}/`, "").includes(`${one}/`),
-      );
-      return path
-        ? `the setting ${name} uses ${path}, which the sandbox hides: move those files elsewhere`
-        : [];
-    }),
-  );
-  if (obstacles.length > 0) return obstacles;
   const home = homeOf(process.getuid?.() || statSync(stateDir).uid);
   const memberStates = members.map(({ dataDir }) => `${dataDir}.holdfast`);
+  const storage = members
+    .flatMap(({ dataDir }) => linkedStorage(dataDir))
+    .filter((path) => [realpathSync(stateDir), ...memberStates].some((one) => path.startsWith(`${one}/`)));
+  const edited = readSandboxPolicy(inactive(file));
+  const list = (name: keyof SandboxPolicy, paths: readonly string[]) => [
+    ...new Set([...paths, ...(edited?.[name] ?? [])]),
+  ];
   const policy: SandboxPolicy = {
-    hidden,
+    hidden: list("hidden", [filesIn(configDir).secrets, vaultDirectory, stateDir, ...alsoHidden]),
     // The account's cache has Holdfast's compiled code. Listing it also protects the other dot files, such as .ssh.
-    readOnly: ["/etc", configDir, ...memberStates, ...proxies, ...(home ? [join(home, ".cache")] : [])],
-    writable: members
-      .flatMap(({ dataDir }) => linkedStorage(dataDir))
-      .filter((path) => path.startsWith(`${realpathSync(stateDir)}/`)),
+    readOnly: list("readOnly", [
+      "/etc",
+      configDir,
+      ...memberStates,
+      ...proxies,
+      ...(home ? [join(home, ".cache")] : []),
+    ]),
+    writable: list("writable", storage),
   };
-  replaceFile(file, `${JSON.stringify(policy, null, 2)}\n`, 0o644);
-  return [];
+  const conflicts = members.flatMap(({ dataDir, settings }) =>
+    predictSandboxConflicts(policy, dataDir, { ...readAdoptedSettings(dataDir)?.settings, ...settings }),
+  );
+  replaceFile(conflicts.length > 0 ? inactive(file) : file, `${JSON.stringify(policy, null, 2)}\n`, 0o644);
+  if (conflicts.length === 0) rmSync(inactive(file), { force: true });
+  return conflicts.map(
+    (text) => `${text}: give those files their own directory, and add it to "writable" in ${inactive(file)}`,
+  );
 }
 
 /** The WAL directory and tablespaces that an operator has placed outside a data directory. */
@@ -105,5 +122,7 @@ function linkedStorage(dataDir: string): readonly string[] {
   if (!existsSync(links)) return [];
   return [join(dataDir, "pg_wal"), ...readdirSync(links).map((name) => join(links, name))]
     .flatMap((path) => (existsSync(path) ? realpathSync(path) : []))
-    .filter((path) => ![`${dataDir}/`, `${dataDir}.holdfast/`].some((own) => path.startsWith(own)));
+    .filter(
+      (path) => ![`${dataDir}/`, `${dataDir}.holdfast/tablespaces/`].some((own) => path.startsWith(own)),
+    );
 }

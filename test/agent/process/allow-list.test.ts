@@ -1,11 +1,17 @@
 /** What a host allows a topology to add to PostgreSQL. */
 import assert from "node:assert/strict";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { sandboxFileIn } from "../../../src/adapters/postgres/server/process/sandbox.ts";
+import { predictSandboxConflicts } from "../../../src/adapters/postgres/server/checks/sandbox-conflicts.ts";
+import { readSandboxPolicy, sandboxFileIn } from "../../../src/adapters/postgres/server/process/sandbox.ts";
 import { AllowList, allowListIn } from "../../../src/agent/process/allow-list.ts";
-import { writeSandboxPolicy } from "../../../src/cli/setup/postgres-policy.ts";
+import {
+  deactivatePolicies,
+  inactive,
+  writeAllowList,
+  writeSandboxPolicy,
+} from "../../../src/cli/setup/postgres-policy.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import { permissionsFor } from "../../../src/core/model/access/host-permissions.ts";
 import { topologyOf } from "../../core/config/text.ts";
@@ -108,5 +114,48 @@ test("a host gets no sandbox that would break its archive_command", () => {
   const obstacles = (command: string) =>
     writeSandboxPolicy(topologyOf(textWith(command)), "west", host).length;
   assert.deepEqual([obstacles(`cp %p ${home.path}/wal`), existsSync(sandboxFileIn(home.path))], [1, false]);
+  using outside = folder();
+  writeFileSync(`${outside.path}/push`, `#!/bin/sh\n# ${home.path}/comment\n. ${home.path}/secrets/s3\n`);
+  symlinkSync(home.path, `${outside.path}/link`);
+  assert.deepEqual([`${outside.path}/push %p`, `cp %p ${outside.path}/link/wal`].map(obstacles), [1, 1]);
   assert.deepEqual([obstacles("cp %p /srv/wal"), existsSync(sandboxFileIn(home.path))], [0, true]);
+});
+
+test("an operator's exceptions remove an obstacle, and survive an undo", () => {
+  using home = folder();
+  const [file, wal] = [sandboxFileIn(home.path), `${home.path}/wal`];
+  const harden = () => {
+    writeAllowList(home.path);
+    const host = { configDir: home.path, stateDir: home.path };
+    return writeSandboxPolicy(topologyOf(textWith(`cp %p ${wal}/%f`)), "west", host).length;
+  };
+  assert.equal(harden(), 1);
+  writeFileSync(inactive(file), JSON.stringify({ ...readSandboxPolicy(inactive(file)), writable: [wal] }));
+  writeFileSync(allowListIn(home.path), "library pg_cron");
+  assert.equal(harden(), 0);
+  deactivatePolicies(home.path);
+  assert.deepEqual([existsSync(file), harden(), readSandboxPolicy(file)?.writable], [false, 0, [wal]]);
+  assert.equal(readFileSync(allowListIn(home.path), "utf8"), "library pg_cron");
+});
+
+test("a setting conflicts with the sandbox if it reads a hidden path, or writes where no file can be created", () => {
+  const policy = { hidden: ["/srv/shop"], readOnly: ["/etc", "/root/.cache"], writable: ["/srv/shop/wal"] };
+  for (const [name, value, count] of [
+    ["archive_command", "envdir /etc/wal-g /usr/bin/wal-g wal-push %p 2>/dev/null", 0],
+    ["archive_command", "test ! -f /srv/shop/wal/%f && cp /srv/shop/pg/%p /srv/shop/wal/%f", 0],
+    ["archive_command", "rsync %p backup:/srv/shop/%f >> /root/logs/a.log", 0],
+    ["archive_command", "aws s3 cp /srv/shop/$MEMBER/%p s3://bucket/%f", 0],
+    ["archive_command", "cp %p /srv/shopping/%f", 0],
+    ["archive_command", "cp %p ../archive/%f", 1],
+    ["archive_command", "PREFIX=file:///srv/shop/archive push %p", 1],
+    ["archive_command", "push %p >> ~root/output", 1],
+    ["archive_command", "push %p --log=/root/.push/a.log", 1],
+    ["log_directory", "log", 0],
+    ["log_directory", "/root/logs", 0],
+    ["log_directory", "/srv/shop/log", 1],
+    ["log_directory", "/srv/shop/pg.holdfast", 1],
+    ["ssl_key_file", "/srv/shop/pg.holdfast/tls.pem", 0],
+    ["ssl_key_file", "/srv/shop/server.key", 1],
+  ] as const)
+    assert.equal(predictSandboxConflicts(policy, "/srv/shop/pg", { [name]: value }).length, count, value);
 });

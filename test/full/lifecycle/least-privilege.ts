@@ -29,6 +29,7 @@ export async function newCommand(site: Site): Promise<void> {
     site.apply((named) =>
       named("shop-db").setIn(["spec", "settings", "archive_cleanup_command"], "/bin/true"),
     );
+  await checkUnusableSettings(site);
   for (const host of site.databaseHosts) {
     await assert.rejects(apply(), (error: Error) => error.message.includes(line));
     if (host !== site.any) await checkRolloutRefused(site, host, line);
@@ -39,6 +40,26 @@ export async function newCommand(site: Site): Promise<void> {
     await within(30, async () =>
       assert.match(await queryMember(host, "show archive_cleanup_command"), /true/),
     );
+}
+
+/** A refusal names every reason, and the status names a setting that has bypassed the topology. */
+async function checkUnusableSettings(site: Site): Promise<void> {
+  const conflict = "uses /var/lib/holdfast/log";
+  await assert.rejects(
+    site.apply((named) => {
+      named("shop-db").setIn(["spec", "preload"], ["absent"]);
+      named("shop-db").setIn(["spec", "settings", "log_directory"], "/var/lib/holdfast/log");
+    }),
+    ({ message }: Error) =>
+      ["postgres.allow", "no library absent", conflict].every((text) => message.includes(text)),
+  );
+  for (const value of ["'/var/lib/holdfast/log'", "default"]) {
+    await queryMember(site.any, `alter system set log_directory = ${value}`);
+    await queryMember(site.any, "select pg_reload_conf()");
+    await within(60, async () =>
+      assert.equal(JSON.stringify(await site.status()).includes(conflict), value !== "default"),
+    );
+  }
 }
 
 /** Starts the rollout through the API, without the command's dry run, so that the topology reaches `host` in the control store. */
@@ -70,6 +91,7 @@ export async function checkPermissions(site: Site): Promise<void> {
   await site.host("north").read(`cd ${secrets}; test ! -e trust/authority.key; test ! -e etcd-ca.key`);
   const denied = /Permission denied/;
   for (const host of site.databaseHosts) {
+    assert.equal(await host.read(`stat -c %U ${secrets}`), "postgres");
     const agent = await host.read("systemctl show --value -p MainPID holdfast-agent");
     const files = ["token", "holdfast.key", "postgres.json", "trust/authority.key"].map(
       (name) => `${secrets}/${name}`,

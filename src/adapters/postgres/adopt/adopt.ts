@@ -91,7 +91,7 @@ export async function findHostObstacles(
   if (user !== null && ![account.name, "root"].includes(user))
     found.push({
       what: `the agent of this host runs as ${user}, and the cluster's files belong to ${account.name}`,
-      command: `holdfast server units --user ${account.name} --install --force && chown -R ${account.name} /var/lib/holdfast /etc/holdfast/secrets && systemctl daemon-reload`,
+      command: `holdfast server units --user ${account.name} --install --force && chown -R ${account.name} /var/lib/holdfast /etc/holdfast/secrets/ && systemctl daemon-reload`,
     });
   if (address.port !== oldPort && (await isTaken(address.port)))
     found.push({

@@ -18,7 +18,7 @@ import { isLogPlain, plainLog } from "./settings/plain-log.ts";
 import { type ServerContext, ServerFiles } from "./settings/server-files.ts";
 import type { Settings } from "./settings/settings.ts";
 import { loginDatabases } from "./storage/adopted-settings.ts";
-import { writeDurable } from "./storage/durable-file.ts";
+import { makePrivateDirectory, writeDurable } from "./storage/durable-file.ts";
 import { requireTablespaceData, tablespacesRoot } from "./storage/tablespaces.ts";
 
 /**
@@ -35,6 +35,7 @@ const checkpointTimeoutMs: SpanMs = 3_600_000;
 const inspectionLostAfterMs: SpanMs = 1000;
 
 import { hasLostPrivileges } from "./process/connection-errors.ts";
+import { activeSandboxFile } from "./process/sandbox.ts";
 
 export type Watch = Server["watch"];
 
@@ -258,6 +259,9 @@ export class Server {
   async #launch(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
     const { binaries, account, conf } = this.context;
     const { dataDir, logFile, access } = this;
+    // The sandbox admits only paths that exist at the start. A full disk must not prevent that start.
+    if (existsSync(activeSandboxFile()))
+      await makePrivateDirectory(tablespacesRoot(this.context.stateDir), account).catch(() => undefined);
     signal.throwIfAborted();
     this.#session.drop();
     this.#inspectionSession.drop();

@@ -1,6 +1,10 @@
 /** Warns while the user's own WAL archiving fails: PostgreSQL retains every unarchived file, and stops when the disk is full. */
+
+import { existsSync } from "node:fs";
+import { activeSandboxFile } from "../process/sandbox.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
+import { sandboxGuide } from "./sandbox-conflicts.ts";
 
 const archiverQuery: Prepared = {
   name: "archiver",
@@ -13,5 +17,6 @@ const archiverQuery: Prepared = {
 export async function archivingWarning(server: Server, timeoutMs: number): Promise<string> {
   const [last] = await server.watch<{ file: string; at: string }>(archiverQuery, timeoutMs);
   if (last === undefined) return "";
-  return `archive_command or archive_library has failed for the WAL file ${last.file} (${last.at} UTC): PostgreSQL keeps all WAL until it succeeds, which can fill the disk; the reason is in ${server.logFile}`;
+  const hint = existsSync(activeSandboxFile()) ? ` (for "Permission denied", see ${sandboxGuide})` : "";
+  return `archive_command or archive_library has failed for the WAL file ${last.file} (${last.at} UTC): PostgreSQL keeps all WAL until it succeeds, which can fill the disk; the reason is in ${server.logFile}${hint}`;
 }

@@ -7,6 +7,7 @@ import { findOsUser } from "../os-user.ts";
 import { findBinaries, majorOf } from "../process/binaries.ts";
 import type { Settings } from "../settings/settings.ts";
 import { findRefused, mergeUserSettings } from "../settings/user-settings.ts";
+import { findSandboxConflicts } from "./sandbox-conflicts.ts";
 
 /** `settings` apply only to this host. */
 export interface HostOptions {
@@ -24,9 +25,10 @@ export async function findRefusedSettings(
   for (const store of topology.dataStores)
     for (const member of store.members.filter((candidate) => hostOf(candidate) === region)) {
       const account = findOsUser(runAs);
+      const settings = mergeUserSettings(store, hostSettings);
+      refused.push(...findSandboxConflicts(member.dataDir, settings).map((text) => `on ${region}, ${text}`));
       try {
         const binaries = await findBinaries({ binDir, account, major: majorOf(member.dataDir) });
-        const settings = mergeUserSettings(store, hostSettings);
         const { messages } = await findRefused({ member, settings, store }, { binaries, account });
         refused.push(...messages);
       } catch {

@@ -13,12 +13,13 @@ import { quoteIdentifier } from "../quote.ts";
 import type { Server } from "../server.ts";
 import type { Prepared } from "../session.ts";
 import { autoConfFile } from "../settings/configuration.ts";
-import { enforcedSettings } from "../settings/settings.ts";
+import { enforcedSettings, userSettingsOf } from "../settings/settings.ts";
 import { AsyncCommitWatch } from "./async-commits.ts";
 import { archivingWarning } from "./failed-archiving.ts";
 import { missingExtensions } from "./missing-extensions.ts";
 import { readEffectiveSettings } from "./pending-settings.ts";
 import { psqlInstruction } from "./psql-command.ts";
+import { findSandboxConflicts } from "./sandbox-conflicts.ts";
 import { wraparoundWarning } from "./wraparound.ts";
 
 const everyMs: SpanMs = 6000;
@@ -67,6 +68,7 @@ export class SettingsWatch {
     this.asyncCommits = role === "primary" ? await this.#asyncCommitWatch.check(timeoutMs) : [];
     const warnings = [
       this.#alterSystemWarning(),
+      ...this.#sandboxWarnings(),
       await hbaWarning(this.#server, timeoutMs),
       await collationWarning(this.#server, timeoutMs),
       role === "primary" ? await expiredPasswords(this.#server, timeoutMs) : "",
@@ -85,6 +87,13 @@ export class SettingsWatch {
     if (this.#userAltered.length === 0) return "";
     const { member, store } = this.#server.context.conf;
     return `ALTER SYSTEM has set ${this.#userAltered.join(", ")} on ${member.name} alone, until its next start: to keep that on all members, put it into DataStore/${store.name} spec.settings`;
+  }
+
+  /** Covers the settings that no rollout checks: those of ALTER SYSTEM, of an adopted cluster and of the agent's options. */
+  #sandboxWarnings(): readonly string[] {
+    const { conf } = this.#server.context;
+    const altered = Object.fromEntries(this.#userAltered.map((line) => line.split(/ = (.*)/s)));
+    return findSandboxConflicts(conf.member.dataDir, { ...userSettingsOf(conf), ...altered });
   }
 
   /** Called after a change of the server's files, or after its start. */

@@ -141,7 +141,7 @@ function targetsOf({ right, paths, except = [] }: Rule): readonly Target[] {
 }
 
 /** The path need not exist. */
-function resolveLinks(path: string): string {
+export function resolveLinks(path: string): string {
   return ifAccessible(() => realpathSync(path)) ?? join(resolveLinks(dirname(path)), basename(path));
 }
 

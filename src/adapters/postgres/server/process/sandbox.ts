@@ -25,6 +25,10 @@ export function useSandboxOf(configDir: string): void {
   process.env.HOLDFAST_SANDBOX = sandboxFileIn(configDir);
 }
 
+export function activeSandboxFile(): string {
+  return process.env.HOLDFAST_SANDBOX ?? [sandboxFileIn("/etc/holdfast")].find(existsSync) ?? "";
+}
+
 /** What one program needs, even inside a hidden directory. The paths must exist when it starts. */
 export interface Access {
   readonly readOnly?: readonly string[];
@@ -35,7 +39,7 @@ export interface Access {
 
 /** Returns null if this host has no policy. Throws if the policy is unreadable, because PostgreSQL could cause that with chmod. */
 export function hostSandbox(binDir: string, access: Access = {}): Sandbox | null {
-  const policy = readPolicy();
+  const policy = readSandboxPolicy();
   if (policy === null) return null;
   const { hidden } = policy;
   const installation = [binDir, ...["lib", "share"].map((name) => join(dirname(binDir), name))];
@@ -53,8 +57,7 @@ export function hostSandbox(binDir: string, access: Access = {}): Sandbox | null
   };
 }
 
-function readPolicy(): SandboxPolicy | null {
-  const file = process.env.HOLDFAST_SANDBOX ?? [sandboxFileIn("/etc/holdfast")].find(existsSync);
+export function readSandboxPolicy(file = activeSandboxFile()): SandboxPolicy | null {
   const text = file ? readFileIfAny(file) : null;
   if (text === null) return null;
   const policy = readAs<SandboxPolicy>(policySchema, text);

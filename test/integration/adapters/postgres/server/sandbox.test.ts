@@ -50,6 +50,9 @@ for (const { name, binDir } of await installations())
       assert.ok(member);
       const admin = await lab.admin("pg-a");
       await admin.query(`create tablespace fast location '${disk}'`);
+      const beside = `${dataDir}.holdfast/tablespaces/first`;
+      await admin.query(`copy (select where false) to program 'mkdir ${beside}'`);
+      await admin.query(`create tablespace beside location '${beside}'`);
       await admin.query(`copy (select 1) to program 'cat > ${disk}/export'`);
       for (const file of [secret, `/proc/${agent.pid}/environ`, `/proc/${agent.pid}/root${secret}`])
         await assert.rejects(admin.query("select pg_read_binary_file($1)", [file]), { code: "42501" }, file);
