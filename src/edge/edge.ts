@@ -113,7 +113,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     if (dataStore !== null)
       gate.onLogin = (epoch) => {
         const at = gate.listensAt;
-        frontend.expectWriter(dataStore, epoch !== null && at !== null ? { member, epoch, gate: at } : null);
+        frontend.expectPrimary(dataStore, epoch !== null && at !== null ? { member, epoch, gate: at } : null);
       };
     return gate;
   });

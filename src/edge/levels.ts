@@ -67,7 +67,7 @@ export class ServiceLevel {
         new Set(picker.ordered.filter((upstream) => !upstream.isEjected).map(({ region }) => region)),
       ),
       requests: this.#requests,
-      turnedAway: this.#rejected,
+      rejected: this.#rejected,
     };
     this.#requests = this.#rejected = 0;
     const previous = this.current.level;

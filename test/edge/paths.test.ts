@@ -13,12 +13,12 @@ test("a connection survives a short silence of its relay, although another relay
   const writer = { member: "pg", region: "west", gate: { host: "west", port: 2 } };
   const sites = ["east", "north"].map((region) => ({ region, agents: [], edges: [], stores: ["db"] }));
   paths.follow(table(1, { services: {}, stores: { db: { epoch: 1, changing: false, writer } }, sites }));
-  const judge = (silent: string[], cut: string[]) => {
+  const statusOf = (silent: string[], cut: string[]) => {
     paths.update({ silent, cut, detours: { west: [relayIn("north")] } }, "");
-    return paths.judge(relayIn("east"), "west:2", "west");
+    return paths.statusOf(relayIn("east"), "west:2", "west");
   };
-  assert.equal(judge(["west", "east"], ["west"]), "current");
-  assert.equal(judge(["west", "east"], ["west", "east"]), "broken");
-  assert.equal(judge(["west"], ["west"]), "broken", "the relay responds, but has lost the destination");
-  assert.equal(judge([], []), "outdated");
+  assert.equal(statusOf(["west", "east"], ["west"]), "current");
+  assert.equal(statusOf(["west", "east"], ["west", "east"]), "broken");
+  assert.equal(statusOf(["west"], ["west"]), "broken", "the relay responds, but has lost the destination");
+  assert.equal(statusOf([], []), "outdated");
 });

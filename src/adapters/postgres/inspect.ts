@@ -234,7 +234,7 @@ export class Inspector {
     if (isStopped(postmaster.pid))
       return { ...this.#blank(), state: "hung", problem: "PostgreSQL is frozen (SIGSTOP or a debugger)" };
     try {
-      const [row] = (await this.#server.watch<Row>(look, timeoutMs)) as [Row];
+      const [row] = (await this.#server.monitoringQuery<Row>(look, timeoutMs)) as [Row];
       this.#damage.update(state.incarnation, Number(row.checksum_failures ?? 0));
       this.slots.refresh(state, row.receiver_status === "streaming", timeoutMs);
       const replay = await this.#replay.check(

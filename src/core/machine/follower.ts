@@ -44,7 +44,7 @@ import {
 import { advanceCutover } from "./cutover.ts";
 import { expectPrimary, followPrimary } from "./follow-primary.ts";
 import { reportsOf } from "./reports.ts";
-import { touchRouting } from "./routing.ts";
+import { invalidateRouting } from "./routing.ts";
 
 export function advanceFollower(context: TransitionContext, draft: DataStoreDraft): void {
   const { lease, local } = draft;
@@ -63,7 +63,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
     // Expiry is strict (LEASE-1), so wake a microsecond after the last valid instant.
     wakeBy(draft, expiresAt(lease, context.state.topology.profile) + 0.001);
     clearLeaseEnded(draft);
-    const previousHoldReason = waitReasonOf(draft);
+    const previousWaitReason = waitReasonOf(draft);
     setWaitReason(draft, "");
     if (killIfPrimary(context, draft)) return;
     const basis = reportedStopBasis(draft, lease);
@@ -71,7 +71,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
       return sealLocalMember(context, draft, lease, inspection, basis);
     if (lease.record.phase === "committed") return followPrimary(context, draft, lease);
     setWaitReason(draft, `${lease.record.holder} is taking over with epoch ${lease.record.epoch}`);
-    if (waitReasonOf(draft) !== previousHoldReason) expectPrimary(context, draft, lease);
+    if (waitReasonOf(draft) !== previousWaitReason) expectPrimary(context, draft, lease);
     return;
   }
   markLeaseEnded(draft, context.at);
@@ -84,7 +84,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
   if (lease.record.phase !== "vacant" && draft.voted !== lease.revision) {
     draft.voted = lease.revision;
     requestHeartbeat(context);
-    touchRouting(context);
+    invalidateRouting(context);
     note(
       context,
       "warning",
@@ -94,7 +94,7 @@ export function advanceFollower(context: TransitionContext, draft: DataStoreDraf
   }
   if (lease.record.primary === null) return retryBootstrap(context, draft, lease);
   // An active-active region that has lost all its data starts empty (FOLLOWER-8).
-  if (draft.dataStore.shared && inspection?.state === "absent" && !hasOtherCopy(context, draft))
+  if (draft.dataStore.shared && inspection?.state === "absent" && !mayHaveDataElsewhere(context, draft))
     return retryBootstrap(context, draft, { ...lease, record: withoutData(lease.record) });
   if (!draft.member || !inspection) return;
   sealLocalMember(context, draft, lease, inspection);
@@ -129,7 +129,7 @@ function handleUnmanagedLease(context: TransitionContext, draft: DataStoreDraft,
  * FOLLOWER-8. A region that has lost its active-active data starts empty, and replicates the rows of the other regions. If it
  *   has a standby, both members must report that they are empty.
  */
-function hasOtherCopy(context: TransitionContext, draft: DataStoreDraft): boolean {
+function mayHaveDataElsewhere(context: TransitionContext, draft: DataStoreDraft): boolean {
   const reports = reportsOf(context, draft);
   return draft.dataStore.members.some(
     ({ name, ...location }) =>

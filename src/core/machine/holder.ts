@@ -47,7 +47,7 @@ import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
 import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
-import { touchRouting } from "./routing.ts";
+import { invalidateRouting } from "./routing.ts";
 import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
 import { isBlockedByStorage, movesToRecord, stallIn, watchStorage } from "./storage.ts";
 import { advanceChange } from "./switchover.ts";
@@ -112,7 +112,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
               context.state.startedAt + observedMs(record, context.state.topology.profile),
             ),
     });
-    touchRouting(context);
+    invalidateRouting(context);
   }
 
   watchRole(context, draft);
@@ -238,7 +238,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
     if (draft.write) return;
     // Clients may authenticate while the commit is in flight.
     orderGate(context, draft, "login");
-    touchRouting(context);
+    invalidateRouting(context);
     return writeLease(context, draft, "commit", {
       ...record,
       phase: "committed",

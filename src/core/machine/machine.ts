@@ -58,11 +58,11 @@ import {
   handleTable,
   handleTableApplied,
   handleTableOutcome,
+  invalidateRouting,
   isBehind,
   nextTableAt,
   touchDistances,
   touchHealth,
-  touchRouting,
 } from "./routing.ts";
 import type { AgentState, DataStoreState, LeaseWrite, SeenClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
@@ -152,7 +152,7 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       handleTableApplied(context, event.generation);
       return forAll(context, () => {});
     case "cutover-ordered":
-      touchRouting(context);
+      invalidateRouting(context);
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.cutover = event.order;
       });
@@ -213,7 +213,7 @@ function handleRecord(context: TransitionContext, key: string, revision: number,
       const isSecondHeartbeat = before?.aliveSince === before?.seenAt;
       if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent)) touchHealth(context);
       touchDistances(context, before?.record, agent);
-      if (isBehind(context, agent.applied)) touchRouting(context);
+      if (isBehind(context, agent.applied)) invalidateRouting(context);
       return forAll(context, () => {});
     }
     case "request": {
@@ -252,7 +252,7 @@ function handleLeaseRecord(
   record: LeaseRecord | null,
 ): void {
   const before = draft.lease?.record;
-  if (draft.dataStore.shared && draft.voted === draft.lease?.revision) touchRouting(context);
+  if (draft.dataStore.shared && draft.voted === draft.lease?.revision) invalidateRouting(context);
   draft.leaseRevision = revision;
   // LEASE-2: a missing record does not count as an expired lease. The lease is unknown, and no agent claims.
   draft.lease =
@@ -273,7 +273,7 @@ function handleLeaseRecord(
     before?.phase !== record?.phase ||
     before?.handover !== record?.handover
   )
-    touchRouting(context);
+    invalidateRouting(context);
   if (isOwnWrite) confirmFromWatch(context, draft, revision, before ?? null);
   else if (record && confirmTimedOutWrite(draft, record)) renewGuards(context, draft);
 }
@@ -349,15 +349,15 @@ function applyConfirmedWrite(
     }
     case "commit":
       markStep(context, draft, "commit", "succeeded");
-      touchRouting(context);
+      invalidateRouting(context);
       break;
     case "announce":
-      touchRouting(context);
+      invalidateRouting(context);
       handleStepOutcome(context, draft, "announce", "succeeded", "");
       break;
     case "vacate":
       setHolderState(draft, null);
-      return touchRouting(context);
+      return invalidateRouting(context);
     case "renew":
     case "publish":
       break;

@@ -56,7 +56,7 @@ export function handleLevel(
   const { [service]: before, ...others } = context.state.levels;
   if (before && revision <= before.revision) return;
   context.state.levels = record ? { ...others, [service]: { record, revision } } : others;
-  touchRouting(context);
+  invalidateRouting(context);
 }
 
 /** A drain affects the routing table and the ranking of failover candidates. It never revokes a lease or fences a member. */
@@ -69,7 +69,7 @@ export function handleDrain(
   const { [name]: before, ...others } = context.state.drains ?? {};
   if (before && revision <= before.revision) return;
   context.state.drains = record ? { ...others, [name]: { record, revision } } : others;
-  touchRouting(context);
+  invalidateRouting(context);
 }
 
 export function handleTableApplied(context: TransitionContext, generation: number): void {
@@ -79,7 +79,7 @@ export function handleTableApplied(context: TransitionContext, generation: numbe
   context.state.routing = { ...routing, applied: generation, applyAt };
   // A planned change waits until edges hold, so this is reported at once. Otherwise the report can wait for the next heartbeat: a write
   // to the store would disturb the clients that return just now.
-  if (isBehind(context, generation)) touchRouting(context);
+  if (isBehind(context, generation)) invalidateRouting(context);
   const isAwaited = Object.values(routing.signed?.table.stores ?? {}).some(({ changing }) => changing);
   const nextBeatAt = Math.min(heartbeat.nextBeatAt, context.at + timing.tellAppliedWithinMs);
   setHeartbeat(context.state, isAwaited ? { ...heartbeat, dirty: true } : { ...heartbeat, nextBeatAt });
@@ -132,7 +132,7 @@ function watchTrials(context: TransitionContext): void {
   );
   if (areAllRegionsAlive === routing.isWhole) return;
   context.state.routing = { ...routing, isWhole: areAllRegionsAlive };
-  touchRouting(context);
+  invalidateRouting(context);
 }
 
 /** Pause between tables that change only the health of services: with thousands of services, each takes every agent and edge some 50 ms. */
@@ -306,12 +306,12 @@ function factsOf(context: TransitionContext): RoutingFacts {
 }
 
 /** Marks the table for recompilation. Call this after every change that the table depends on. */
-export function touchRouting(context: TransitionContext): void {
+export function invalidateRouting(context: TransitionContext): void {
   const { restUntil: throttledUntil, ...routing } = context.state.routing;
   if (!routing.stale || throttledUntil !== undefined) context.state.routing = { ...routing, stale: true };
 }
 
-/** Like `touchRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
+/** Like `invalidateRouting`, but rate-limited for large tables: the loss of a region changes the health of thousands of services. */
 export function touchHealth(context: TransitionContext): void {
   if (!context.state.routing.stale) context.state.routing = { ...context.state.routing, stale: true };
 }

@@ -13,7 +13,7 @@ import type { Levels } from "../model/traffic/degradation.ts";
 
 export interface AutomaticRules {
   /** Capacity counts as short when more than this share of requests found no room. */
-  readonly turnedAway: number;
+  readonly rejected: number;
   /** A measurement with fewer requests than this proves nothing. */
   readonly requestsAtLeast: number;
   /** Share of the capacity that must be free before the level goes down, 0 to 1. */
@@ -27,7 +27,7 @@ export interface AutomaticRules {
 }
 
 export const automaticRules: AutomaticRules = {
-  turnedAway: 0.1,
+  rejected: 0.1,
   requestsAtLeast: 10,
   spare: 0.1,
   raiseEveryMs: 5000,
@@ -64,13 +64,13 @@ export interface LoadSample {
   readonly entitledRps: number | null;
   readonly requests: number;
   /** Requests that found no room anywhere. */
-  readonly turnedAway: number;
+  readonly rejected: number;
 }
 
 export function nextAutomaticLevel(
   before: AutomaticLevel,
   levels: Pick<Levels, "automatic" | "steps"> | undefined,
-  sight: LoadSample,
+  sample: LoadSample,
   now: InstantMs,
   rules: AutomaticRules = automaticRules,
 ): AutomaticLevel {
@@ -78,9 +78,9 @@ export function nextAutomaticLevel(
   if (levels === undefined || most === 0) return initialAutomaticLevel;
   const level = Math.min(before.level, most);
   const isCrowded =
-    rules.requestsAtLeast <= sight.requests && rules.turnedAway < sight.turnedAway / sight.requests;
+    rules.requestsAtLeast <= sample.requests && rules.rejected < sample.rejected / sample.requests;
   const needed = Math.max(
-    fitting(levels, sight, 1),
+    fitting(levels, sample, 1),
     isCrowded && before.raisedAt + rules.raiseEveryMs <= now ? Math.min(most, level + 1) : 0,
   );
   if (level < needed) {
@@ -96,7 +96,7 @@ export function nextAutomaticLevel(
     };
   }
   // A single request that found no room keeps the level.
-  const isCalm = sight.turnedAway === 0 && fitting(levels, sight, 1 - rules.spare) < level;
+  const isCalm = sample.rejected === 0 && fitting(levels, sample, 1 - rules.spare) < level;
   if (level === 0 || !isCalm) return { ...before, level, hot: 0, calmSince: null };
   const calmSince = before.calmSince ?? now;
   if (now < calmSince + before.patienceMs) return { ...before, level, hot: 0, calmSince };
@@ -106,10 +106,10 @@ export function nextAutomaticLevel(
 /** The lowest level at which the capacity is enough for the load, or the highest allowed one if there is none. */
 function fitting(
   { automatic, steps }: Pick<Levels, "automatic" | "steps">,
-  sight: LoadSample,
+  sample: LoadSample,
   share: number,
 ): number {
-  const { offeredRps, entitledRps } = sight;
+  const { offeredRps, entitledRps } = sample;
   if (entitledRps === null) return 0;
   for (let level = 0; level <= automatic; level++) {
     const saves = steps[level - 1]?.saves ?? 0;

@@ -28,21 +28,21 @@ export interface WriteFacts {
   readonly safe: boolean;
   readonly idempotent: boolean;
   /** Whether a primary of this service currently fails from the edge's point of view. */
-  readonly writerFailing: boolean;
+  readonly primaryFailing: boolean;
 }
 
 /**
  * Holds every unsafe request before it is sent, while the table announces a change, or the primary fails from the edge's point of view. A
  * single watch checks whether the primary is back. Hundreds of repeated requests could otherwise keep it down (SAFE-16).
  */
-export function holdForWriter(table: RoutingTable, service: ServiceRoute, facts: WriteFacts): Admission {
+export function holdForPrimary(table: RoutingTable, service: ServiceRoute, facts: WriteFacts): Admission {
   for (const name of service.dataStores) {
     const store = table.stores[name];
     // In a long pause, reads would outlast the service's own timeouts, and then the retry budget.
     if (store?.changing && (!facts.safe || store.holdMs))
       return { kind: "hold", because: `the primary of ${name} is changing` };
   }
-  if (!facts.safe && facts.writerFailing)
+  if (!facts.safe && facts.primaryFailing)
     return { kind: "hold", because: "the primary appears to have failed" };
   return { kind: "admit" };
 }

@@ -37,7 +37,7 @@ const first = 4;
 const enough = 512;
 const doublesEveryMs = 100;
 
-export function afterWriterFailed(now: InstantMs): WriteRamp {
+export function afterPrimaryFailed(now: InstantMs): WriteRamp {
   return { ...unlimited, limit: few, since: now, halvedAt: now, isNew: true };
 }
 
@@ -45,7 +45,7 @@ export function afterWriterFailed(now: InstantMs): WriteRamp {
  * The limit for a new primary, which has few sessions yet. Writes resume with the first success, and that write waits for all sessions that
  * others open at the same time.
  */
-export function afterWriterChanged(now: InstantMs): WriteRamp {
+export function afterPrimaryChanged(now: InstantMs): WriteRamp {
   return { ...unlimited, limit: first, since: now, halvedAt: now, isNew: true };
 }
 
@@ -64,7 +64,7 @@ export interface Write {
  * write would time out, be executed all the same, and be sent again. Writes that were under way together halve it only once; then the result
  * is the same object.
  */
-export function afterWriterBusy(returning: WriteRamp, { now, tookMs, underWay }: Write): WriteRamp {
+export function afterPrimaryBusy(returning: WriteRamp, { now, tookMs, underWay }: Write): WriteRamp {
   if (now - tookMs < returning.halvedAt) return returning;
   return { ...returning, limit: Math.max(few, Math.floor(underWay / 2)), halvedAt: now, isNew: false };
 }
@@ -80,7 +80,7 @@ export function afterWriteSucceeded(returning: WriteRamp, write: Write): WriteRa
   const fastestMs = Math.min(returning.fastestMs, tookMs);
   const next = { ...returning, fastestMs };
   const share = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
-  if (share > 0.5) return afterWriterBusy(next, write);
+  if (share > 0.5) return afterPrimaryBusy(next, write);
   const grown = limit + (share > 0.25 ? 1 / limit : 1);
   return enough < grown ? unlimited : { ...next, limit: grown };
 }

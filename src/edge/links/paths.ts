@@ -68,7 +68,7 @@ export class Paths {
   }
 
   /** Judges the path of an open connection. `outdated`: replace the connection when it is idle. `broken`: close it now. */
-  judge(path: Path, authority: string, region: string): "current" | "outdated" | "broken" {
+  statusOf(path: Path, authority: string, region: string): "current" | "outdated" | "broken" {
     const relays = this.#relaysTo(authority);
     const isCurrent = path === null ? relays.length === 0 : relays.some((relay) => isSameJson(relay, path));
     if (isCurrent) return "current";

@@ -6,7 +6,7 @@ import type { Address } from "../../core/model/topology.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
-import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
+import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
 import type { ServingState } from "./serving-state.ts";
@@ -27,7 +27,7 @@ export interface Frontend {
   /** Applies a table that is verified and on disk. `bytes`: the signed table as it arrived. */
   follow(table: RoutingTable, bytes: Uint8Array): void;
   /** Lets clients log in to a local member before a table names it as the primary; null cancels that. */
-  expectWriter(store: string, expected: ExpectedWriter | null): void;
+  expectPrimary(store: string, expected: ExpectedPrimary | null): void;
   /** Sets the roles with which sessions of a data store can move (LOGIN-1). */
   setRoles(store: string, terms: MoveTerms): void;
   /** Sets the fault of a drill for one service. */

@@ -27,11 +27,11 @@ import { HoldQueue } from "../requests/hold-queue.ts";
 import { HttpProxy } from "../requests/http-proxy.ts";
 import { WebSockets } from "../requests/websockets.ts";
 import { GateDialer, type LocalGates } from "../sql/gate-dialer.ts";
+import { PrimaryWatch } from "../sql/primary-watch.ts";
 import { SqlTls } from "../sql/protocol/sql-tls.ts";
-import type { CancelSession, CancelTarget, ExpectedWriter } from "../sql/proxy/session-host.ts";
+import type { CancelSession, CancelTarget, ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import { type SqlAddresses, SqlListeners } from "../sql/proxy/sql-listeners.ts";
 import { tcpSessionsMax } from "../sql/proxy/tcp-proxy.ts";
-import { WriterWatch } from "../sql/writer-watch.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
@@ -66,7 +66,7 @@ export class Serving implements Frontend {
   readonly #metrics: Metrics;
   readonly #plans: ServicePlans;
   readonly #holdQueue: HoldQueue;
-  readonly #writers: WriterWatch;
+  readonly #primaries: PrimaryWatch;
   readonly #outages: PrimaryOutages;
   readonly #webSockets: WebSockets;
   readonly #proxy: HttpProxy;
@@ -104,16 +104,16 @@ export class Serving implements Frontend {
     const holdQueue = new HoldQueue(metrics, part);
     const wakeAll = () => holdQueue.wakeAll();
     plans.onInstances = wakeAll;
-    const writers = new WriterWatch(
+    const primaries = new PrimaryWatch(
       () => this.served,
       (store, wasClosed) => {
-        if (wasClosed) for (const plan of plansOn([store], plans)) plan.writes.writerFailed();
+        if (wasClosed) for (const plan of plansOn([store], plans)) plan.writes.primaryFailed();
         if (wasClosed) outages.ended(store);
         wakeAll();
       },
     );
-    writers.dialer = gates;
-    const outages = new PrimaryOutages(writers, () => this.served);
+    primaries.dialer = gates;
+    const outages = new PrimaryOutages(primaries, () => this.served);
     const cache = new ResponseCache(config.name, config.cache, shareOfLimit(cacheBytesMax, part));
     const levels = new EdgeLevels(() => plans.all, metrics, wakeAll);
     const webSockets = new WebSockets(config.region, metrics, {
@@ -125,7 +125,7 @@ export class Serving implements Frontend {
     const context = {
       edge: config.name,
       holdQueue,
-      writers,
+      primaries,
       outages,
       counters,
       cache,
@@ -168,7 +168,7 @@ export class Serving implements Frontend {
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#plans = plans;
     this.#holdQueue = holdQueue;
-    this.#writers = writers;
+    this.#primaries = primaries;
     this.#outages = outages;
     this.levels = levels;
     this.cache = cache;
@@ -194,12 +194,12 @@ export class Serving implements Frontend {
     for (const plan of plansOn(changed, this.#plans)) plan.primaryChanged(monotonicNow());
     for (const store of changed) this.#outages.ended(store);
     this.#webSockets.follow(table, changed);
-    this.#writers.tableChanged();
+    this.#primaries.tableChanged();
     this.#holdQueue.wakeAll();
   }
 
-  expectWriter(store: string, expected: ExpectedWriter | null): void {
-    this.#sql.expectWriter(store, expected);
+  expectPrimary(store: string, expected: ExpectedPrimary | null): void {
+    this.#sql.expectPrimary(store, expected);
   }
 
   cancel(request: Buffer): CancelTarget | null {
@@ -255,7 +255,7 @@ export class Serving implements Frontend {
 
   traffic(): readonly ServiceTraffic[] {
     const now = monotonicNow();
-    const { failing } = this.#writers;
+    const { failing } = this.#primaries;
     return [...this.#plans.all].flatMap((plan) => {
       const traffic = plan.trafficAt(now);
       if (traffic === null) return [];
@@ -272,7 +272,7 @@ export class Serving implements Frontend {
   state(): ServingState {
     return {
       held: this.#holdQueue.held,
-      writersFailing: this.#writers.failing,
+      writersFailing: this.#primaries.failing,
       services: [...this.#plans.all].map((plan) => ({
         name: plan.name,
         active: plan.active,
@@ -303,7 +303,7 @@ export class Serving implements Frontend {
     await this.#proxy.listener.close(this.#config.graceMs);
     this.#certificates?.close();
     await this.#sql.close();
-    this.#writers.close();
+    this.#primaries.close();
     this.levels.close();
     await this.#plans.close();
     await this.#spans?.close(spansGraceMs);

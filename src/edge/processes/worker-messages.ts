@@ -7,7 +7,7 @@ import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
 import type { GateOrders } from "../sql/gate/gate.ts";
 import type { GateConfig, GateUpdate } from "../sql/gate/gate-control.ts";
-import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
+import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
 import type { TimedFault } from "../upstreams/service-plan.ts";
@@ -39,7 +39,7 @@ export type ToWorker =
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "changed"; readonly keys: readonly string[] }
   /** `expected` is null when no new primary is expected any more. */
-  | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedWriter | null }
+  | { readonly kind: "expect"; readonly store: string; readonly expected: ExpectedPrimary | null }
   | { readonly kind: "roles"; readonly store: string; readonly terms: MoveTerms }
   | { readonly kind: "fault"; readonly fault: TimedFault }
   | { readonly kind: "paths"; readonly view: PathsView; readonly linkKey: string }

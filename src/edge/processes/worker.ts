@@ -84,7 +84,7 @@ async function handleMessage(message: ToWorker): Promise<void> {
     case "changed":
       return serving?.cache.evict(message.keys);
     case "expect":
-      return serving?.expectWriter(message.store, message.expected);
+      return serving?.expectPrimary(message.store, message.expected);
     case "roles":
       return serving?.setRoles(message.store, message.terms);
     case "fault":

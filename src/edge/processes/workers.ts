@@ -32,7 +32,7 @@ import type { EdgeConfig } from "../config.ts";
 import { ConfigError } from "../config-error.ts";
 import { ListenError } from "../listen.ts";
 import type { GateConfig } from "../sql/gate/gate-control.ts";
-import type { ExpectedWriter } from "../sql/proxy/session-host.ts";
+import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
 import type { SqlAddresses } from "../sql/proxy/sql-listeners.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
 import { type Metrics, metricsText } from "../telemetry/metrics.ts";
@@ -167,7 +167,7 @@ export class Workers implements Frontend, WorkerOwner {
   }
 
   /** Sent without confirmation. A worker that receives it too late follows the routing table. */
-  expectWriter(store: string, expected: ExpectedWriter | null): void {
+  expectPrimary(store: string, expected: ExpectedPrimary | null): void {
     for (const worker of this.#initialized) worker.send({ kind: "expect", store, expected });
   }
 

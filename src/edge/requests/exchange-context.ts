@@ -5,7 +5,7 @@ import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
 import type { ResponseCache } from "../cache/response-cache.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { Paths } from "../links/paths.ts";
-import type { WriterWatch } from "../sql/writer-watch.ts";
+import type { PrimaryWatch } from "../sql/primary-watch.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
 import type { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
@@ -36,7 +36,7 @@ export interface ExchangeRequest {
 export interface ExchangeContext {
   readonly edge: string;
   readonly holdQueue: HoldQueue;
-  readonly writers: WriterWatch;
+  readonly primaries: PrimaryWatch;
   readonly paths: Paths;
   readonly outages: PrimaryOutages;
   readonly counters: TrafficCounters;

@@ -21,7 +21,7 @@ import type { TrafficClass, Treatment } from "../../core/model/traffic/degradati
 import { classOf } from "../../core/traffic/classes.ts";
 import { treatmentOf } from "../../core/traffic/degrade.ts";
 import { type GrpcOutcome, outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
-import { admitByMode, holdForWriter } from "../../core/traffic/mode.ts";
+import { admitByMode, holdForPrimary } from "../../core/traffic/mode.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { afterTry, type RetryHint, type TryEnd } from "../../core/traffic/retry.ts";
 import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
@@ -150,8 +150,8 @@ export class Exchange implements AttemptListener {
     if (treatment === "stale" && this.#serveStale(`level ${level.level}`)) return false;
     if (this.#serveFresh()) return false;
     const needsPrimary = !safe || 0 < this.#primaryRetries;
-    const writerFailing = needsPrimary && waitsForPrimary(this.#scope);
-    const write = holdForWriter(table, route, { safe: !needsPrimary, idempotent, writerFailing });
+    const primaryFailing = needsPrimary && waitsForPrimary(this.#scope);
+    const write = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });
     if (write.kind === "hold") {
       this.#hold(write.because, { isWokenByEvent: true });
       return false;
@@ -306,7 +306,7 @@ export class Exchange implements AttemptListener {
         // This instance may be the only one that cannot reach the primary, so the next try goes elsewhere.
         current.target.succeeded();
         if (!this.#plan.writes.isBeforeChange(current) && this.#plan.writes.areTooMany(current))
-          this.#context.writers.reportFailing(this.#plan.route.dataStores);
+          this.#context.primaries.reportFailing(this.#plan.route.dataStores);
         this.#hold(next.because);
         return;
       case "fail":

@@ -30,7 +30,7 @@ export function mayRetryForPrimary(
  */
 export function waitsForPrimary({ context, plan }: ExchangeScope): boolean {
   const { dataStores, rules } = plan.route;
-  if (!context.writers.isFailing(dataStores)) return false;
+  if (!context.primaries.isFailing(dataStores)) return false;
   const outageMs = context.outages.outageMs(dataStores);
   const isEvacuated =
     plan.table.drains?.[drainName({ region: plan.sampler.ownRegion, service: plan.name })] !== undefined;
@@ -42,8 +42,8 @@ export function sessionsAwaitFailover(scope: ExchangeScope): boolean {
   const { context, plan } = scope;
   const { dataStores, rules } = plan.route;
   const storesWithContinuity = dataStores.filter((name) => plan.table.stores[name]?.history !== undefined);
-  context.writers.suspect(storesWithContinuity);
-  if (context.writers.isFailing(storesWithContinuity)) return waitsForPrimary(scope);
+  context.primaries.suspect(storesWithContinuity);
+  if (context.primaries.isFailing(storesWithContinuity)) return waitsForPrimary(scope);
   return context.outages.hadOutageSince(storesWithContinuity, monotonicNow() - rules.tryTimeoutMs);
 }
 

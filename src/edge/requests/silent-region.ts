@@ -36,7 +36,7 @@ export function checkSilence(
   const { context, plan, request } = scope;
   const since = silenceOf(scope, upstream);
   if (since === null) return "send";
-  context.writers.suspect(plan.route.dataStores);
+  context.primaries.suspect(plan.route.dataStores);
   if (since + avoidAfterMs <= monotonicNow()) return "avoid";
   return request.safe || holdLeftMs(plan, arrivedAt) <= avoidAfterMs ? "send" : "hold";
 }

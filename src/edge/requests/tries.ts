@@ -188,7 +188,7 @@ export class Tries {
     const hasTimedOut = isOverdue(plan.route.rules, current.elapsedMs);
     if (!attempt.wasSent)
       return hasTimedOut ? attempt.timeoutOutcome : Math.min(tryTimeoutMs - current.elapsedMs, leftMs);
-    if (current.isWrite && !hasTimedOut) context.writers.suspect(dataStores);
+    if (current.isWrite && !hasTimedOut) context.primaries.suspect(dataStores);
     // A gRPC stream may wait for its first message without any limit.
     if (current.request.isCall) current.watch(() => silenceLimitMs(this.#scope));
     const decision = current.checkProgress({
@@ -217,7 +217,8 @@ export class Tries {
   #isBlockedByPrimary(current: Try): boolean {
     const { context, plan } = this.#scope;
     return (
-      !current.isLongPoll && (current.hasAwaitedFailover || context.writers.isFailing(plan.route.dataStores))
+      !current.isLongPoll &&
+      (current.hasAwaitedFailover || context.primaries.isFailing(plan.route.dataStores))
     );
   }
 
@@ -226,7 +227,7 @@ export class Tries {
     if (current.isWrite || (current.isLongPoll && !current.hasAwaitedFailover)) return undefined;
     if (holdLeftMs(this.#scope.plan, this.#accounting.arrivedAt) <= 0) return undefined;
     if (!sessionsAwaitFailover(this.#scope)) return undefined;
-    current.hasAwaitedFailover ||= this.#scope.context.writers.isFailing(this.#scope.plan.route.dataStores);
+    current.hasAwaitedFailover ||= this.#scope.context.primaries.isFailing(this.#scope.plan.route.dataStores);
     return { isInPrimaryRegion: current.beganInPrimaryRegion };
   }
 
@@ -236,9 +237,9 @@ export class Tries {
     const { dataStores } = plan.route;
     if (this.#dropped++ === 0) this.#firstDroppedAt = monotonicNow();
     target.liveness.probe(probeTimeoutMs);
-    context.writers.suspect(dataStores);
+    context.primaries.suspect(dataStores);
     const isTargetHealthy =
-      target.liveness.since(this.#firstDroppedAt) === "answers" && context.writers.areHealthy(dataStores);
+      target.liveness.since(this.#firstDroppedAt) === "answers" && context.primaries.areHealthy(dataStores);
     return droppedMax <= this.#dropped && isTargetHealthy;
   }
 
@@ -258,8 +259,8 @@ export class Tries {
     const { dataStores } = plan.route;
     if (!current.isWrite || dataStores.length === 0) return false;
     if (plan.writes.isBeforeChange(current)) return true;
-    context.writers.suspect(dataStores);
-    if (context.writers.isFailing(dataStores)) return true;
+    context.primaries.suspect(dataStores);
+    if (context.primaries.isFailing(dataStores)) return true;
     if (plan.writes.areLimited) plan.writes.areTooMany(current);
     return false;
   }

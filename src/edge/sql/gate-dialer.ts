@@ -124,9 +124,9 @@ export class GateDialer {
     return socket.once("close", () => this.#remote.delete(socket));
   }
 
-  #pathStatus(socket: Socket): ReturnType<Paths["judge"]> {
+  #pathStatus(socket: Socket): ReturnType<Paths["statusOf"]> {
     const known = this.#remote.get(socket);
-    return known && this.#paths ? this.#paths.judge(known.path, known.authority, known.region) : "current";
+    return known && this.#paths ? this.#paths.statusOf(known.path, known.authority, known.region) : "current";
   }
 
   #tunnelTo(gate: Address): Promise<Socket> | undefined {

@@ -1,9 +1,9 @@
 /** Counts the HTTP writes of one service that are in flight, and limits them while a primary warms up after a failure or a change. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import {
-  afterWriterBusy,
-  afterWriterChanged,
-  afterWriterFailed,
+  afterPrimaryBusy,
+  afterPrimaryChanged,
+  afterPrimaryFailed,
   afterWriteSucceeded,
   limitAt,
   prefersPrimaryRegion,
@@ -27,14 +27,14 @@ export class Writes {
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #ramp: WriteRamp = unlimited;
 
-  writerChanged(): void {
+  primaryChanged(): void {
     this.#changedAt = monotonicNow();
     this.#inFlight = 0;
-    this.#ramp = afterWriterChanged(this.#changedAt);
+    this.#ramp = afterPrimaryChanged(this.#changedAt);
   }
 
-  writerFailed(): void {
-    this.#ramp = afterWriterFailed(monotonicNow());
+  primaryFailed(): void {
+    this.#ramp = afterPrimaryFailed(monotonicNow());
   }
 
   began(): void {
@@ -70,7 +70,7 @@ export class Writes {
   /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */
   areTooMany(write: WriteAttempt): boolean {
     const before = this.#ramp;
-    this.#ramp = afterWriterBusy(before, this.#endOf(write));
+    this.#ramp = afterPrimaryBusy(before, this.#endOf(write));
     return this.#ramp !== before;
   }
 

@@ -69,7 +69,7 @@ export class Http2Pool {
     for (const receiver of queued) receiver.failed();
   }
 
-  cut(): void {
+  destroyConnections(): void {
     for (const connection of [...this.#connections]) connection.destroy();
   }
 

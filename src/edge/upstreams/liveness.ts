@@ -118,7 +118,7 @@ export class Liveness {
     const abandon = () => {
       // The failure of this probe must not cancel the next one.
       receiver.failed = () => undefined;
-      pool.cut();
+      pool.destroyConnections();
     };
     this.#runningProbe = { abandon };
     pool.send(receiver);

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { WriterWatch } from "../sql/writer-watch.ts";
+import type { PrimaryWatch } from "../sql/primary-watch.ts";
 
 /** A connection pool hands out dead connections for a moment after the primary is back. */
 const recoveryGraceMs: SpanMs = 2000;
@@ -12,14 +12,14 @@ const probeTimeoutMs: SpanMs = 600;
 const pollMs: SpanMs = 2;
 
 export class PrimaryOutages {
-  readonly #writers: WriterWatch;
+  readonly #primaries: PrimaryWatch;
   readonly #tableOf: () => RoutingTable | null;
   readonly #endedAt = new Map<string, InstantMs>();
   readonly #lostSessionAt = new Map<string, InstantMs>();
   readonly #failingSince = new Map<string, InstantMs>();
 
-  constructor(writers: WriterWatch, tableOf: () => RoutingTable | null) {
-    this.#writers = writers;
+  constructor(primaries: PrimaryWatch, tableOf: () => RoutingTable | null) {
+    this.#primaries = primaries;
     this.#tableOf = tableOf;
   }
 
@@ -32,7 +32,7 @@ export class PrimaryOutages {
   /** The primary ended a SQL session without notice. That is the first sign of an outage. */
   lostSession(store: string): void {
     this.#lostSessionAt.set(store, monotonicNow());
-    this.#writers.suspect([store]);
+    this.#primaries.suspect([store]);
   }
 
   /** Whether one of the data stores is known to have lacked a primary during a request that began at `since`. */
@@ -49,10 +49,11 @@ export class PrimaryOutages {
   /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */
   probe(stores: readonly string[]): Promise<void> | null {
     const withPrimary = stores.filter((name) => this.#tableOf()?.stores[name]?.writer);
-    if (this.#writers.areHealthy(withPrimary)) return null;
-    this.#writers.suspect(withPrimary);
+    if (this.#primaries.areHealthy(withPrimary)) return null;
+    this.#primaries.suspect(withPrimary);
     const until = monotonicNow() + probeTimeoutMs;
-    const isUndecided = () => !this.#writers.areHealthy(withPrimary) && !this.#writers.isFailing(withPrimary);
+    const isUndecided = () =>
+      !this.#primaries.areHealthy(withPrimary) && !this.#primaries.isFailing(withPrimary);
     return (async () => {
       while (isUndecided() && monotonicNow() < until) await sleep(pollMs);
     })();
@@ -74,6 +75,6 @@ export class PrimaryOutages {
   }
 
   #hasOutage(name: string): boolean {
-    return this.#tableOf()?.stores[name]?.changing === true || this.#writers.isFailing([name]);
+    return this.#tableOf()?.stores[name]?.changing === true || this.#primaries.isFailing([name]);
   }
 }

@@ -99,7 +99,7 @@ export class ServicePlan {
   }
 
   primaryChanged(now: InstantMs): void {
-    this.writes.writerChanged();
+    this.writes.primaryChanged();
     this.#sampler?.primaryChanged(now);
   }
 

@@ -22,17 +22,17 @@ export class UpstreamPaths {
   #reroute(upstreams: Iterable<Upstream>): void {
     const decisions = [...upstreams].map(({ pathUrl: url, region, pool, liveness }) => {
       const currentPath = this.#relays.get(url) ?? null;
-      const verdict = this.#paths.judge(currentPath, authorityOf(url), region);
-      const path = verdict === "current" ? currentPath : this.#paths.pathTo(authorityOf(url));
-      return { url, pool, liveness, verdict, path };
+      const status = this.#paths.statusOf(currentPath, authorityOf(url), region);
+      const path = status === "current" ? currentPath : this.#paths.pathTo(authorityOf(url));
+      return { url, pool, liveness, status, path };
     });
     // Set first, because closing a connection retries its request at once.
     this.#relays = new Map(decisions.filter(({ path }) => path !== null).map(({ url, path }) => [url, path]));
-    for (const { pool, liveness, verdict } of decisions) {
-      if (verdict === "current") continue;
+    for (const { pool, liveness, status } of decisions) {
+      if (status === "current") continue;
       liveness.close();
-      pool.renew();
-      if (verdict === "broken") pool.cut();
+      pool.recycleConnections();
+      if (status === "broken") pool.destroyConnections();
     }
   }
 }

@@ -98,7 +98,7 @@ export class UpstreamPool implements ConnectionOwner {
   }
 
   /** Sends later requests over new connections. Requests in flight may finish. */
-  renew(): void {
+  recycleConnections(): void {
     for (const connection of this.#connections) this.#outdated.add(connection);
     for (const connection of this.#idle.splice(0)) connection.destroy();
     this.#http2?.retire();
@@ -116,13 +116,13 @@ export class UpstreamPool implements ConnectionOwner {
 
   destroy(): void {
     this.retire();
-    this.cut();
+    this.destroyConnections();
   }
 
   /** Closes all connections, with their requests in flight. */
-  cut(): void {
+  destroyConnections(): void {
     for (const connection of [...this.#connections]) connection.destroy();
-    this.#http2?.cut();
+    this.#http2?.destroyConnections();
   }
 
   // --- ConnectionOwner ---

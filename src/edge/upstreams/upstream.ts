@@ -220,7 +220,7 @@ export class Upstream implements AttemptTarget {
   /** Gives requests in flight `forceCloseAfterMs` to finish, and then closes their connections. */
   drain(forceCloseAfterMs: number): void {
     this.#forceCloseTimer ??= setTimeout(() => {
-      for (const { pool } of [this, ...this.#predecessors]) pool.cut();
+      for (const { pool } of [this, ...this.#predecessors]) pool.destroyConnections();
     }, forceCloseAfterMs).unref();
   }
 

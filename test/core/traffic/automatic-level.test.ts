@@ -19,12 +19,12 @@ const step = (saves: number): Level => ({
   saves,
 });
 const levels = (automatic: number) => ({ automatic, steps: [step(0.3), step(0.6), step(0.9)] });
-const quiet: LoadSample = { offeredRps: 0, entitledRps: null, requests: 0, turnedAway: 0 };
-const load = (offeredRps: number, entitledRps: number | null, turnedAway = 0): LoadSample => ({
+const quiet: LoadSample = { offeredRps: 0, entitledRps: null, requests: 0, rejected: 0 };
+const load = (offeredRps: number, entitledRps: number | null, rejected = 0): LoadSample => ({
   offeredRps,
   entitledRps,
   requests: offeredRps,
-  turnedAway,
+  rejected,
 });
 
 /** One look a second; the level after each. */
@@ -73,7 +73,7 @@ test("when too many find no room, levels are taken one by one, each with time to
 
 test("few requests prove nothing", () => {
   assert.deepEqual(
-    run(5, () => ({ ...quiet, requests: 5, turnedAway: 5 })),
+    run(5, () => ({ ...quiet, requests: 5, rejected: 5 })),
     [0, 0, 0, 0, 0],
   );
 });
@@ -100,7 +100,7 @@ test("DEGRADE-1: the level is within what is allowed, and goes down one step at 
     offeredRps: fc.nat(2000),
     entitledRps: fc.option(fc.nat(2000)),
     requests: fc.nat(2000),
-    turnedAway: fc.nat(200),
+    rejected: fc.nat(200),
   });
   fc.assert(
     fc.property(fc.array(sightArb, { maxLength: 400 }), fc.nat(3), (sights, automatic) => {
@@ -117,8 +117,8 @@ test("DEGRADE-1: the level is within what is allowed, and goes down one step at 
 test("DEGRADE-3: under steady load levels become steady, whatever the estimates are worth", () => {
   fc.assert(
     // `helps`: the level from which on there is room in truth.
-    fc.property(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 20, max: 100 }), (helps, turnedAway) => {
-      const taken = run(7200, (_second, level) => load(100, null, level < helps ? turnedAway : 0));
+    fc.property(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 20, max: 100 }), (helps, rejected) => {
+      const taken = run(7200, (_second, level) => load(100, null, level < helps ? rejected : 0));
       const changesIn = (from: number, to: number) =>
         taken.slice(from, to).filter((level, at, all) => at > 0 && level !== all[at - 1]).length;
       // One to and fro in the longest calm and the look that finds out.

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
-import { holdForWriter } from "../../../src/core/traffic/mode.ts";
+import { holdForPrimary } from "../../../src/core/traffic/mode.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 
@@ -18,6 +18,6 @@ for (const [when, changing, holdMs, reads, holdMaxMs] of [
     const facts = { regions: {}, stores, health: {}, modes: {} };
     const table = compileTable({ topology, facts, previous: null, issuedAt: 0, issuedBy: "", digest });
     const service = Object.values(table.services)[0] ?? assert.fail();
-    const { kind } = holdForWriter(table, service, { safe: true, idempotent: true, writerFailing: false });
+    const { kind } = holdForPrimary(table, service, { safe: true, idempotent: true, primaryFailing: false });
     assert.deepEqual([kind, service.rules.holdMaxMs], [reads, holdMaxMs]);
   });

@@ -16,7 +16,7 @@ import {
 import { canonicalJson, inCanonicalOrder } from "../../../src/core/traffic/canonical.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { decideHold } from "../../../src/core/traffic/hold.ts";
-import { admitByMode, holdForWriter } from "../../../src/core/traffic/mode.ts";
+import { admitByMode, holdForPrimary } from "../../../src/core/traffic/mode.ts";
 import { afterTry, isIdempotent, type RetryHint, type TryEnd } from "../../../src/core/traffic/retry.ts";
 import { isWithinRetryBudget } from "../../../src/core/traffic/retry-budget.ts";
 import { compileServiceFinder } from "../../../src/core/traffic/service.ts";
@@ -138,8 +138,8 @@ test("writes wait while a change is announced, and while the writer is seen fail
     [table, post, true, "hold"],
     [table, post, false, "admit"],
   ] as const;
-  for (const [of, request, writerFailing, expected] of rows)
-    assert.equal(holdForWriter(of, orders, { ...request, writerFailing }).kind, expected);
+  for (const [of, request, primaryFailing, expected] of rows)
+    assert.equal(holdForPrimary(of, orders, { ...request, primaryFailing }).kind, expected);
 });
 
 test("what may have been sent is repeated only when that is safe", () => {

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  afterWriterBusy,
-  afterWriterChanged,
-  afterWriterFailed,
+  afterPrimaryBusy,
+  afterPrimaryChanged,
+  afterPrimaryFailed,
   afterWriteSucceeded,
   limitAt,
   prefersPrimaryRegion,
@@ -13,8 +13,8 @@ import {
 } from "../../../src/core/traffic/write-ramp.ts";
 
 test("after a failure eight writes may be under way, to a new writer four", () => {
-  assert.equal(limitAt(afterWriterFailed(1000), 1000), 8);
-  assert.equal(limitAt(afterWriterChanged(1000), 1000), 4);
+  assert.equal(limitAt(afterPrimaryFailed(1000), 1000), 8);
+  assert.equal(limitAt(afterPrimaryChanged(1000), 1000), 4);
   assert.equal(limitAt(unlimited, 1000), Number.POSITIVE_INFINITY);
 });
 
@@ -30,7 +30,7 @@ function afterAll(returning: WriteRamp, tooks: readonly number[], underWay = 8):
 }
 
 test("each success lets one more in, until there is no limit", () => {
-  const returning = afterAll(afterWriterChanged(0), [20]);
+  const returning = afterAll(afterPrimaryChanged(0), [20]);
   assert.equal(limitAt(returning, 0), 5);
   assert.equal(
     afterAll(
@@ -43,7 +43,7 @@ test("each success lets one more in, until there is no limit", () => {
 });
 
 test("writes that wait for a good part of their time let in one more a round; those that nearly time out, fewer", () => {
-  const eight = afterAll(afterWriterFailed(0), [20]);
+  const eight = afterAll(afterPrimaryFailed(0), [20]);
   assert.equal(eight.limit, 9);
   assert.equal(afterAll(eight, [200]).limit, 10);
   const round = afterAll(
@@ -55,28 +55,28 @@ test("writes that wait for a good part of their time let in one more a round; th
 });
 
 test("what is halved is halved once for all that were under way, not once for each of them", () => {
-  const halved = afterAll(afterAll(afterWriterFailed(0), [20]), [600], 40);
+  const halved = afterAll(afterAll(afterPrimaryFailed(0), [20]), [600], 40);
   const before = { now: halved.halvedAt + 10, tookMs: 600, timeoutMs: 1000, underWay: 39 };
   assert.equal(afterWriteSucceeded(halved, before).limit, 20);
-  assert.equal(afterWriterBusy(halved, before), halved);
+  assert.equal(afterPrimaryBusy(halved, before), halved);
 });
 
 test("a service whose writes always take long is not taken for a busy one", () => {
-  assert.equal(afterAll(afterWriterFailed(0), [700, 800, 900]).limit, 11);
+  assert.equal(afterAll(afterPrimaryFailed(0), [700, 800, 900]).limit, 11);
 });
 
 test("the first slow writes do not wait for one another, and time alone lets in no flood", () => {
-  const returning = afterWriterChanged(5000);
+  const returning = afterPrimaryChanged(5000);
   assert.equal(limitAt(returning, 5050), 4 * Math.SQRT2);
   assert.equal(limitAt(returning, 5100), 8);
   assert.equal(limitAt(returning, 60_000), 8);
-  assert.equal(limitAt(afterWriterFailed(5000), 60_000), 8);
+  assert.equal(limitAt(afterPrimaryFailed(5000), 60_000), 8);
 });
 
 test("a writer that cannot keep up gets half of what was under way, from every region, and never fewer than eight", () => {
-  const failed = afterWriterFailed(0);
+  const failed = afterPrimaryFailed(0);
   const busy = (underWay: number) =>
-    afterWriterBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, underWay });
+    afterPrimaryBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, underWay });
   assert.equal(limitAt(busy(61), 1000), 30);
   assert.equal(limitAt(busy(3), 1000), 8);
   assert.equal(prefersPrimaryRegion(failed), true);
@@ -84,6 +84,6 @@ test("a writer that cannot keep up gets half of what was under way, from every r
 });
 
 test("a writer that fails again begins anew, and a clock that stands before the change lets in no less", () => {
-  assert.equal(limitAt(afterWriterFailed(9000), 9000), 8);
-  assert.equal(limitAt(afterWriterChanged(9000), 8000), 4);
+  assert.equal(limitAt(afterPrimaryFailed(9000), 9000), 8);
+  assert.equal(limitAt(afterPrimaryChanged(9000), 8000), 4);
 });

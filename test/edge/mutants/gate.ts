@@ -35,7 +35,7 @@ export const gateMutants: readonly EdgeMutant[] = [
   {
     name: "offer: requests are forwarded while the edge moves the session",
     file: "gate/gate-session.ts",
-    from: " || this.#reporter?.isLeaving === true",
+    from: " || this.#reporter?.mayBeMoving === true",
     to: "",
     tests: "edge/sql/planned-offer.test.ts",
     title: "after an accepted offer",

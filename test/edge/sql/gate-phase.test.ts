@@ -25,8 +25,8 @@ test("a login ends with ReadyForQuery, and an early login first takes its turn",
     "active",
   ]);
   assert.deepEqual(walk("startup-sent", ready), ["active"]);
-  assert.deepEqual(walk("awaiting-turn", asked, ready, busy, ready, busy), [
-    "awaiting-turn",
+  assert.deepEqual(walk("awaiting-permit", asked, ready, busy, ready, busy), [
+    "awaiting-permit",
     "restoring",
     "restoring",
     "active",
@@ -42,7 +42,7 @@ test("a session gets a final error only if its outcome is known and its edge wil
     mayBeClosing: false,
   };
   const words = (more: Partial<typeof rests>) =>
-    (["opening", "startup-sent", "logging-in", "awaiting-turn", "restoring", "active"] as const).map(
+    (["opening", "startup-sent", "logging-in", "awaiting-permit", "restoring", "active"] as const).map(
       (phase) => finalErrorIn(phase, { ...rests, ...more }),
     );
   assert.deepEqual(words({}), [null, null, noSession, null, notExecuted, notExecuted]);

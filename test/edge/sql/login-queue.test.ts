@@ -11,7 +11,7 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   const clock = { now: 0 };
   const inside: number[] = [];
   const ask = (n: number) => {
-    if (entry.tryAcquireLoginTurn(entrants[n]!, clock.now)) inside.push(n);
+    if (entry.tryAcquireLoginPermit(entrants[n]!, clock.now)) inside.push(n);
   };
   const entrants: QueuedLogin[] = Array.from({ length: size }, (_, n) => ({
     isLocal: near.includes(n),

@@ -8,7 +8,7 @@ test("writes that hang at the old primary do not block the first write to the ne
   const writes = new Writes();
   const hanging = { since: monotonicNow() - 500 };
   for (let count = 0; count < 8; count++) writes.began();
-  writes.writerChanged();
+  writes.primaryChanged();
   assert.equal(writes.hasCapacity, true);
 
   // As many as time alone ever lets in.

@@ -142,7 +142,7 @@ export class ExternalStandby {
         problem: `it no longer follows ${addressesOf(handover.from)}: remove the data store from holdfast.yaml, or run "holdfast adopt DATA-STORE --from URL" again`,
       };
     this.#beside.run(lookEveryMs, () =>
-      this.#server.watch<Row>(look, timeoutMs).then(
+      this.#server.monitoringQuery<Row>(look, timeoutMs).then(
         ([row]) => this.#take(row),
         () => this.#take(undefined),
       ),

@@ -14,7 +14,7 @@ import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
 import { positionOfStandby } from "../server/checks/standby-status.ts";
 import { readControlFile } from "../server/coupled-settings.ts";
-import type { Server, Watch } from "../server/server.ts";
+import type { MonitoringQuery, Server } from "../server/server.ts";
 import type { Prepared } from "../server/session.ts";
 import { archiveSlot } from "../server/settings/slot-settings.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
@@ -104,18 +104,21 @@ const prepareTimeoutMs: SpanMs = 1000;
  */
 export async function prepareStop(server: Server): Promise<void> {
   for (const statement of [flush, quiescenceQuery])
-    await server.watch(statement, prepareTimeoutMs).catch(() => undefined);
+    await server.monitoringQuery(statement, prepareTimeoutMs).catch(() => undefined);
 }
 
 /** Waits until all standbys have flushed all WAL. Returns null on timeout, or if an archive or a slot needs a normal shutdown. */
-async function awaitQuiescence(watch: Watch, signal: AbortSignal): Promise<QuiescedWal | null> {
+async function awaitQuiescence(
+  monitoringQuery: MonitoringQuery,
+  signal: AbortSignal,
+): Promise<QuiescedWal | null> {
   const timeout = AbortSignal.timeout(quiesceTimeoutMs);
   const quiesced = await until<QuiescedWal | "none">(
     async () => {
-      const [row] = await watch<QuiescenceRow>(quiescenceQuery, quiesceTimeoutMs);
+      const [row] = await monitoringQuery<QuiescenceRow>(quiescenceQuery, quiesceTimeoutMs);
       if (row === undefined || row.is_waited_for || row.is_at_rest === null) return "none";
       if (row.is_at_rest) return { timeline: row.timeline, position: parseLsn(row.position) };
-      if (!row.is_flushed) await watch(flush, quiesceTimeoutMs);
+      if (!row.is_flushed) await monitoringQuery(flush, quiesceTimeoutMs);
       return undefined;
     },
     2,

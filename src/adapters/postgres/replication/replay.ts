@@ -73,7 +73,7 @@ type ReplayBlocker = Pick<ReplayLag, "heldBy" | "isPausedByUser">;
 
 /** What blocks the replay; `heldBy` is empty if it is only busy. */
 async function findReplayBlocker(server: Server, timeoutMs: number): Promise<ReplayBlocker> {
-  const [row] = await server.watch<BlockerRow>(replayBlockersQuery, timeoutMs);
+  const [row] = await server.monitoringQuery<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return { heldBy: "" };
   if (!isPaused(row)) return { heldBy: describe(row) };
   const low = findLowSettings(row.coupled, readRequiredSettings(server.dataDir));
@@ -190,7 +190,7 @@ export async function restartWithRequiredSettings(
 
 /** The settings that a running standby should raise by a restart. Returns an empty string if no setting needs raising. */
 export async function settingsToRaise(server: Server, timeoutMs: number): Promise<string> {
-  const [row] = await server.watch<BlockerRow>(replayBlockersQuery, timeoutMs);
+  const [row] = await server.monitoringQuery<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return "";
   const low = [
     ...findLowSettings(row.coupled, coupledSettingsOf(server.context)),

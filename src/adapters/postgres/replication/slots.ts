@@ -193,7 +193,7 @@ export class Slots {
   }
 
   async #reconcile(state: EpochState, timeoutMs: number): Promise<void> {
-    const [row] = await this.#server.watch<Row>(slotsQuery, timeoutMs);
+    const [row] = await this.#server.monitoringQuery<Row>(slotsQuery, timeoutMs);
     if (row === undefined) return;
     const slots = (row.slots ?? []).filter(({ name }) => name !== archiveSlot && !isTableSyncSlot(name));
     // On a primary `synced` only says that the slot was a copy before its promotion.

@@ -41,7 +41,7 @@ const lastMatches = new WeakMap<Server, Map<string, string>>();
 /** Determines the valid passwords from the member's `pg_authid`. Returns true if they differ from the secrets file. */
 export async function comparePasswords(server: Server, timeoutMs: number): Promise<boolean> {
   const { conf, secrets } = server.context;
-  const rows = await server.watch<{ role: string; verifier: string }>(verifiersQuery, timeoutMs);
+  const rows = await server.monitoringQuery<{ role: string; verifier: string }>(verifiersQuery, timeoutMs);
   const matched = lastMatches.get(server) ?? new Map<string, string>();
   lastMatches.set(server, matched);
   const isCurrent = async (role: string, password: string, mustExist = false) => {
@@ -172,7 +172,7 @@ export async function inspectLogins(
   const { conf } = server.context;
   const { appRole } = conf;
   const isInForce = !(await comparePasswords(server, timeoutMs));
-  const [row] = await server.watch<{
+  const [row] = await server.monitoringQuery<{
     standby: boolean;
     sessions: Readonly<Record<string, number>> | null;
     /** The roles that can log in with a password. */
@@ -228,7 +228,7 @@ const keysQuery: Prepared = {
  * (`edge/sql/handover/login.ts`). A standby returns the same keys as its primary.
  */
 export async function roleKeysOf(server: Server, timeoutMs: number): Promise<RoleKeys> {
-  const rows = await server.watch<{ role: string; keys: string }>(keysQuery, timeoutMs);
+  const rows = await server.monitoringQuery<{ role: string; keys: string }>(keysQuery, timeoutMs);
   const part = (at: number) =>
     Object.fromEntries(rows.map(({ role, keys }) => [role, keys.split(":")[at] ?? ""]));
   return { storedKeys: part(0), serverKeys: part(1) };

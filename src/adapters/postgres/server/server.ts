@@ -37,7 +37,7 @@ const inspectionLostAfterMs: SpanMs = 1000;
 import { hasLostPrivileges } from "./process/connection-errors.ts";
 import { activeSandboxFile } from "./process/sandbox.ts";
 
-export type Watch = Server["watch"];
+export type MonitoringQuery = Server["monitoringQuery"];
 
 export class Server {
   readonly files: ServerFiles;
@@ -106,7 +106,7 @@ export class Server {
   }
 
   /** Runs a monitoring query in the inspection session. */
-  watch<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
+  monitoringQuery<R extends QueryResultRow>(statement: Prepared, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
     if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
     return this.#inspectionSession.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
@@ -119,7 +119,7 @@ export class Server {
    * Rejects inspections until the server has stopped, and returns their session for the shutdown to use. Even an inspection
    * can write WAL, by setting hint bits in the catalogs.
    */
-  beginStop(): Watch {
+  beginStop(): MonitoringQuery {
     this.#isStopping = true;
     return (statement, timeoutMs) => this.#inspectionSession.query(statement, [], timeoutMs);
   }

@@ -9,7 +9,7 @@ export type GatePhase =
   | "startup-sent"
   | "logging-in"
   /** An early login (EARLY-3) whose member is primary now. It waits for its turn to receive ReadyForQuery. */
-  | "awaiting-turn"
+  | "awaiting-permit"
   /** The edge restores the session's state after an early login. */
   | "restoring"
   | "active"
@@ -22,7 +22,7 @@ export function isLoggedIn(phase: GatePhase): boolean {
 
 /** An early login that has its turn at PostgreSQL, or waits for it (`login-queue.ts`). */
 export function isQueuedEarlyLogin(phase: GatePhase): boolean {
-  return phase === "awaiting-turn" || phase === "restoring";
+  return phase === "awaiting-permit" || phase === "restoring";
 }
 
 /** The phase after a response was forwarded. */
@@ -34,8 +34,8 @@ export function phaseAfterResponse(
     case "startup-sent":
     case "logging-in":
       return hasStarted ? "active" : "logging-in";
-    case "awaiting-turn":
-      return hasStarted ? "restoring" : "awaiting-turn";
+    case "awaiting-permit":
+      return hasStarted ? "restoring" : "awaiting-permit";
     case "restoring":
       return isBusy ? "restoring" : "active";
     case "opening":

@@ -134,7 +134,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   join(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
     this.#reporter?.join(owner);
-    if (!this.#responses.isEmpty) this.#phase = "awaiting-turn";
+    if (!this.#responses.isEmpty) this.#phase = "awaiting-permit";
     this.release();
   }
 
@@ -250,7 +250,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     if (
       isQueuedEarlyLogin(this.#phase) &&
       this.#owner.verdict() === "pass" &&
-      !this.#owner.tryAcquireLoginTurn(this)
+      !this.#owner.tryAcquireLoginPermit(this)
     )
       return;
     this.#flushToServer();
@@ -282,7 +282,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** SESSION-8. */
   get #isHeld(): boolean {
-    return this.#isQueried || this.#reporter?.isLeaving === true;
+    return this.#isQueried || this.#reporter?.mayBeMoving === true;
   }
 
   /** The gate is running a query of its own in the session. */
@@ -292,7 +292,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** SESSION-3. After an offer, reading continues up to what an edge can resend, in order to see the edge close its side. */
   #pauseClient(): void {
-    if (!this.#reporter?.isLeaving || bufferedMaxBytes < this.#requests.bufferedBytes)
+    if (!this.#reporter?.mayBeMoving || bufferedMaxBytes < this.#requests.bufferedBytes)
       this.#client.socket.pause();
   }
 
@@ -327,7 +327,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #clientEnded(): void {
     // An edge accepts an offer by closing its side.
     if (this.#reporter?.isReportCurrent && this.#reporter.shouldMoveNow)
-      this.#finish(this.#reporter.isLeaving);
+      this.#finish(this.#reporter.mayBeMoving);
     else this.#flushToServer();
   }
 
@@ -340,7 +340,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     const mayContinue = mayForward || this.#mayLogIn() || this.#mayCancel();
     if (!mayContinue || !isReady) {
       if (this.#client.opening.bytes.length + this.#requests.bufferedBytes > 0) this.#pauseClient();
-      if (mayContinue && this.#server === null && this.#owner.tryAcquireLoginTurn(this))
+      if (mayContinue && this.#server === null && this.#owner.tryAcquireLoginPermit(this))
         this.#server = this.#connect();
       return;
     }
@@ -433,7 +433,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     const start = startOf(packet);
     // Any other client would mistake the standby for the primary.
     if (this.#owner.isForReaders && !start.onlyReads) return this.destroy();
-    this.identity.originalKey = start.firstKey;
+    this.identity.originalKey = start.originalKey;
     this.#database = start.database;
     if (!this.#owner.isForReaders) this.proof = new CommitProof(this, start);
     if (start.canMove) this.#reporter = new StateReporter(this, this.#owner, start);
@@ -454,7 +454,7 @@ export class GateSession implements ReportedSession, RespondingSession {
         // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
         if (!this.#isQueried) this.#server?.pause();
         // A login that is held must not keep other sessions waiting for their turn.
-        if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginTurn(this);
+        if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginPermit(this);
         return;
       }
       this.#client.send(chunk);
@@ -480,7 +480,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     const before = this.#phase;
     this.#phase = phaseAfterResponse(before, this.#protocol);
     this.identity.backendKey ??= backendKeyIn(response);
-    if (this.#phase === "active") this.#owner.releaseLoginTurn(this);
+    if (this.#phase === "active") this.#owner.releaseLoginPermit(this);
     else if (!isLoggedIn(before)) this.#owner.awaitsClient(this);
   }
 

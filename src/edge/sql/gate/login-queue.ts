@@ -10,7 +10,7 @@ import type { InstantMs } from "../../../core/model/time.ts";
 /** After this time from the gate's opening, all sessions are admitted at once. By then a standby streams, or will not soon. */
 const queueingForMs = 500;
 /** The longest turn, however slow PostgreSQL is. */
-const turnMs = 100;
+const permitMs = 100;
 /** How long a turn waits for a remote client. Its login takes several round trips, during which PostgreSQL is idle. */
 const remoteClientMs = 5;
 /** How long a turn waits for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
@@ -19,7 +19,7 @@ const localClientMs = 20;
 export interface QueuedLogin {
   /** The client is on the gate's host, and shares its processors with PostgreSQL. */
   readonly isLocal: boolean;
-  /** The session should call `tryAcquireLoginTurn` again if it is still waiting. */
+  /** The session should call `tryAcquireLoginPermit` again if it is still waiting. */
   release(): void;
 }
 
@@ -28,34 +28,34 @@ export class LoginQueue {
   readonly #remote = new Set<QueuedLogin>();
   #openedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #current: QueuedLogin | null = null;
-  #turnEndsAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #turnTimer: NodeJS.Timeout | null = null;
+  #permitEndsAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #permitTimer: NodeJS.Timeout | null = null;
 
   open(now: InstantMs): void {
     this.#openedAt = now;
   }
 
   /** Returns false if the session must wait, and is released when its turn comes. */
-  tryAcquireLoginTurn(login: QueuedLogin, now: InstantMs): boolean {
+  tryAcquireLoginPermit(login: QueuedLogin, now: InstantMs): boolean {
     if (this.#openedAt + queueingForMs <= now || this.#current === login) return true;
     if (this.#current !== null) {
       (login.isLocal ? this.#local : this.#remote).add(login);
       return false;
     }
     this.#current = login;
-    this.#turnEndsAt = now + turnMs;
-    this.#endTurnIn(login, turnMs);
+    this.#permitEndsAt = now + permitMs;
+    this.#expirePermitIn(login, permitMs);
     return true;
   }
 
   /** PostgreSQL has responded, and waits for the client. */
   awaitsClient(login: QueuedLogin): void {
-    if (this.#current === login) this.#endTurnIn(login, login.isLocal ? localClientMs : remoteClientMs);
+    if (this.#current === login) this.#expirePermitIn(login, login.isLocal ? localClientMs : remoteClientMs);
   }
 
   /** The client has responded in time, and keeps the rest of its turn. */
   awaitsServer(login: QueuedLogin, now: InstantMs): void {
-    if (this.#current === login) this.#endTurnIn(login, Math.max(0, this.#turnEndsAt - now));
+    if (this.#current === login) this.#expirePermitIn(login, Math.max(0, this.#permitEndsAt - now));
   }
 
   /** The session has logged in, has closed, or has used up its turn. */
@@ -73,12 +73,12 @@ export class LoginQueue {
       }
   }
 
-  #endTurnIn(login: QueuedLogin, ms: number): void {
+  #expirePermitIn(login: QueuedLogin, ms: number): void {
     this.#stopTimer();
-    this.#turnTimer = setTimeout(() => this.leave(login), ms);
+    this.#permitTimer = setTimeout(() => this.leave(login), ms);
   }
 
   #stopTimer(): void {
-    if (this.#turnTimer) clearTimeout(this.#turnTimer);
+    if (this.#permitTimer) clearTimeout(this.#permitTimer);
   }
 }

@@ -238,8 +238,8 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.#options.edges.recordHeartbeat(region);
   }
 
-  tryAcquireLoginTurn(session: GateSession): boolean {
-    return this.#loginQueue.tryAcquireLoginTurn(session, monotonicNow());
+  tryAcquireLoginPermit(session: GateSession): boolean {
+    return this.#loginQueue.tryAcquireLoginPermit(session, monotonicNow());
   }
 
   awaitsClient(session: GateSession): void {
@@ -250,7 +250,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.#loginQueue.awaitsServer(session, monotonicNow());
   }
 
-  releaseLoginTurn(session: GateSession): void {
+  releaseLoginPermit(session: GateSession): void {
     this.#loginQueue.leave(session);
   }
 

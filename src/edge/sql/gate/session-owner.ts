@@ -25,12 +25,12 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** An edge of this region has just connected. */
   edgeConnected(region: RegionName): void;
   /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */
-  tryAcquireLoginTurn(session: Session): boolean;
+  tryAcquireLoginPermit(session: Session): boolean;
   /** These two methods record, during a login, which side must respond next. */
   awaitsClient(session: Session): void;
   awaitsServer(session: Session): void;
   /** The session's turn is over: it has logged in, or PostgreSQL has no work for it. */
-  releaseLoginTurn(session: Session): void;
+  releaseLoginPermit(session: Session): void;
   /** The cancel request with the current key of the session that it names, or null if it must not be forwarded. */
   redirectCancel(cancelRequest: Buffer): Promise<Buffer | null>;
   /** A session has moved to another member. The gate must close its connection to PostgreSQL. */

@@ -139,11 +139,11 @@ export class StateReporter {
 
   /** The edge is to move the session at once. */
   get shouldMoveNow(): boolean {
-    return this.#owner.isDraining || this.#mustMove || this.isLeaving;
+    return this.#owner.isDraining || this.#mustMove || this.mayBeMoving;
   }
 
   /** STATEQUERY-3. */
-  get isLeaving(): boolean {
+  get mayBeMoving(): boolean {
     return this.#leaveTimer !== null;
   }
 
@@ -311,7 +311,7 @@ export class StateReporter {
 
   #offer(decision: MoveDecision): void {
     this.#session.history.wantsReport = false;
-    if (this.isLeaving) return;
+    if (this.mayBeMoving) return;
     const next = this.#nextPrimary;
     this.#nextPrimary = null;
     if (decision.kind !== "moves") {

@@ -15,11 +15,11 @@ const regionParameter = "holdfast.client_region";
 /** The gate removes these three. */
 const hostParameter = "holdfast.client_host";
 const movesParameter = "holdfast.moves";
-const firstKeyParameter = "holdfast.first_key";
+const originalKeyParameter = "holdfast.first_key";
 /** PostgreSQL receives this one, because the state query reads it (`state-query.ts`). */
 const readsParameter = "holdfast.reads";
 
-const forGate = { [hostParameter]: null, [movesParameter]: null, [firstKeyParameter]: null };
+const forGate = { [hostParameter]: null, [movesParameter]: null, [originalKeyParameter]: null };
 
 export interface ClientOrigin {
   /** `host:port`. */
@@ -68,20 +68,23 @@ export function addressOf({ remoteAddress = "unknown", remotePort = 0 }: Socket)
 }
 
 /**
- * Adds the client's origin, and that its edge can move the session. `firstKey`: the cancel key that the client has, if this session
+ * Adds the client's origin, and that its edge can move the session. `originalKey`: the cancel key that the client has, if this session
  * replaces another. `onlyReads`: a standby may serve the session, and it is read-only on a primary too.
  */
 export function withOrigin(
   packet: Buffer,
   { address, region, hostName }: ClientOrigin,
-  { firstKey = null, onlyReads = false }: { readonly firstKey?: Buffer | null; readonly onlyReads?: boolean },
+  {
+    originalKey = null,
+    onlyReads = false,
+  }: { readonly originalKey?: Buffer | null; readonly onlyReads?: boolean },
 ): Buffer {
   return withParameters(packet, {
     [addressParameter]: address,
     [hostParameter]: hostName ?? null,
     ...(region !== null && { [regionParameter]: region }),
     ...(isReplication(readParameters(packet)) ? {} : { [movesParameter]: "on" }),
-    [firstKeyParameter]: firstKey && firstKey.toString("hex"),
+    [originalKeyParameter]: originalKey && originalKey.toString("hex"),
     ...(onlyReads && { [readsParameter]: "on", default_transaction_read_only: "on" }),
   });
 }
@@ -91,7 +94,7 @@ export interface SessionStart {
   readonly database: string;
   /** The client's edge accepts offers (OFFER-1). */
   readonly canMove: boolean;
-  readonly firstKey: string | null;
+  readonly originalKey: string | null;
   /** Whether commits are asynchronous: the startup options set `synchronous_commit` below `on`. */
   readonly isAsynchronous: boolean;
   /** A standby may serve the session. */
@@ -110,7 +113,7 @@ export function startOf(packet: Buffer): SessionStart {
     user,
     database: parameters?.get("database") ?? user,
     canMove,
-    firstKey: parameters?.get(firstKeyParameter) ?? null,
+    originalKey: parameters?.get(originalKeyParameter) ?? null,
     isAsynchronous: isAsynchronousLevel(synchronousCommitIn(parameters)),
     onlyReads: parameters?.get(readsParameter) === "on",
     isReplication: isReplication(parameters),

@@ -9,7 +9,7 @@ import { type CrashRole, crashWarning, type SessionLoss } from "../continuity/cr
 import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { Restore } from "../continuity/session-state.ts";
 import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
-import type { SessionHost } from "./session-host.ts";
+import type { SessionListener } from "./session-listener.ts";
 
 export interface LinkedSession {
   /** The client's address, for the log. */
@@ -46,7 +46,7 @@ const partialRequestTimeoutMs: SpanMs = 50;
 
 export class ContinuityLink {
   readonly #session: LinkedSession;
-  readonly #host: SessionHost<unknown>;
+  readonly #listener: SessionListener<unknown>;
   readonly #continuity: Continuity;
   #loss: Loss | null = null;
   #isClientPaused = false;
@@ -55,13 +55,13 @@ export class ContinuityLink {
   #hasLoggedClose = false;
   #partialRequestTimer: NodeJS.Timeout | undefined;
 
-  constructor(session: LinkedSession, host: SessionHost<unknown>) {
+  constructor(session: LinkedSession, listener: SessionListener<unknown>) {
     this.#session = session;
-    this.#host = host;
+    this.#listener = listener;
     this.#continuity = new Continuity({
-      budget: host.journals,
+      budget: listener.journals,
       sequenceUse: session.sequenceUse,
-      isProtected: () => host.hasContinuity && host.isSynchronous && session.canRepeatLogin(),
+      isProtected: () => listener.hasContinuity && listener.isSynchronous && session.canRepeatLogin(),
       now: monotonicNow,
     });
   }
@@ -80,7 +80,7 @@ export class ContinuityLink {
 
   /** Abandons a recovery if the current primary may lack an acknowledged write. Returns true if the recovery was abandoned. */
   endIfWritesAreLost(): boolean {
-    const history = this.#host.route?.history;
+    const history = this.#listener.route?.history;
     if (this.#loss === null || (history !== undefined && history.intactSince <= this.#loss.epoch))
       return false;
     this.giveUp("the next primary may lack acknowledged writes");
@@ -130,7 +130,7 @@ export class ContinuityLink {
   interrupt(epoch: Epoch, finalMessage: Buffer | null): Restore | null {
     const continuity = this.#continuity;
     const restore = continuity.interrupt();
-    const crashRole = this.#host.crashes.record(this.#lossAfter(finalMessage), monotonicNow());
+    const crashRole = this.#listener.crashes.record(this.#lossAfter(finalMessage), monotonicNow());
     if ("because" in restore) {
       this.#logClosed(restore.because);
       return null;
@@ -141,7 +141,7 @@ export class ContinuityLink {
       epoch,
       crashRole,
       finalMessage: isProven ? outcomeError : null,
-      timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#host.holdMaxMs),
+      timer: setTimeout(() => this.giveUp("its recovery took too long"), this.#listener.holdMaxMs),
     };
     return restore;
   }
@@ -155,8 +155,8 @@ export class ContinuityLink {
   /** A new session has replaced the old one. `parameters`: its ParameterStatus values. */
   resume(parameters: ReadonlyMap<string, string>): void {
     const failover = {
-      forks: this.#loss && this.#host.forksSince(this.#loss.epoch),
-      replayAfterLocks: this.#host.route?.replayAfterLocks === true,
+      forks: this.#loss && this.#listener.forksSince(this.#loss.epoch),
+      replayAfterLocks: this.#listener.route?.replayAfterLocks === true,
       crash: this.#loss?.crashRole() ?? "none",
     };
     this.#continuity.resume(failover, parameters);
@@ -184,7 +184,7 @@ export class ContinuityLink {
     if (end !== null) {
       clearTimeout(this.#loss?.timer);
       this.#loss = null;
-      this.#host.recovered(end.kind);
+      this.#listener.recovered(end.kind);
       if (end.kind === "committed")
         logEvent({ event: "commit-recovered", client: session.address, monotonicMs: monotonicNow() });
       if (end.cause) logEvent({ event: "transaction-rolled-back", client: session.address, ...end.cause });
@@ -220,6 +220,6 @@ export class ContinuityLink {
     if (this.#hasLoggedClose) return;
     this.#hasLoggedClose = true;
     logEvent({ event: "session-not-moved", client: this.#session.address, because });
-    this.#host.recovered("closed");
+    this.#listener.recovered("closed");
   }
 }

@@ -19,9 +19,9 @@ import { EarlyLogin } from "../handover/early-login.ts";
 import type { Login } from "../handover/login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import { closeGracefully, isResponse } from "../session-end.ts";
-import type { Attempt, GateTarget, LinkPhase, Search } from "./link-phase.ts";
+import type { Attempt, GateTarget, LinkPhase, RetryLoop } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
-import { isWriterOf, type SessionHost } from "./session-host.ts";
+import { isPrimaryOf, type SessionListener } from "./session-listener.ts";
 
 const connectTimeoutMs = 500;
 /** A new routing table ends the backoff. This limit is for a primary that returns without one. */
@@ -32,8 +32,8 @@ const earlyLoginTimeoutMs = 3000;
 /** The session that a link connects. */
 export interface GateLinkOwner {
   readonly isRecovering: boolean;
-  /** Called before each attempt. `abandon`: the owner has closed the link, or begun another search. */
-  beforeAttempt(search: Search): "dial" | "wait" | "abandon";
+  /** Called before each attempt. `abandon`: the owner has closed the link, or begun another retry loop. */
+  beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon";
   /** The gate has accepted the connection. */
   sendStartup(socket: Socket, move: SessionMove | null): void;
   /** A moved session is established. `settings`: as PostgreSQL has reported them. */
@@ -44,7 +44,7 @@ export interface GateLinkOwner {
   /** An established connection has ended. `isOrderly`: the gate has closed it without a reset. */
   gateLost(target: GateTarget, isOrderly: boolean): void;
   /** No gate has accepted the session in time, or it cannot be restored `because` of an error. */
-  searchFailed(search: Search, because?: string): void;
+  connectFailed(retryLoop: RetryLoop, because?: string): void;
   /** Closes the client's connection gracefully. */
   finish(): void;
   /** Resets the client's connection. */
@@ -53,7 +53,7 @@ export interface GateLinkOwner {
 
 export class GateLink {
   readonly #owner: GateLinkOwner;
-  readonly #host: SessionHost<unknown>;
+  readonly #listener: SessionListener<unknown>;
   #phase: LinkPhase = { kind: "new" };
   #isCancel = false;
   /** The replica that runs the statement to cancel. It is null for the primary, and undefined if the member is unknown. */
@@ -63,9 +63,9 @@ export class GateLink {
   /** LEFTGATE-1. The connection to the previous gate, or null if no earlier gate can still execute a request. */
   #previousGate: Socket | null = null;
 
-  constructor(owner: GateLinkOwner, host: SessionHost<unknown>) {
+  constructor(owner: GateLinkOwner, listener: SessionListener<unknown>) {
     this.#owner = owner;
-    this.#host = host;
+    this.#listener = listener;
   }
 
   get target(): GateTarget | null {
@@ -79,12 +79,13 @@ export class GateLink {
   /** Where the client's bytes go, or null if they are only buffered. */
   get output(): Socket | null {
     const phase = this.#phase;
-    const isOpen = phase.kind === "established" || (phase.kind === "starting" && phase.search.move === null);
+    const isOpen =
+      phase.kind === "established" || (phase.kind === "starting" && phase.retryLoop.move === null);
     return isOpen ? phase.target.socket : null;
   }
 
   get isMoving(): boolean {
-    return this.#search !== null && this.#search.move !== null;
+    return this.#retryLoop !== null && this.#retryLoop.move !== null;
   }
 
   get isClosed(): boolean {
@@ -96,15 +97,15 @@ export class GateLink {
     return this.#previousGate !== null;
   }
 
-  get #search(): Search | null {
-    return "search" in this.#phase ? this.#phase.search : null;
+  get #retryLoop(): RetryLoop | null {
+    return "retryLoop" in this.#phase ? this.#phase.retryLoop : null;
   }
 
-  /** Disconnects from the current gate, if any, and starts connection attempts. See `Search` for the arguments. */
+  /** Disconnects from the current gate, if any, and starts connection attempts. See `RetryLoop` for the arguments. */
   connect(move: SessionMove | null, avoided: Replica | null): void {
-    const search = this.#beginSearch(move, avoided);
+    const retryLoop = this.#beginRetryLoop(move, avoided);
     this.#dropEarlyLogin();
-    this.#attempt(search);
+    this.#attempt(retryLoop);
   }
 
   connectToCancel(replica: Replica | null | undefined): void {
@@ -116,19 +117,19 @@ export class GateLink {
   /** SESSIONMOVE-1. Leaves a gate that has offered a move, and uses the early login if there is one. */
   switchOver({ replica, socket }: GateTarget, move: SessionMove, hasRequestInTransit: boolean): void {
     if (hasRequestInTransit) this.#previousGate = socket;
-    const withinMs = hasRequestInTransit ? this.#host.holdMaxMs : undefined;
-    const search = this.#beginSearch(move, replica, (previous) => closeGracefully(previous, withinMs));
+    const withinMs = hasRequestInTransit ? this.#listener.holdMaxMs : undefined;
+    const retryLoop = this.#beginRetryLoop(move, replica, (previous) => closeGracefully(previous, withinMs));
     const early = this.#earlyLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
-    if (!early?.isBegun || !this.#host.route?.changing) {
+    if (!early?.isBegun || !this.#listener.route?.changing) {
       this.#dropEarlyLogin();
-      return this.#attempt(search);
+      return this.#attempt(retryLoop);
     }
     this.#earlyLogin = null;
-    const expected = { ...early.next, epoch: this.#host.route.epoch + 1 };
+    const expected = { ...early.next, epoch: this.#listener.route.epoch + 1 };
     const { gate, region, epoch } = expected;
     const target = { socket: early.upstream, gate, region, replica: null, expected, epoch };
-    this.#enter({ kind: "starting", search, target });
+    this.#enter({ kind: "starting", retryLoop, target });
     move.beginWithEarlyLogin(early);
   }
 
@@ -144,34 +145,34 @@ export class GateLink {
    * Called when the member that is expected to become primary has changed. An established session stays until a routing table names
    * another primary.
    */
-  writerExpected(): void {
-    const next = this.#host.expected;
+  primaryExpected(): void {
+    const next = this.#listener.expected;
     const current = this.target?.expected;
     const isSameTarget = next !== null && next.member === current?.member && next.epoch === current.epoch;
-    if (this.#search !== null && !isSameTarget) this.#restart(this.#search);
+    if (this.#retryLoop !== null && !isSameTarget) this.#restart(this.#retryLoop);
   }
 
   /** A routing table names another primary or epoch. Returns the established connection to the old one, if any. */
-  writerChanged(route: StoreRoute | null): GateTarget | null {
+  primaryChanged(route: StoreRoute | null): GateTarget | null {
     const phase = this.#phase;
     const { target } = this;
     // A replica's gate closes its sessions itself before a promotion.
     if (target !== null && target.replica !== null) return null;
     this.#previousGate = null;
-    if (target?.expected && route !== null && isWriterOf(target.expected, route)) {
+    if (target?.expected && route !== null && isPrimaryOf(target.expected, route)) {
       target.expected = null;
       if (phase.kind === "restored") phase.resume();
-      else if (phase.kind === "starting" && phase.search.move?.isEarly)
+      else if (phase.kind === "starting" && phase.retryLoop.move?.isEarly)
         this.#enter({ ...phase, timer: setTimeout(() => this.#lost(target.socket), earlyLoginTimeoutMs) });
       return null;
     }
-    if ("search" in phase) this.#restart(phase.search);
+    if ("retryLoop" in phase) this.#restart(phase.retryLoop);
     return phase.kind === "established" ? phase.target : null;
   }
 
   switchoverCancelled(): void {
     this.#dropEarlyLogin();
-    if (this.#search !== null && this.target?.expected !== null) this.#restart(this.#search);
+    if (this.#retryLoop !== null && this.target?.expected !== null) this.#restart(this.#retryLoop);
   }
 
   close(): void {
@@ -187,7 +188,7 @@ export class GateLink {
       this.#owner.fromGate(phase.target, chunk);
     else if (phase.kind === "starting" && socket === phase.target.socket) {
       clearTimeout(phase.timer);
-      const { move } = phase.search;
+      const { move } = phase.retryLoop;
       if (move !== null) return this.#restore(phase, move, chunk);
       this.#enter({ kind: "established", target: phase.target });
       this.#owner.writable();
@@ -202,64 +203,73 @@ export class GateLink {
     const last = this.#phase;
     this.#phase = next;
     if ("timer" in last) clearTimeout(last.timer);
-    if ("search" in last && last.search !== this.#search) clearTimeout(last.search.timer);
+    if ("retryLoop" in last && last.retryLoop !== this.#retryLoop) clearTimeout(last.retryLoop.timer);
     if ("target" in last && last.target !== this.target) close(last.target.socket);
   }
 
-  #beginSearch(move: SessionMove | null, avoided: Replica | null, close?: (socket: Socket) => void): Search {
-    const timer = setTimeout(() => this.#owner.searchFailed(search), this.#host.holdMaxMs);
-    const search: Search = { move, avoided, timer, retries: 0 };
-    this.#enter({ kind: "backoff", search }, close);
-    return search;
+  #beginRetryLoop(
+    move: SessionMove | null,
+    avoided: Replica | null,
+    close?: (socket: Socket) => void,
+  ): RetryLoop {
+    const timer = setTimeout(() => this.#owner.connectFailed(retryLoop), this.#listener.holdMaxMs);
+    const retryLoop: RetryLoop = { move, avoided, timer, retries: 0 };
+    this.#enter({ kind: "backoff", retryLoop }, close);
+    return retryLoop;
   }
 
-  #restart(search: Search): void {
+  #restart(retryLoop: RetryLoop): void {
     if (this.#isCancel && this.#phase.kind === "starting") return this.#owner.finish();
-    search.retries = 0;
-    this.#attempt(search);
+    retryLoop.retries = 0;
+    this.#attempt(retryLoop);
   }
 
-  #attempt(search: Search): void {
-    const { config, expected, route } = this.#host;
-    const action = this.#owner.beforeAttempt(search);
+  #attempt(retryLoop: RetryLoop): void {
+    const { config, expected, route } = this.#listener;
+    const action = this.#owner.beforeAttempt(retryLoop);
     if (action === "abandon") return;
-    if (action === "wait") return this.#backOff(search);
-    const replica = this.#chooseReplica(search);
+    if (action === "wait") return this.#backOff(retryLoop);
+    const replica = this.#chooseReplica(retryLoop);
     const gate = replica?.gate ?? expected?.gate ?? route?.writer?.gate;
-    if (!gate) return this.#backOff(search);
+    if (!gate) return this.#backOff(retryLoop);
     // An expected primary is always in the edge's own region.
     const primaryRegion = expected ? config.region : (route?.writer?.region ?? config.region);
     const region = replica?.region ?? primaryRegion;
     const socket = this.#dial(gate, region, () => {
       if (target !== this.target) return;
-      this.#enter({ kind: "starting", search, target });
-      this.#owner.sendStartup(socket, search.move);
+      this.#enter({ kind: "starting", retryLoop, target });
+      this.#owner.sendStartup(socket, retryLoop.move);
     });
     const epoch = (expected ?? route)?.epoch ?? 0;
     const target: GateTarget = { socket, gate, region, replica, expected, epoch };
     // A TLS handshake takes another round trip, and some CPU time.
     const withinMs =
       (socket instanceof TLSSocket ? 2 : 1) * connectTimeoutMs + config.gates.extraConnectMs(gate);
-    this.#enter({ kind: "dialing", search, target, timer: setTimeout(() => this.#lost(socket), withinMs) });
+    this.#enter({
+      kind: "dialing",
+      retryLoop,
+      target,
+      timer: setTimeout(() => this.#lost(socket), withinMs),
+    });
   }
 
-  #chooseReplica({ avoided }: Search): Replica | null {
-    const { replicaRouter } = this.#host;
+  #chooseReplica({ avoided }: RetryLoop): Replica | null {
+    const { replicaRouter } = this.#listener;
     if (replicaRouter === null) return null;
     return this.#cancelReplica === undefined
       ? replicaRouter.choose(avoided, monotonicNow())
       : this.#cancelReplica;
   }
 
-  #backOff(search: Search): void {
+  #backOff(retryLoop: RetryLoop): void {
     // During a switchover no gate accepts sessions, and the next routing table ends the backoff.
-    const delayMs = this.#host.route?.changing ? backoffMaxMs : 5 * 2 ** search.retries++;
-    const timer = setTimeout(() => this.#attempt(search), Math.min(backoffMaxMs, delayMs));
-    this.#enter({ kind: "backoff", search, timer });
+    const delayMs = this.#listener.route?.changing ? backoffMaxMs : 5 * 2 ** retryLoop.retries++;
+    const timer = setTimeout(() => this.#attempt(retryLoop), Math.min(backoffMaxMs, delayMs));
+    this.#enter({ kind: "backoff", retryLoop, timer });
   }
 
   #dial(gate: Address, region: RegionName, onConnected: () => void): Socket {
-    const socket = this.#host.config.gates.connect(
+    const socket = this.#listener.config.gates.connect(
       gate,
       region,
       (bytes) => this.receive(socket, bytes),
@@ -286,7 +296,7 @@ export class GateLink {
     if (early !== null) reset(early.upstream);
   }
 
-  #restore({ search, target }: Attempt, move: SessionMove, chunk: Buffer): void {
+  #restore({ retryLoop, target }: Attempt, move: SessionMove, chunk: Buffer): void {
     const { socket } = target;
     const step = move.receive(socket, chunk);
     switch (step.kind) {
@@ -295,7 +305,7 @@ export class GateLink {
       case "failed":
         // EARLY-2: a primary may accept what it refused as a standby.
         if (step.isRetryable || move.isEarly) return this.#lost(socket);
-        return this.#owner.searchFailed(search, step.because);
+        return this.#owner.connectFailed(retryLoop, step.because);
       case "ready": {
         const resume = () => {
           this.#enter({ kind: "established", target });
@@ -306,7 +316,7 @@ export class GateLink {
         const awaitsTable = this.#owner.isRecovering && target.expected !== null;
         if (this.#previousGate === null && !awaitsTable) return resume();
         socket.pause();
-        return this.#enter({ kind: "restored", search, target, resume });
+        return this.#enter({ kind: "restored", retryLoop, target, resume });
       }
       default:
         return step satisfies never;
@@ -320,9 +330,9 @@ export class GateLink {
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isOrderly);
     const { replica } = phase.target;
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
-    if (replica === null) return this.#backOff(phase.search);
+    if (replica === null) return this.#backOff(phase.retryLoop);
     // Another replica, or the primary, can be tried at once.
-    this.#host.replicaRouter?.refused(replica, monotonicNow());
-    this.#attempt(phase.search);
+    this.#listener.replicaRouter?.refused(replica, monotonicNow());
+    this.#attempt(phase.retryLoop);
   }
 }

@@ -4,7 +4,7 @@ import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { SessionMove } from "../handover/session-move.ts";
 import type { Replica } from "./read-routing.ts";
-import type { ExpectedWriter } from "./session-host.ts";
+import type { ExpectedPrimary } from "./session-listener.ts";
 
 /** One connection to a gate. */
 export interface GateTarget {
@@ -14,13 +14,13 @@ export interface GateTarget {
   /** The replica behind the gate, or null if the gate is the primary's. */
   readonly replica: Replica | null;
   /** The next primary, while no routing table names it yet, or null if the table names this gate. */
-  expected: ExpectedWriter | null;
+  expected: ExpectedPrimary | null;
   /** The epoch of that primary. */
   epoch: Epoch;
 }
 
 /** A series of attempts to find a gate that accepts the session. */
-export interface Search {
+export interface RetryLoop {
   /** The session to restore, or null if the client is still logging in. */
   readonly move: SessionMove | null;
   /** The replica that the session has left, and does not return to. */
@@ -31,15 +31,15 @@ export interface Search {
 }
 
 export interface Attempt {
-  readonly search: Search;
+  readonly retryLoop: RetryLoop;
   readonly target: GateTarget;
 }
 
-/** During a `search`, the client's bytes are buffered, so any attempt can be abandoned. */
+/** During a `retryLoop`, the client's bytes are buffered, so any attempt can be abandoned. */
 export type LinkPhase =
   /** The client has not sent its startup packet. */
   | { readonly kind: "new" }
-  | { readonly kind: "backoff"; readonly search: Search; readonly timer?: NodeJS.Timeout }
+  | { readonly kind: "backoff"; readonly retryLoop: RetryLoop; readonly timer?: NodeJS.Timeout }
   | (Attempt & { readonly kind: "dialing"; readonly timer: NodeJS.Timeout })
   /** The gate has the startup packet. PostgreSQL has not responded, or the session's state is being restored. */
   | (Attempt & { readonly kind: "starting"; readonly timer?: NodeJS.Timeout })

@@ -17,7 +17,7 @@ import type { ContinuityLink } from "./continuity-link.ts";
 import type { GateLink } from "./gate-link.ts";
 import type { GateTarget } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
-import type { SessionHost } from "./session-host.ts";
+import type { SessionListener } from "./session-listener.ts";
 import type { SessionMemory } from "./session-memory.ts";
 
 export interface MovableSession {
@@ -30,14 +30,19 @@ export interface MovableSession {
 
 export class SessionMover {
   readonly #session: MovableSession;
-  readonly #host: SessionHost<unknown>;
+  readonly #listener: SessionListener<unknown>;
   readonly #link: GateLink;
   readonly #memory: SessionMemory;
-  readonly #storedKeyOf = (role: string): Buffer | null => this.#host.storedKeyOf(role);
+  readonly #storedKeyOf = (role: string): Buffer | null => this.#listener.storedKeyOf(role);
 
-  constructor(session: MovableSession, host: SessionHost<unknown>, link: GateLink, memory: SessionMemory) {
+  constructor(
+    session: MovableSession,
+    listener: SessionListener<unknown>,
+    link: GateLink,
+    memory: SessionMemory,
+  ) {
     this.#session = session;
-    this.#host = host;
+    this.#listener = listener;
     this.#link = link;
     this.#memory = memory;
   }
@@ -50,7 +55,7 @@ export class SessionMover {
     if (move !== null) {
       // The request of a read-only client may run twice.
       const hasRequestInTransit =
-        this.#host.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
+        this.#listener.replicaRouter === null && this.#memory.resendBuffer.bufferedBytes > 0;
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }
@@ -61,9 +66,9 @@ export class SessionMover {
   /** EARLY-1. A read-only client gets no early login, because it may continue at a replica. */
   #logInEarly(next: NextPrimary): void {
     const credentials = this.#memory.loginCredentials(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null || this.#host.replicaRouter !== null) return;
+    if (credentials === null || this.#listener.replicaRouter !== null) return;
     const startup = withOrigin(this.#session.startup, this.#session.origin, {
-      firstKey: credentials.login.key,
+      originalKey: credentials.login.key,
     });
     this.#link.logInEarly(next, new Login(credentials.clientKey), startup);
   }
@@ -77,9 +82,9 @@ export class SessionMover {
       this.#link.connect(null, replica);
       return true;
     }
-    if (replica === null && !this.#host.isSynchronous) return false;
+    if (replica === null && !this.#listener.isSynchronous) return false;
     const { continuity } = this.#session;
-    return continuity !== null && this.#host.hasContinuity && continuity.isTracking
+    return continuity !== null && this.#listener.hasContinuity && continuity.isTracking
       ? this.#recover(continuity, epoch, finalMessage)
       : this.moveIdle(replica);
   }

@@ -9,7 +9,7 @@ import type { MoveTerms } from "../../../core/model/session.ts";
 import type { Address, SqlListenerAddress } from "../../../core/model/topology.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import type { Replica } from "./read-routing.ts";
-import type { CancelTarget, ExpectedWriter } from "./session-host.ts";
+import type { CancelTarget, ExpectedPrimary } from "./session-listener.ts";
 import { TcpProxy, type TcpProxyConfig } from "./tcp-proxy.ts";
 
 export interface SqlAddresses {
@@ -92,9 +92,10 @@ export class SqlListeners {
     for (const listener of this.#all) listener.follow(table);
   }
 
-  expectWriter(store: StoreName, expected: ExpectedWriter | null): void {
+  expectPrimary(store: StoreName, expected: ExpectedPrimary | null): void {
     for (const listener of this.#all)
-      if (listener.config.store === store && listener.replicaRouter === null) listener.expectWriter(expected);
+      if (listener.config.store === store && listener.replicaRouter === null)
+        listener.expectPrimary(expected);
   }
 
   setRoleKeys(store: StoreName, roleKeys: MoveTerms): void {

@@ -23,7 +23,12 @@ import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooManyConnections } from "../session-end.ts";
 import { type Replica, ReplicaRouter } from "./read-routing.ts";
-import { type CancelSession, type ExpectedWriter, isWriterOf, type SessionHost } from "./session-host.ts";
+import {
+  type CancelSession,
+  type ExpectedPrimary,
+  isPrimaryOf,
+  type SessionListener,
+} from "./session-listener.ts";
 import { TcpSession } from "./tcp-session.ts";
 
 export const tcpSessionsMax = 10_000;
@@ -58,7 +63,7 @@ export interface TcpProxyConfig {
   readonly or?: readonly StoreName[];
 }
 
-export class TcpProxy implements SessionHost<TcpSession> {
+export class TcpProxy implements SessionListener<TcpSession> {
   readonly config: TcpProxyConfig;
   readonly #onLost: () => void;
   readonly #server: Server;
@@ -82,7 +87,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   /** A session has moved successfully since the dialer's last change. */
   #hasMoved = false;
   #route: StoreRoute | null = null;
-  #expected: ExpectedWriter | null = null;
+  #expected: ExpectedPrimary | null = null;
 
   /** `onLost`: called when the primary closes a session unexpectedly. */
   constructor(config: TcpProxyConfig, metrics: Metrics, onLost: () => void) {
@@ -135,7 +140,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
     this.replicaRouter?.follow(table, next?.writer?.member);
-    if (before && next && isSameWriter(before, next)) {
+    if (before && next && isSamePrimary(before, next)) {
       if (before.changing && !next.changing)
         for (const session of this.#sessions) session.switchoverCancelled();
       return;
@@ -144,22 +149,23 @@ export class TcpProxy implements SessionHost<TcpSession> {
     // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
     // stay.
     const isInPlace =
-      before?.changing === true && next !== null && isSameWriter({ ...before, epoch: next.epoch }, next);
-    for (const session of this.#sessions) session.writerChanged(next, isInPlace);
+      before?.changing === true && next !== null && isSamePrimary({ ...before, epoch: next.epoch }, next);
+    for (const session of this.#sessions) session.primaryChanged(next, isInPlace);
     this.#heartbeat.start();
   }
 
-  expectWriter(expected: ExpectedWriter | null): void {
-    if (expected === this.#expected || (expected && this.#route && isWriterOf(expected, this.#route))) return;
+  expectPrimary(expected: ExpectedPrimary | null): void {
+    if (expected === this.#expected || (expected && this.#route && isPrimaryOf(expected, this.#route)))
+      return;
     this.#expected = expected;
-    for (const session of this.#sessions) session.writerExpected();
+    for (const session of this.#sessions) session.primaryExpected();
   }
 
   get holdMaxMs(): number {
     return this.config.holdMaxMs + (this.#route?.holdMs ?? 0);
   }
 
-  get expected(): ExpectedWriter | null {
+  get expected(): ExpectedPrimary | null {
     return this.#expected;
   }
 
@@ -244,11 +250,11 @@ export class TcpProxy implements SessionHost<TcpSession> {
     this.#metrics.count("holdfast_edge_tcp_sessions_recovered_total", { store: this.config.store, outcome });
   }
 
-  lost(): void {
+  primaryClosedSession(): void {
     if (this.#route?.writer && !this.#route.changing) this.#onLost();
   }
 
-  leave(session: TcpSession): void {
+  removeSession(session: TcpSession): void {
     this.#sessions.delete(session);
   }
 
@@ -273,7 +279,7 @@ export class TcpProxy implements SessionHost<TcpSession> {
   }
 }
 
-function isSameWriter(a: StoreRoute, b: StoreRoute): boolean {
+function isSamePrimary(a: StoreRoute, b: StoreRoute): boolean {
   return (
     a.epoch === b.epoch &&
     a.writer?.member === b.writer?.member &&

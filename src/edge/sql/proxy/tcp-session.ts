@@ -24,8 +24,8 @@ import {
 } from "../session-end.ts";
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
-import type { GateTarget, Search } from "./link-phase.ts";
-import type { CancelTarget, SessionHost } from "./session-host.ts";
+import type { GateTarget, RetryLoop } from "./link-phase.ts";
+import type { CancelTarget, SessionListener } from "./session-listener.ts";
 import { SessionMemory } from "./session-memory.ts";
 import { type MovableSession, SessionMover } from "./session-mover.ts";
 import { SqlClient, type SqlClientOwner } from "./sql-client.ts";
@@ -37,7 +37,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   readonly #client: SqlClient;
   readonly #link: GateLink;
   readonly #mover: SessionMover;
-  readonly #host: SessionHost<TcpSession>;
+  readonly #listener: SessionListener<TcpSession>;
   /** The client's origin, which is added to the startup packet for the gate. */
   readonly origin: ClientOrigin;
   /** The error that the client gets instead of a session, or null if the client is accepted. */
@@ -51,14 +51,14 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
   continuity: ContinuityLink | null = null;
 
-  constructor(accepted: Socket, host: SessionHost<TcpSession>, refusal: Buffer | null) {
-    this.#host = host;
+  constructor(accepted: Socket, listener: SessionListener<TcpSession>, refusal: Buffer | null) {
+    this.#listener = listener;
     this.#refusal = refusal;
-    const { region, hostName } = host.config;
+    const { region, hostName } = listener.config;
     this.origin = { address: addressOf(accepted), region, hostName };
-    this.#link = new GateLink(this, host);
-    this.#mover = new SessionMover(this, host, this.#link, this.#memory);
-    this.#client = new SqlClient(accepted, this, host.config.tls);
+    this.#link = new GateLink(this, listener);
+    this.#mover = new SessionMover(this, listener, this.#link, this.#memory);
+    this.#client = new SqlClient(accepted, this, listener.config.tls);
   }
 
   get isRecovering(): boolean {
@@ -94,13 +94,13 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       this.#toClient(this.#memory.fromServer(cancelled));
   }
 
-  writerExpected(): void {
-    this.#link.writerExpected();
+  primaryExpected(): void {
+    this.#link.primaryExpected();
   }
 
   /** `isInPlace`: the same member is primary again after a planned change, such as a restore. */
-  writerChanged(route: StoreRoute | null, isInPlace = false): void {
-    const outdated = this.#link.writerChanged(route);
+  primaryChanged(route: StoreRoute | null, isInPlace = false): void {
+    const outdated = this.#link.primaryChanged(route);
     if (outdated === null) return;
     if (isInPlace) outdated.epoch = route?.epoch ?? outdated.epoch;
     else if (!this.#mover.failOver(outdated)) this.destroy();
@@ -113,7 +113,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** GATETLS-3. Moves a session that is in plain text or on an outdated path. Returns `busy` if it cannot move now. */
   reconnectIfOutdated(): "moved" | "busy" | "done" {
     const { target, established } = this.#link;
-    if (target === null || !this.#host.config.gates.isOutdated(target.socket, target.gate, target.region))
+    if (target === null || !this.#listener.config.gates.isOutdated(target.socket, target.gate, target.region))
       return "done";
     return established !== null && this.#mover.moveIdle(null) ? "moved" : "busy";
   }
@@ -135,7 +135,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   async #forwardCancel(): Promise<void> {
-    const target = await this.#host.config.cancel(this.startup);
+    const target = await this.#listener.config.cancel(this.startup);
     if (this.#link.isClosed || target?.kind === "waiting") this.finish();
     else this.#link.connectToCancel(target?.copy);
   }
@@ -176,23 +176,26 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   // --- Events of the link to the gate ---
 
-  beforeAttempt(search: Search): "dial" | "wait" | "abandon" {
+  beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon" {
     if (this.continuity?.endIfWritesAreLost()) return "abandon";
     const { loginStage } = this.#memory;
     if (loginStage === "challenged") return "wait";
     if (loginStage !== "proven") return "dial";
     // LOGIN-2.
     const { user } = startOf(this.startup);
-    const move = this.#memory.moveFromProof(this.#host.storedKeyOf(user), this.#host.serverKeyOf(user));
-    if (move === null) this.searchFailed(search);
-    else this.#link.connect(move, search.avoided);
+    const move = this.#memory.moveFromProof(
+      this.#listener.storedKeyOf(user),
+      this.#listener.serverKeyOf(user),
+    );
+    if (move === null) this.connectFailed(retryLoop);
+    else this.#link.connect(move, retryLoop.avoided);
     return "abandon";
   }
 
   sendStartup(socket: Socket, move: SessionMove | null): void {
-    const onlyReads = this.#host.replicaRouter !== null;
+    const onlyReads = this.#listener.replicaRouter !== null;
     if (move !== null) {
-      move.begin(socket, withOrigin(this.startup, this.origin, { firstKey: move.login.key, onlyReads }));
+      move.begin(socket, withOrigin(this.startup, this.origin, { originalKey: move.login.key, onlyReads }));
       return;
     }
     socket.write(this.#isCancel ? this.startup : withOrigin(this.startup, this.origin, { onlyReads }));
@@ -207,7 +210,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     this.#sendBuffered(socket, move.sentBytes);
     socket.resume();
     this.#client.resume();
-    this.#host.moved("moved", monotonicNow() - move.since);
+    this.#listener.moved("moved", monotonicNow() - move.since);
     this.continuity?.resume(settings);
   }
 
@@ -257,9 +260,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     else this.destroy();
   }
 
-  searchFailed({ move }: Search, because?: string): void {
+  connectFailed({ move }: RetryLoop, because?: string): void {
     if (because !== undefined) this.#mover.logNotMoved(because);
-    if (move !== null) this.#host.moved("failed", monotonicNow() - move.since);
+    if (move !== null) this.#listener.moved("failed", monotonicNow() - move.since);
     if (this.#link.hasRequestInDoubt) this.destroy();
     else if (this.continuity?.isRecovering) this.continuity.giveUp("no primary has taken it");
     else if (this.#isCancel) this.finish();
@@ -270,13 +273,13 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Call only while the session's state is known: the session is new, or its gate has just reported the state. */
   #startTracking(): void {
-    if (this.continuity !== null || !this.#host.hasContinuity || !this.#memory.isIdle) return;
+    if (this.continuity !== null || !this.#listener.hasContinuity || !this.#memory.isIdle) return;
     const { user, database, isReplication } = startOf(this.startup);
     if (isReplication) return;
     const session: LinkedSession = {
       address: this.origin.address,
-      sequenceUse: this.#host.sequenceUseOf(user, database),
-      canRepeatLogin: () => this.#memory.canRepeatLogin(this.#host.storedKeyOf(user) !== null),
+      sequenceUse: this.#listener.sequenceUseOf(user, database),
+      canRepeatLogin: () => this.#memory.canRepeatLogin(this.#listener.storedKeyOf(user) !== null),
       toServer: (bytes, text) => this.#toServer(bytes, text),
       toClient: (piece) => void (this.#client.write(piece) || this.#link.established?.socket.pause()),
       pauseClient: () => this.#client.pause(),
@@ -284,7 +287,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       endServer: () => void this.#link.established?.socket.end(),
       close: (error) => this.#closeWith(error),
     };
-    this.continuity = new ContinuityLink(session, this.#host);
+    this.continuity = new ContinuityLink(session, this.#listener);
   }
 
   /** Reassembles an offer of the gate, which may span several chunks (OFFER-1). */
@@ -301,7 +304,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   #reportLoss({ replica }: GateTarget): void {
-    if (replica === null) this.#host.lost();
+    if (replica === null) this.#listener.primaryClosedSession();
   }
 
   // --- Closing ---
@@ -328,6 +331,6 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   #release(): void {
     this.#link.close();
     this.continuity?.end();
-    this.#host.leave(this);
+    this.#listener.removeSession(this);
   }
 }

@@ -62,7 +62,7 @@ test("slot polling returns to its normal rate when the primary's last logical sl
   let [now, looks] = [0, 0];
   const logical = slot("cdc", { isLogical: true, failover: true });
   const server = {
-    watch: async () => {
+    monitoringQuery: async () => {
       const slots = looks++ === 0 ? [logical] : null;
       return [{ version: 180_000, standby: false, follows: false, isLogical: true, slots }];
     },

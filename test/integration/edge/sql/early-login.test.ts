@@ -110,7 +110,7 @@ test("a session that is connecting to the next primary keeps that connection whe
   await until(() => one.sessions()[0]?.backendPid === null, "it waits for another session");
 
   two.order({ epoch: 2, mode: "login", ...forEver });
-  proxy.expectWriter({ member: "two", epoch: 2, gate: next });
+  proxy.expectPrimary({ member: "two", epoch: 2, gate: next });
   proxy.follow(ledBy("two", 2, next));
   two.order({ epoch: 2, mode: "open", ...forEver });
   // Longer than an edge waits for a connection.

@@ -84,7 +84,7 @@ export class AsyncCommitWatch {
    */
   async check(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     if (this.#server.context.conf.store.replication !== "synchronous") return [];
-    const settings = await this.#server.watch<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
+    const settings = await this.#server.monitoringQuery<AsyncCommitRow>(asyncCommitsQuery, timeoutMs);
     const isSame = (a: AsyncCommitRow) => (b: AsyncCommitRow) =>
       a.role === b.role && a.database === b.database && a.subscription === b.subscription;
     const removed = this.#previousSettings.filter(
@@ -93,7 +93,7 @@ export class AsyncCommitWatch {
     this.#previousSettings = settings;
     this.#resetSettings = this.#resetSettings.filter((row) => !settings.some(isSame(row)));
     if (removed.length + this.#resetSettings.length > 0) {
-      const sessions = await this.#server.watch<OldestSession>(sessionsQuery, timeoutMs);
+      const sessions = await this.#server.monitoringQuery<OldestSession>(sessionsQuery, timeoutMs);
       const now = sessions[0]?.now ?? 0;
       this.#resetSettings = [...this.#resetSettings, ...removed.map((row) => ({ ...row, at: now }))].filter(
         (row) =>
@@ -123,7 +123,10 @@ export class AsyncCommitWatch {
   /** Reports only duplicates seen in two consecutive checks: a standby that reconnects is listed twice until `wal_sender_timeout`. */
   async #findDuplicateStandbys(timeoutMs: number): Promise<readonly AsyncCommits[]> {
     const previous = this.#duplicates;
-    this.#duplicates = await this.#server.watch<DuplicateStandby>(duplicateStandbysQuery, timeoutMs);
+    this.#duplicates = await this.#server.monitoringQuery<DuplicateStandby>(
+      duplicateStandbysQuery,
+      timeoutMs,
+    );
     return this.#duplicates
       .filter(({ places: addresses }) =>
         previous.some((duplicate) => duplicate.places.join() === addresses.join()),

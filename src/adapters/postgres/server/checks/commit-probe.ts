@@ -54,7 +54,7 @@ export class CommitProbe {
 
   async #commit(isSyncOverdue: boolean): Promise<void> {
     // WAL of an open transaction may stay unflushed for long without any fault.
-    if (!isSyncOverdue && (await this.#server.watch(walWaitersQuery, everyMs)).length === 0) return;
+    if (!isSyncOverdue && (await this.#server.monitoringQuery(walWaitersQuery, everyMs)).length === 0) return;
     if (this.#server.isStopping) return;
     const session = this.#server.openSession("holdfast-commit-probe");
     this.#session = session;

@@ -27,6 +27,6 @@ export class ConnectionsWatch {
   async refresh(timeoutMs: number): Promise<void> {
     if (performance.now() < this.#nextAt) return;
     this.#nextAt = performance.now() + everyMs;
-    [this.count] = await this.#server.watch<ConnectionCount>(countQuery, timeoutMs);
+    [this.count] = await this.#server.monitoringQuery<ConnectionCount>(countQuery, timeoutMs);
   }
 }

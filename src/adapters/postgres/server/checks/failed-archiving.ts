@@ -15,7 +15,7 @@ const archiverQuery: Prepared = {
 
 /** A one-sentence warning; empty if the last file was archived, or archiving is off. */
 export async function archivingWarning(server: Server, timeoutMs: number): Promise<string> {
-  const [last] = await server.watch<{ file: string; at: string }>(archiverQuery, timeoutMs);
+  const [last] = await server.monitoringQuery<{ file: string; at: string }>(archiverQuery, timeoutMs);
   if (last === undefined) return "";
   const hint = existsSync(activeSandboxFile()) ? ` (for "Permission denied", see ${sandboxGuide})` : "";
   return `archive_command or archive_library has failed for the WAL file ${last.file} (${last.at} UTC): PostgreSQL keeps all WAL until it succeeds, which can fill the disk; the reason is in ${server.logFile}${hint}`;

@@ -14,7 +14,7 @@ export async function missingExtensions(server: Server, timeoutMs: number): Prom
   const { member, store } = server.context.conf;
   const declared = extensionsOf(store);
   if (declared.length === 0) return "";
-  const installed = await server.watch<{ name: string }>(installedQuery, timeoutMs);
+  const installed = await server.monitoringQuery<{ name: string }>(installedQuery, timeoutMs);
   return describeMissing(
     member,
     declared.filter((extension) => !installed.some(({ name }) => name === extension)),

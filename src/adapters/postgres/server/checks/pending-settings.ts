@@ -39,7 +39,7 @@ export async function readEffectiveSettings(
   role: "standby" | "primary",
   timeoutMs: number,
 ): Promise<EffectiveSettings> {
-  const rows = await server.watch<Row>(pendingQuery, timeoutMs);
+  const rows = await server.monitoringQuery<Row>(pendingQuery, timeoutMs);
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
   return {
     pending: [...pending, ...loweredByRestart(server, role, rows)],

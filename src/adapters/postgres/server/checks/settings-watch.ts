@@ -115,34 +115,34 @@ const hbaErrorsQuery: Prepared = {
 export async function hbaWarning(server: Server, timeoutMs: number): Promise<string> {
   const { member, store } = server.context.conf;
   if (!store.hba?.length) return "";
-  const rows = await server.watch<{ line: number; error: string }>(hbaErrorsQuery, timeoutMs);
+  const rows = await server.monitoringQuery<{ line: number; error: string }>(hbaErrorsQuery, timeoutMs);
   if (rows.length === 0) return "";
   const errors = rows.map(({ line, error }) => `line ${line}: ${error}`).join("; ");
   return `${member.name} keeps its old pg_hba.conf, because it cannot read the rules in DataStore/${store.name} spec.hba (${errors})`;
 }
 
 /**
- * Finds databases whose indexes were built with another version of the collation library (`made`) than this host has (`here`).
+ * Finds databases whose indexes were built with another version of the collation library (`recorded`) than this host has (`actual`).
  * Built-in collations have no version, or one that is the same in all builds.
  */
 const collationVersionsQuery: Prepared = {
   name: "collations",
   text: `
-  select datname as name, datcollversion as made, pg_database_collation_actual_version(oid) as here
+  select datname as name, datcollversion as recorded, pg_database_collation_actual_version(oid) as actual
   from pg_database where datallowconn and datcollversion <> pg_database_collation_actual_version(oid)
   order by datname limit 5`,
 };
 
 /** Returns a one-sentence warning, or an empty string if PostgreSQL knows of no collation version mismatch. */
 export async function collationWarning(server: Server, timeoutMs: number): Promise<string> {
-  const rows = await server.watch<{ name: string; made: string; here: string }>(
+  const rows = await server.monitoringQuery<{ name: string; recorded: string; actual: string }>(
     collationVersionsQuery,
     timeoutMs,
   );
   const [first] = rows;
   if (first === undefined) return "";
   const { member } = server.context.conf;
-  return `${member.name} has version ${first.here} of the collation library, and the indexes of ${rows.map(({ name }) => name).join(", ")} were made with ${first.made}: as primary it could miss rows; install the same version on all hosts, or REINDEX after a failover`;
+  return `${member.name} has version ${first.actual} of the collation library, and the indexes of ${rows.map(({ name }) => name).join(", ")} were made with ${first.recorded}: as primary it could miss rows; install the same version on all hosts, or REINDEX after a failover`;
 }
 
 /**
@@ -158,7 +158,7 @@ const expiredPasswordsQuery: Prepared = {
 
 /** Returns a one-sentence warning about expired passwords, or an empty string if no warning is due. */
 export async function expiredPasswords(server: Server, timeoutMs: number): Promise<string> {
-  const rows = await server.watch<{ role: string; at: string }>(expiredPasswordsQuery, timeoutMs);
+  const rows = await server.monitoringQuery<{ role: string; at: string }>(expiredPasswordsQuery, timeoutMs);
   const [first] = rows;
   if (first === undefined) return "";
   const roles = rows.map(({ role, at }) => `${role} (${at} UTC)`).join(", ");
@@ -193,7 +193,7 @@ export interface ChangedSettings {
  * reads last, so it would override every value that Holdfast writes.
  */
 export async function changedSettings(server: Server, timeoutMs: number): Promise<ChangedSettings> {
-  const rows = await server.watch<FileRow>(fileSettingsQuery, timeoutMs);
+  const rows = await server.monitoringQuery<FileRow>(fileSettingsQuery, timeoutMs);
   const changed = rows.filter(({ name, value, altered }) =>
     altered ? managedSettingReason(name, value ?? "") !== "" : (enforcedSettings[name] ?? value) !== value,
   );

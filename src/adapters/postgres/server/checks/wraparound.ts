@@ -21,7 +21,10 @@ const xidAgeQuery: Prepared = {
 
 /** Returns a one-sentence warning about wraparound, or an empty string if no warning is due. */
 export async function wraparoundWarning(server: Server, timeoutMs: number): Promise<string> {
-  const [oldest] = await server.watch<{ name: string; taken: number; open: boolean }>(xidAgeQuery, timeoutMs);
+  const [oldest] = await server.monitoringQuery<{ name: string; taken: number; open: boolean }>(
+    xidAgeQuery,
+    timeoutMs,
+  );
   if (oldest === undefined || oldest.taken < warnAt) return "";
   const fix = oldest.open ? `; then ${psqlInstruction(server, "vacuum (freeze)", oldest.name)}` : "";
   return `database ${oldest.name} has used ${(oldest.taken / 1e9).toFixed(1)} of 2.1 billion transaction IDs, and at the limit PostgreSQL refuses writes: something keeps VACUUM from freeing them, so look for old entries in pg_stat_activity, pg_prepared_xacts and pg_replication_slots, and remove those that are not needed${fix}`;

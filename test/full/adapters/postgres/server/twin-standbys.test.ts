@@ -37,7 +37,7 @@ test("two WAL receivers with the same standby name are reported if both stay con
   };
   const watch = new AsyncCommitWatch({
     context: { conf: { store: { replication: "synchronous" } } },
-    watch: async ({ text }: Prepared) => (await admin.query(text)).rows,
+    monitoringQuery: async ({ text }: Prepared) => (await admin.query(text)).rows,
   } as unknown as Server);
 
   await receive();

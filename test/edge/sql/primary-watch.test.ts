@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
-import { WriterWatch } from "../../../src/edge/sql/writer-watch.ts";
+import { PrimaryWatch } from "../../../src/edge/sql/primary-watch.ts";
 import { until } from "../parts/edges.ts";
 import { table } from "../parts/tables.ts";
 
@@ -34,7 +34,7 @@ test("probes of an unresponsive primary stop when the table names another", {
   const mute = await gateThat(t, () => undefined);
   let current = named(mute);
   // Who waited for the old one would wait for the whole test.
-  const watch = new WriterWatch(
+  const watch = new PrimaryWatch(
     () => current,
     () => assert.fail("the old writer never came back"),
     600_000,
@@ -64,7 +64,7 @@ test("a suspected primary counts as failing only from a failed probe until a suc
     if (!isMute) opens(client);
   });
   const recovered: string[] = [];
-  const watch = new WriterWatch(
+  const watch = new PrimaryWatch(
     () => named(gate),
     (store) => recovered.push(store),
     100,
@@ -93,7 +93,7 @@ test("the probe's timeout grows for a slow primary", async (t) => {
     client.on("data", () => setTimeout(() => client.write("N"), 300));
   });
   const recovered: string[] = [];
-  const watch = new WriterWatch(
+  const watch = new PrimaryWatch(
     () => named(gate),
     (store) => recovered.push(store),
     50,
@@ -112,7 +112,7 @@ test("a gate that has just responded is not probed again for each reported failu
   });
   let current = named(gate);
   const recovered: boolean[] = [];
-  const watch = new WriterWatch(
+  const watch = new PrimaryWatch(
     () => current,
     (_, wasShut) => recovered.push(wasShut),
   );

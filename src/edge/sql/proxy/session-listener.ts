@@ -13,7 +13,7 @@ import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { Replica, ReplicaRouter } from "./read-routing.ts";
 
 /** A member that is being promoted, and that no routing table names as primary yet. */
-export interface ExpectedWriter {
+export interface ExpectedPrimary {
   readonly member: string;
   readonly epoch: Epoch;
   readonly gate: Address;
@@ -29,7 +29,7 @@ export type CancelTarget =
 /** Notifies the session that a cancel request names. Resolves with null if there is no such session. */
 export type CancelSession = (request: Buffer) => Promise<CancelTarget | null>;
 
-export interface SessionHost<Session> {
+export interface SessionListener<Session> {
   readonly config: {
     readonly region: RegionName;
     readonly hostName?: string | undefined;
@@ -59,12 +59,12 @@ export interface SessionHost<Session> {
   serverKeyOf(role: string): Buffer | null;
   /** Records the outcome and duration of a session's move. */
   moved(outcome: "moved" | "failed", tookMs: SpanMs): void;
-  readonly expected: ExpectedWriter | null;
+  readonly expected: ExpectedPrimary | null;
   /** The primary has closed a session unexpectedly. */
-  lost(): void;
-  leave(session: Session): void;
+  primaryClosedSession(): void;
+  removeSession(session: Session): void;
 }
 
-export function isWriterOf({ member, epoch }: ExpectedWriter, route: StoreRoute): boolean {
+export function isPrimaryOf({ member, epoch }: ExpectedPrimary, route: StoreRoute): boolean {
   return route.writer?.member === member && route.epoch === epoch;
 }

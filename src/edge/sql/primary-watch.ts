@@ -43,7 +43,7 @@ interface Watched {
 
 const nothingToStop = (): void => undefined;
 
-export class WriterWatch {
+export class PrimaryWatch {
   readonly #watched = new Map<string, Watched>();
   /** When the gate of each data store's primary last responded. */
   readonly #respondedAt = new Map<string, InstantMs>();
