@@ -123,7 +123,7 @@ export class Housekeeping {
     clearTimeout(this.#settling);
   }
 
-  /** Makes or mends the copy of a primary that others run. */
+  /** Creates or repairs the standby of an external primary. */
   #tendCopy(): void {
     void this.#operations.run("copy the old primary", AbortSignal.timeout(copyWithinMs), async (both) => {
       const tend = () =>

@@ -441,7 +441,7 @@ export class PostgresMember implements Database {
 
   async close(): Promise<void> {
     this.#upkeep.forgetRole();
-    this.#operations.abort("the agent is releasing the member");
+    this.#operations.abort("the agent is closing its connections to the member");
     await this.#sharedTables?.rest();
     await this.#operations.over;
     await this.majorUpgrade.close();

@@ -88,7 +88,7 @@ async function awaitCopy({ topology, store, member }: AdoptTarget, where: string
       return printResult(
         options,
         { phase: "following", lagBytes: seen.lagBytes },
-        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" hands its writes over`,
+        `${member.name} follows ${where}, which is still the primary; "holdfast adopt ${store.name} --finish" switches over to Holdfast`,
       );
     if (until < performance.now())
       return reportError(

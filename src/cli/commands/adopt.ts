@@ -109,7 +109,7 @@ async function run(name: string, options: Options): Promise<void> {
   const copied = handoverOf(member);
   if (copied !== null && copied.phase !== "adopted" && copied.phase !== "cancelled")
     return reportError(
-      `${member.name} copies ${addressesOf(copied.from)}: "holdfast adopt ${name} --finish" hands its writes over, and --cancel ends the copy`,
+      `${member.name} already replicates from the external primary ${addressesOf(copied.from)}: "holdfast adopt ${name} --finish" switches over to Holdfast, and --cancel stops the replication`,
       exit.refused,
     );
   const adoption = adoptionOf(member);

@@ -183,7 +183,7 @@ function whyExternalPrimaryBlocks(context: TransitionContext, draft: DataStoreDr
   );
   return chosen
     ? `${name} has a cluster to adopt, but other members follow ${address}: keep the cluster or the copies, and cancel the rest, with ${cancelCommands(name, involved, reports)}`
-    : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" hands its writes over`;
+    : `${address} is still the primary of ${name}, and Holdfast follows it: "holdfast adopt ${name} --finish" switches over to Holdfast`;
 }
 
 /** Retries the bootstrap on the same member, after its claim ended without a commit. */

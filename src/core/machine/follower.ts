@@ -142,7 +142,7 @@ function withoutData(record: LeaseRecord): LeaseRecord {
   return { ...record, basis: 0, primary: null, durable, handover: null, because: "its data is gone" };
 }
 
-/** The basis from the holder's direct report that its primary has stopped (FOLLOWER-6), or null. */
+/** The lease revision to seal against (`basis`), if the holder has reported directly that its primary stopped (FOLLOWER-6). */
 function reportedStopBasis({ toldEnd: stopReport }: DataStoreDraft, { record }: SeenLease): Revision | null {
   const matchesLease =
     stopReport !== null &&

@@ -26,7 +26,7 @@ import { confirmedAt, renewGuards } from "./guards.ts";
 import { isDelayingHeartbeat } from "./heartbeat.ts";
 import type { HolderState } from "./state.ts";
 
-/** Enough requests to cover one lease. Responses to older ones could not extend it. */
+/** Limit on stored extension requests (`HolderState.asks`): enough to cover one lease. Responses to older ones could not extend it. */
 const requestsMax = 32;
 
 export function requestExtensionIfDue(context: TransitionContext, draft: DataStoreDraft): void {

@@ -29,7 +29,7 @@ export interface GateCommand {
   readonly cutAt: InstantMs;
 }
 
-/** `pass`: all bytes. `finish`: only sessions with something under way (a drain). `hold`: none. `cut`: no session lives. */
+/** What a gate forwards. `pass`: everything. `finish`: only work in progress (a drain). `hold`: nothing. `cut`: it closes all sessions. */
 export type GateVerdict = "pass" | "finish" | "hold" | "cut";
 
 export const closedGate: GateState = { epoch: 0, mode: "closed", draining: false, holdAt: 0, cutAt: 0 };

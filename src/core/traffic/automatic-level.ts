@@ -12,13 +12,13 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { Levels } from "../model/traffic/degradation.ts";
 
 export interface AutomaticRules {
-  /** Capacity counts as short when more than this share of requests found no room. */
+  /** Capacity counts as short when more than this share of requests were rejected. */
   readonly rejected: number;
   /** A measurement with fewer requests than this proves nothing. */
   readonly requestsAtLeast: number;
   /** Share of the capacity that must be free before the level goes down, 0 to 1. */
   readonly spare: number;
-  /** Pause between two raises because of missing room, so that the first one can take effect. */
+  /** Pause between two raises because of rejections, so that the first one can take effect. */
   readonly raiseEveryMs: SpanMs;
   /** Calm before the level first goes down. Shorter: features return sooner, but are switched off again more often. */
   readonly calmMs: SpanMs;
@@ -63,7 +63,7 @@ export interface LoadSample {
   /** Capacity of the remaining regions for this edge; null: not declared. */
   readonly entitledRps: number | null;
   readonly requests: number;
-  /** Requests that found no room anywhere. */
+  /** Requests rejected because no upstream had capacity. */
   readonly rejected: number;
 }
 
@@ -95,7 +95,7 @@ export function nextAutomaticLevel(
       patienceMs: patience(before, now, rules),
     };
   }
-  // A single request that found no room keeps the level.
+  // A single rejected request keeps the level.
   const isCalm = sample.rejected === 0 && fitting(levels, sample, 1 - rules.spare) < level;
   if (level === 0 || !isCalm) return { ...before, level, hot: 0, calmSince: null };
   const calmSince = before.calmSince ?? now;

@@ -136,7 +136,7 @@ export function copyIfShared(bytes: Buffer): Buffer {
   return copy;
 }
 
-/** Bytes that stay valid, in the form that is cheapest to write. */
+/** Bytes that outlive the shared read buffer, in the form that is cheapest to write. */
 export type Piece = string | Buffer;
 
 export function pieceOf(bytes: Buffer): Piece {

@@ -67,7 +67,7 @@ export class Paths {
     return writer ? this.pathTo(authorityOfAddress(writer.gate)) !== null : false;
   }
 
-  /** Judges the path of an open connection. `outdated`: replace the connection when it is idle. `broken`: close it now. */
+  /** The status of an open connection's path. `outdated`: replace the connection when it is idle. `broken`: close it now. */
   statusOf(path: Path, authority: string, region: string): "current" | "outdated" | "broken" {
     const relays = this.#relaysTo(authority);
     const isCurrent = path === null ? relays.length === 0 : relays.some((relay) => isSameJson(relay, path));

@@ -36,7 +36,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   const { routes } = await dev.routes();
   if (routes.length === 0)
     throw new DevError(
-      "your service answers neither / nor an OpenAPI document, so Holdfast knows no request to send, and a fault would prove nothing. Name what its clients send: --request 'GET /todos' --request 'POST /todos {\"title\":\"tea\"}', and a login, if it needs one: --header 'Authorization: Bearer ...'",
+      "Holdfast found no requests to test with: your service serves neither GET / nor an OpenAPI document. Specify typical requests, such as --request 'GET /todos' --request 'POST /todos {\"title\":\"tea\"}'. If they need authentication, add --header 'Authorization: Bearer ...'",
     );
   await untilRedundant(observer, topology, 120_000, signal);
   dev.ended = [];

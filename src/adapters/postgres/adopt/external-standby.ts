@@ -184,7 +184,7 @@ export class ExternalStandby {
     return this.#streamedAt + mendAfterMs < performance.now() || !this.#server.hasProcesses();
   }
 
-  /** Makes, starts or mends the copy. */
+  /** Creates, starts or repairs the standby. */
   async tend(onProgress: (text: string) => void, signal: AbortSignal): Promise<void> {
     const { handover } = this;
     if (handover === null) return;

@@ -189,7 +189,7 @@ export class Slots {
   }
 
   close(): void {
-    this.#closing.abort(new Error("the agent is releasing the member"));
+    this.#closing.abort(new Error("the agent is closing its connections to the member"));
   }
 
   async #reconcile(state: EpochState, timeoutMs: number): Promise<void> {

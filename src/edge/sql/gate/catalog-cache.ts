@@ -60,7 +60,7 @@ export class CatalogCache {
     return isOutdated && (this.#failedAt.get(role) ?? never) + recentForMs <= now;
   }
 
-  /** The words that could invoke such a function at any time since `since`. Session state remains after its function is dropped. */
+  /** The SQL words that could set unlistable session state at any time since `since`. That state outlives a dropped function. */
   hidingStateSince(since: InstantMs): readonly string[] {
     return [...this.#hidingStateUntil].filter(([, until]) => since <= until).map(([word]) => word);
   }

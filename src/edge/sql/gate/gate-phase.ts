@@ -8,7 +8,7 @@ export type GatePhase =
   /** PostgreSQL has the startup packet, and the client has no response yet, so its edge can retry transparently. */
   | "startup-sent"
   | "logging-in"
-  /** An early login (EARLY-3) whose member is primary now. It waits for its turn to receive ReadyForQuery. */
+  /** An early login (EARLY-3) whose member is primary now. It waits for the login permit before it receives ReadyForQuery. */
   | "awaiting-permit"
   /** The edge restores the session's state after an early login. */
   | "restoring"
@@ -20,7 +20,7 @@ export function isLoggedIn(phase: GatePhase): boolean {
   return phase === "restoring" || phase === "active";
 }
 
-/** An early login that has its turn at PostgreSQL, or waits for it (`login-queue.ts`). */
+/** An early login that holds the login permit, or waits for it (`login-queue.ts`). */
 export function isQueuedEarlyLogin(phase: GatePhase): boolean {
   return phase === "awaiting-permit" || phase === "restoring";
 }

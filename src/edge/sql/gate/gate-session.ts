@@ -130,7 +130,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     return clients.has(this.#client.socket);
   }
 
-  /** EARLY-3. The member of this early login is primary now. */
+  /** EARLY-3. This session logged in at a standby ahead of a switchover (an early login), and that member is primary now. */
   join(owner: SessionOwner<GateSession>): void {
     this.#owner = owner;
     this.#reporter?.join(owner);
@@ -215,6 +215,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#server?.resume();
   }
 
+  /** Sends the edge a `MoveOffer`: the session's state, which it can restore at another member. */
   offer(offer: Buffer): boolean {
     // Notifications that arrived during the state query go first.
     const messages = Buffer.concat([...this.#responses.unchecked, offer]);
@@ -453,7 +454,7 @@ export class GateSession implements ReportedSession, RespondingSession {
       if (this.#client.isBlocked || !(this.#maySend() || (this.#mayLogIn() && isAuthRequest(chunk)))) {
         // STATEQUERY-1, PROOFSQL-1: the response to the gate's own query must still be read.
         if (!this.#isQueried) this.#server?.pause();
-        // A login that is held must not keep other sessions waiting for their turn.
+        // A login that is held must not keep other sessions waiting for the login permit.
         if (!isLoggedIn(this.#phase)) this.#owner.releaseLoginPermit(this);
         return;
       }

@@ -2,18 +2,18 @@
  * Admits sessions to PostgreSQL one at a time when a gate has just opened.
  *
  * Otherwise all waiting sessions would start in the same millisecond. Each takes a core for 5 to 20 ms, just when the standby needs one
- * to connect, and no commit completes before it has. With one login at a time (a "turn"), the first write returns sooner and the last
+ * to connect, and no commit completes before it has. With a single login permit, the first write returns sooner and the last
  * session hardly later. Clients on the primary's host go first, because edges send the first writes there.
  */
 import type { InstantMs } from "../../../core/model/time.ts";
 
 /** After this time from the gate's opening, all sessions are admitted at once. By then a standby streams, or will not soon. */
 const queueingForMs = 500;
-/** The longest turn, however slow PostgreSQL is. */
+/** How long a session may hold the permit, however slow PostgreSQL is. */
 const permitMs = 100;
-/** How long a turn waits for a remote client. Its login takes several round trips, during which PostgreSQL is idle. */
+/** How long the permit stays with a silent remote client. Its login takes several round trips, during which PostgreSQL is idle. */
 const remoteClientMs = 5;
-/** How long a turn waits for a local client, which may be busy. A slower one is probably a remote client of the local edge. */
+/** How long the permit stays with a silent local client, which may be busy. A slower one is probably a remote client of the local edge. */
 const localClientMs = 20;
 
 export interface QueuedLogin {
@@ -35,7 +35,7 @@ export class LoginQueue {
     this.#openedAt = now;
   }
 
-  /** Returns false if the session must wait, and is released when its turn comes. */
+  /** Returns false if the session must wait, and is released when the permit is free. */
   tryAcquireLoginPermit(login: QueuedLogin, now: InstantMs): boolean {
     if (this.#openedAt + queueingForMs <= now || this.#current === login) return true;
     if (this.#current !== null) {
@@ -53,12 +53,12 @@ export class LoginQueue {
     if (this.#current === login) this.#expirePermitIn(login, login.isLocal ? localClientMs : remoteClientMs);
   }
 
-  /** The client has responded in time, and keeps the rest of its turn. */
+  /** The client has responded in time, and keeps the permit until it expires. */
   awaitsServer(login: QueuedLogin, now: InstantMs): void {
     if (this.#current === login) this.#expirePermitIn(login, Math.max(0, this.#permitEndsAt - now));
   }
 
-  /** The session has logged in, has closed, or has used up its turn. */
+  /** The session has logged in or closed, or its permit has expired. */
   leave(login: QueuedLogin): void {
     this.#local.delete(login);
     this.#remote.delete(login);

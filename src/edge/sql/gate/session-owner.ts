@@ -24,12 +24,12 @@ export interface SessionOwner<Session> extends ReporterOwner {
   tryAccept(socket: Socket, firstBytes: Buffer, tcpSocket: Socket): boolean;
   /** An edge of this region has just connected. */
   edgeConnected(region: RegionName): void;
-  /** Whether the session may use PostgreSQL yet. If not, it is released when its turn comes. */
+  /** Whether the session may use PostgreSQL yet. If not, it is released when the permit is free. */
   tryAcquireLoginPermit(session: Session): boolean;
   /** These two methods record, during a login, which side must respond next. */
   awaitsClient(session: Session): void;
   awaitsServer(session: Session): void;
-  /** The session's turn is over: it has logged in, or PostgreSQL has no work for it. */
+  /** The session no longer needs the permit: it has logged in, or PostgreSQL has no work for it. */
   releaseLoginPermit(session: Session): void;
   /** The cancel request with the current key of the session that it names, or null if it must not be forwarded. */
   redirectCancel(cancelRequest: Buffer): Promise<Buffer | null>;

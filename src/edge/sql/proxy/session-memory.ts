@@ -1,6 +1,6 @@
 /**
  * What an edge stores in order to move a client's session: its login, the gate's last offer, its prepared statements and its requests in
- * flight.
+ * flight. An offer (`MoveOffer`) is the gate's snapshot of the session's state, and a move restores it on a new connection.
  */
 import { randomBytes } from "node:crypto";
 import type { RestorableState } from "../../../core/sql/move.ts";

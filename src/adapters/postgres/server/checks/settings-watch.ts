@@ -37,6 +37,7 @@ export class SettingsWatch {
   changed: ChangedSettings | null = null;
   /** Settings that wait for a restart. */
   pending: readonly PendingSetting[] = [];
+  /** Settings that must be at least as high on a standby as on its primary, such as `max_connections`. */
   coupled: CoupledReport | undefined;
   asyncCommits: readonly AsyncCommits[] = [];
   readonly #asyncCommitWatch: AsyncCommitWatch;
