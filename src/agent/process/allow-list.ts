@@ -1,7 +1,7 @@
 /** Decides whether this host allows the commands and libraries of a topology from the control store. */
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { permissionsNeeded } from "../../core/model/access/host-permissions.ts";
+import { permissionsNeeded } from "../../core/config/host-permissions.ts";
 import type { HostName } from "../../core/model/id.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readFileIfAny, replaceFile } from "../../host/files/atomic-file.ts";

@@ -7,7 +7,7 @@
  * COUPLED-2. No member becomes primary with a higher value than a running standby has.
  *
  * Members whose agents are too old to report these settings are assumed to have enough. `reports` excludes unreachable
- * members (`machine/restart-reports.ts`), whose last reports would keep the values high forever.
+ * members (`machine/reports.ts`), whose last reports would keep the values high forever.
  */
 
 import type { CoupledReport } from "../model/database/postgres.ts";

@@ -23,10 +23,9 @@ import {
   wakeBy,
 } from "./context.ts";
 import { disarm } from "./guards.ts";
-import { reportOf, reportsOf } from "./reports.ts";
+import { reachableReports, reportOf, reportsOf } from "./reports.ts";
 import { acceptReseed } from "./reseed.ts";
 import { dueStandbyRestart } from "./restart.ts";
-import { reachableReports } from "./restart-reports.ts";
 
 export function followPrimary(context: TransitionContext, draft: DataStoreDraft, lease: SeenLease): void {
   const { local, member } = draft;

@@ -8,8 +8,8 @@ import type { SpanMs } from "../model/time.ts";
 import { holderStateOf, inspectionOf, setWaitReason } from "./accessors.ts";
 import { type DataStoreDraft, isAlive, patchHolderState, type TransitionContext, wakeBy } from "./context.ts";
 import { drainedRegions, regionsInMaintenance } from "./drains.ts";
+import { confirmedReports, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
-import { confirmedReports, reachableReports } from "./restart-reports.ts";
 import type { SeenRequest } from "./state.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */

@@ -15,8 +15,8 @@ import { type DataStoreDraft, note, type TransitionContext, wakeBy } from "./con
 import type { MemberOutcome } from "./event.ts";
 import { evaluateSwitchover } from "./planned-change.ts";
 import { isSpare } from "./replication-quorum.ts";
+import { confirmedReports, lastHeartbeatAt } from "./reports.ts";
 import { createRequest, writeRequest } from "./requests.ts";
-import { confirmedReports, lastHeartbeatAt } from "./restart-reports.ts";
 import {
   assignMemberRestart,
   cancelMemberRestart,

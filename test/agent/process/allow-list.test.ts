@@ -12,8 +12,8 @@ import {
   writeAllowList,
   writeSandboxPolicy,
 } from "../../../src/cli/setup/postgres-policy.ts";
+import { permissionsFor } from "../../../src/core/config/host-permissions.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
-import { permissionsFor } from "../../../src/core/model/access/host-permissions.ts";
 import { topologyOf } from "../../core/config/text.ts";
 import { folder } from "../../edge/parts/edges.ts";
 

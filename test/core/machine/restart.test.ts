@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { minimumSettingsFor } from "../../../src/core/decide/coupled.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { TransitionContext } from "../../../src/core/machine/context.ts";
-import { reachableReports } from "../../../src/core/machine/restart-reports.ts";
+import { reachableReports } from "../../../src/core/machine/reports.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import { type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";

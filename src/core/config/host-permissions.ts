@@ -4,10 +4,10 @@
  * Each permission is one line of text, as it appears in a host's allow list.
  */
 
-import { defaultRole, type PostgresConfig } from "../database/postgres.ts";
-import { hostOf } from "../hosts.ts";
-import type { HostName } from "../id.ts";
-import type { Topology } from "../topology.ts";
+import { defaultRole, type PostgresConfig } from "../model/database/postgres.ts";
+import { hostOf } from "../model/hosts.ts";
+import type { HostName } from "../model/id.ts";
+import type { Topology } from "../model/topology.ts";
 
 export function permissionsNeeded({ dataStores }: Topology, host: HostName): readonly string[] {
   const local = dataStores.filter(({ members }) => members.some((member) => hostOf(member) === host));
